@@ -137,6 +137,7 @@ pub fn trial(series: Series, assumptions: Assumptions, number: u64) -> Option<u6
             return None;
         }
     }
+    // Sending RequestVote before the fsync breaks a checked rule on purpose.
     let violation = world
         .violation()
         .filter(|_| !assumptions.requests_before_fsync);

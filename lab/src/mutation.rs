@@ -154,6 +154,7 @@ impl Mutant {
         let mut setup = (profile.setup)(seed);
         // A bit mask of the mutated nodes, indexed by node ID.
         let nodes = match self.on_all_nodes {
+            // Bits 1 to `setup.nodes`.
             true => (1 << (setup.nodes + 1)) - 2,
             false => 1 << Stream::new(seed, Purpose::Profile, 0).within(1, setup.nodes),
         };

@@ -57,7 +57,7 @@ pub const ALIASES: [(&str, &str); 14] = [
     ("overtaken", "outdated-snapshots"),
 ];
 
-/// The profiles that run whole nodes.
+/// The profiles that run whole nodes. A plug-in with `in_percent(n)` runs in n% of the seeds.
 pub static CLUSTER_PROFILES: &[Profile] = &[
     Profile {
         name: "mixed",
@@ -239,9 +239,9 @@ const TRACE: PluginEntry = plugin("trace", |_| Box::<Trace>::default()).required
 const BOOTSTRAP: PluginEntry = plugin("bootstrap", |streams| Box::new(Bootstrap::new(streams)));
 const WAL: PluginEntry = plugin("wal", |streams| Box::new(RealWal::new(streams)));
 const DISK_FAULTS: PluginEntry = plugin("disk-faults", |streams| Box::new(wal::faults(streams)));
-/// Precedes the ledger and the workloads, which must learn of a recovery in the same tick.
+/// Precedes `ledger` and the workloads, which must learn of a recovery in the same tick.
 const RECOVERIES: PluginEntry = plugin("recoveries", |streams| Box::new(Recoveries::new(streams)));
-/// Precedes the workloads, because it collects their responses.
+/// Tracks the expected keys and leases. Precedes the workloads, because it collects their responses.
 const LEDGER: PluginEntry = plugin("ledger", |_| Box::new(LedgerChecker)).required();
 /// Precedes the workloads, because it must have seen every event of the replicas that it reads.
 const WATCHES: PluginEntry = plugin("watches", |_| Box::<Watches>::default()).required();

@@ -140,6 +140,7 @@ impl<'a> Runner<'a> {
         outcome.unwrap_or_else(|panic| Outcome::without_state(script.clone(), panic.to_string()))
     }
 
+    /// Builds the simulated cluster, and the plug-ins that the script enables.
     fn new(mut script: Script, observe: &'a mut dyn FnMut(&Cluster)) -> Self {
         // The playground never replays a cluster profile, so its ID limit does not apply.
         script.setup.has_more_ids |= script.profile.is_cluster();
@@ -170,6 +171,7 @@ impl<'a> Runner<'a> {
         }
     }
 
+    /// Injects faults, heals the cluster, and runs the final checks.
     fn run_phases(&mut self, faults: FaultPhase) -> Result<(), CheckError> {
         for (_, plugin) in &mut self.plugins {
             plugin.install(&mut self.cx);
@@ -185,7 +187,7 @@ impl<'a> Runner<'a> {
             self.cx.cluster.finish()?;
             self.cx.count_cluster_totals();
         } else {
-            // Links record the actions of this procedure, so it cannot be replaced by the cluster's.
+            // A single group heals by its own procedure, whose actions playground links record.
             if self.script.heals {
                 self.in_main(heal)?;
             }

@@ -263,6 +263,7 @@ impl fmt::Display for Rejection {
 fn validate(state: &mut State, event: &Event) -> RuleResult {
     let node = event.node;
     let kind = &event.kind;
+    // A node reports log corruption and its start before it counts as running.
     if let Kind::FoundRot { suspicion, .. } = *kind {
         return suspect::corruption_found(state, node, suspicion);
     }

@@ -18,6 +18,8 @@ fn released_binary_name_is_an_alias() {
     );
 }
 
+/// The field names are released: `operations_ordered` and `searches_cut_off` come from the
+/// linearizability checker, and `seeds_refined` and `trace_events_judged` from trace validation.
 #[test]
 fn last_line_is_json() {
     let output = run_binary(&["--seeds", "4", "--steps", "3000", "--json"]);
@@ -91,6 +93,7 @@ fn a_timed_search_uses_fresh_seeds() {
     assert_ne!(first, second);
 }
 
+/// Flags and profile names from earlier releases still run the same profiles.
 #[test]
 fn released_flags_select_profiles() {
     for (flags, profiles) in [

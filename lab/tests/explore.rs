@@ -266,6 +266,7 @@ fn reductions_preserve_coverage() {
     }
 }
 
+/// Uses the `forgets-vote` scope, in which a crash loses a vote and a term gets two leaders.
 #[test]
 fn counterexample_explains_every_step() {
     let scope = broken_scopes().remove(2);
@@ -317,6 +318,7 @@ fn last_line_is_json() {
     let message = "votes: incomplete: stopped at the requested limit of 2000 states";
     assert!(text.contains(message), "a requested limit is reported");
     assert!(last["states"].as_u64().unwrap() >= 4_000);
+    // `judged` is the released name for the trace validation totals.
     assert_eq!(last["scopes"][0]["judged"]["walks"], 500);
     assert!(last["judged"].as_u64().unwrap() > 20_000);
 }

@@ -36,6 +36,7 @@ fn a_mutant_is_caught_and_the_last_line_is_json() {
     let output = run_binary(&["--only", "e4-pre-vote", "--json"]);
     assert!(output.status.success());
     let last = last(&output);
+    // `switches` is the released name for the number of mutants.
     assert_eq!((&last["switches"], &last["killed"]), (&1.into(), &1.into()));
     assert_eq!(last["survivors"], 0);
     assert_eq!(last["rules"][0]["caught_by"], "Elected by a majority");

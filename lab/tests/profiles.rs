@@ -76,6 +76,7 @@ fn single_group_profiles_pass_under_their_checkers() {
     }
 }
 
+/// A run's script, printed and parsed again, gives the same actions, state hash and counters.
 #[test]
 fn a_recorded_script_replays_its_run_exactly() {
     let state = |outcome: Outcome| (outcome.script.to_string(), outcome.hash, outcome.counters);
@@ -116,6 +117,7 @@ fn ranges_move_under_leases_locks_and_watches() {
     assert_reaches("ranges", 10, names);
 }
 
+/// Each name is a coverage counter that the profile must reach the given number of times.
 #[test]
 fn migrations_cover_crashes_backups_and_recoveries() {
     let names = "backups.during_migration crashes.during_migration crashes.during_move
@@ -187,6 +189,7 @@ fn a_slow_store_grants_the_last_leases() {
     assert_eq!(script.generate(DEFAULT_STEPS).failure(), None);
 }
 
+/// The `real-log` profile must reach each of these coverage counters three times.
 #[test]
 fn wal_covers_io_errors_torn_writes_and_full_disks() {
     let names =

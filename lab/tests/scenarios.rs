@@ -241,6 +241,7 @@ fn with_step(step: &str) -> Result<ScenarioFile, Vec<String>> {
     ScenarioFile::read("tiny.json", &text)
 }
 
+/// The German texts must have the same keys as the English ones, and show the same expressions.
 #[test]
 fn translations_must_have_the_same_texts_and_values() {
     let scenario_json = |german: &str| {
@@ -326,6 +327,7 @@ fn mistakes_are_reported_with_file_step_and_remedy() {
     }
 }
 
+/// Each case is a step that parses but fails when it runs, and part of the error message for it.
 #[test]
 fn a_failed_expectation_names_its_step() {
     for (step, expected) in [

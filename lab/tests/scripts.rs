@@ -39,6 +39,7 @@ fn a_short_run_passes_and_its_script_replays_it() {
     }
 }
 
+/// The fault is injected once on the simulator's disk model, and never with the real WAL.
 #[test]
 fn misdirected_write_applies_only_to_the_modeled_disk() {
     let node = 1;
@@ -102,6 +103,7 @@ static FRAGILE: Profile = Profile {
     ],
 };
 
+/// Of over 90 actions and two plug-ins, only the two pauses and the failing plug-in remain.
 #[test]
 fn a_failure_shrinks_to_its_cause() {
     let mut outcome = FRAGILE.run(0);
@@ -198,6 +200,7 @@ impl Plugin for KeyLoss {
     }
 }
 
+/// Disables the `ledger` plug-in, so that only the linearizability checker can notice the lost key.
 #[test]
 fn linearizability_is_checked_across_a_migration() {
     let text = r#"profile migrations

@@ -11,6 +11,7 @@ fn generate(setup: Setup) -> Outcome {
 fn assert_link_replays(run: &Run) {
     let decoded = Run::from_token(&run.to_token()).expect("the link is valid");
     assert_eq!(&decoded, run);
+    // The claim is the violation, event number and state hash that the link records.
     let claim = run.claim.as_ref().expect("the run has a violation");
     let history = History::of_run(&decoded);
     assert_eq!(
@@ -101,6 +102,7 @@ fn random_faults_replay_as_actions() {
     assert!(faults > 500 && requests > 1_000, "{faults} {requests}");
 }
 
+/// The disks lose writes that they reported as synced, which fails a check.
 #[test]
 fn lost_synced_writes_shrink_to_a_few_actions() {
     let mut setup = Setup::random(4);

@@ -298,6 +298,7 @@ fn run_json(run: &SearchRun) -> Value {
         })
     });
     let [nodes, messages, node_steps] = report.parts;
+    // `judged` holds the trace validation totals, and a "way" is a path to a state.
     json!({
         "name": report.scope,
         "states": report.states,

@@ -185,6 +185,7 @@ fn run(options: &Options) -> (Vec<String>, Value) {
     }
     let mut summary = json!({ "rows": rows.len(), "wrong": errors.len() });
     if !options.mode.check {
+        // Released JSON names: `switches` is the number of mutants, and `rules` their results.
         summary = json!({
             "switches": rows.len(),
             "killed": rows.len() - survivors,

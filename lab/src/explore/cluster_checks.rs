@@ -116,6 +116,8 @@ fn record_response(
     node: u8,
     output: &Output,
 ) -> Result<(), Finding> {
+    // A ticket is a request ID. `Settled` reports the outcome of a proposal, a membership change or
+    // a leadership transfer.
     let ticket = match output {
         Output::Settled { ticket, .. }
         | Output::ReadAt { ticket, .. }
@@ -237,6 +239,7 @@ pub(crate) fn check_transfer(
 fn check_lost_not_committed(world: &World, committed_logs: &CommittedLogs) -> Result<(), Finding> {
     let committed = committed_logs.entries(world.committed_log()).iter();
     let mut commands = committed.filter_map(|entry| entry.entry.command);
+    // `lost` has one bit per request ID.
     match commands.find(|ticket| (world.lost() >> ticket) & 1 == 1) {
         None => Ok(()),
         Some(ticket) => {

@@ -270,6 +270,7 @@ fn describe_message(message: &Message) -> String {
             };
             format!("{result}, round {}", round.0)
         }
+        // The lane identifies the leader's replication session with this follower.
         Body::TimeoutNow { last, lane } => {
             format!(
                 "last entry {last}, session {}.{}",

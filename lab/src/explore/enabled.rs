@@ -16,6 +16,7 @@ impl Model {
             Order::Any => self.add_unordered_deliveries(world, actions),
             Order::Fifo => self.add_ordered_deliveries(world, actions),
         }
+        // With ordered delivery, a node event may overtake queued messages only by spending a delay.
         if self.is_quiescent(world) || world.left(Budget::Delays) > 0 {
             for node in 0..self.scope.nodes {
                 self.add_node_events(world, node, actions);
@@ -147,6 +148,7 @@ impl Model {
             (left > 0).then(|| total - left)
         };
         if let Some(number) = next(Budget::Reads, budgets.reads) {
+            // A ticket is a request ID. Each kind of request has its own range of them.
             let ticket = FIRST_READ + number;
             let default_path = if is_leader {
                 &[ReadPath::Leader]

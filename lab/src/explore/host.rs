@@ -244,6 +244,7 @@ impl Host {
     /// Crashes and restarts the node. The oldest `kept` pending writes reach the disk first.
     pub fn reboot(&mut self, kept: usize, env: &Environment) -> Result<(), Finding> {
         let lost = self.writes.len() - kept;
+        // Each `HostFault` below breaks the storage contract on purpose, to test the checks.
         if env.fault == Some(HostFault::KeepsLaterWrites) && kept > 0 && lost > 0 {
             self.writes.pop_front();
         }

@@ -67,7 +67,8 @@ pub(crate) fn prepare(model: &mut Model) -> Result<(World, Vec<Action>), Finding
         world: World::new(&states),
         actions: Vec::new(),
     };
-    // The prelude takes tickets from the end of each range, because the search takes them from the start.
+    // Each kind of request has a range of IDs (tickets). Count down from the end of the ranges for
+    // proposals and membership changes, because the search counts up from their start.
     let mut proposal = FIRST_CHANGE;
     let mut change = FIRST_TRANSFER;
     for step in steps {
@@ -170,6 +171,7 @@ impl Prelude<'_> {
     fn next(&self, ids: &[u8], filter: fn(&Body) -> bool) -> Option<Action> {
         let is_listed = |node: NodeId| node_index(node).is_some_and(|n| ids.contains(&(n + 1)));
         let table = &self.model.table;
+        // A pending item is a message number, unless it has the `WRITE` flag.
         for item in self.world.pending() {
             if item & WRITE == 0 {
                 let message = &table.message_record(*item).message;

@@ -222,6 +222,7 @@ impl Search {
             if let Effect::Finding(finding) = effect {
                 return self.record_violation(number, action, finding);
             }
+            // `machine` is the trace validator's state, which depends on the path to this world.
             let next_machine = match self.validate_step(machine) {
                 Ok(next_machine) => next_machine,
                 Err(finding) => return self.record_violation(number, action, finding),
@@ -274,6 +275,7 @@ impl Search {
     /// the pair is.
     fn insert(&mut self, world: &World, machine: u32) -> (bool, bool) {
         let tracks_paths = self.model.scope.validation == Validation::Paths;
+        // The machine state's share of the fingerprint, under a permutation of node IDs.
         let part = |perm| {
             if tracks_paths {
                 self.validator.part(machine, perm)
@@ -282,15 +284,13 @@ impl Search {
             }
         };
         let [world, path] = fingerprints(&self.model, world, part);
-        let is_new = self.worlds.insert(world).1;
-        (
-            is_new,
-            if tracks_paths {
-                self.paths_visited.insert(path).1
-            } else {
-                is_new
-            },
-        )
+        let (_, is_new_world) = self.worlds.insert(world);
+        let is_new_path = if tracks_paths {
+            self.paths_visited.insert(path).1
+        } else {
+            is_new_world
+        };
+        (is_new_world, is_new_path)
     }
 
     /// Updates the coverage maxima with a new world.
@@ -320,6 +320,7 @@ impl Search {
         self.violation = Some((path, finding));
     }
 
+    /// Runs the random walks, unless the search has already found a violation.
     fn walk(&mut self, start: &World) {
         if self.violation.is_none() {
             self.violation =
@@ -327,6 +328,7 @@ impl Search {
         }
     }
 
+    /// Builds the report, and replays the path to any violation to explain it.
     fn report(mut self) -> Report {
         self.validated.paths_visited = self.paths_visited.len() as u64;
         self.validated.machines = self.validator.len();

@@ -89,7 +89,8 @@ impl Host {
         true
     }
 
-    /// Handles the core's request to send a snapshot. Returns the message that carries it.
+    /// Handles the core's request to send a snapshot. Returns the message that carries it. `lane`
+    /// identifies the leader's replication session with the receiver.
     pub fn stream(
         &mut self,
         to: NodeId,

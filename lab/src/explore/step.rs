@@ -277,7 +277,9 @@ impl StepResult {
                 .snapshot_state
                 .staged
                 .retain(|(other, _)| *other != *meta),
+            // The node has recovered from log corruption.
             Output::Trusted => host.disk.condition = Condition::Clean,
+            // A node fences itself by stopping for good. Only a failed disk justifies that.
             Output::Fenced(Fence::Storage) if host.failed => {}
             Output::Fenced(reason) => {
                 let detail = format!("{} fenced itself: {reason:?}", host.raft.view().id());

@@ -180,6 +180,7 @@ impl Table {
             idle: true,
             finding: result.finding.map(Box::new),
         };
+        // A violation or a rejected input leaves the node in its old state.
         if step.finding.is_some() || result.is_rejected {
             step.idle = result.is_rejected;
             return step;

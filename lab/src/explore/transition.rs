@@ -169,6 +169,7 @@ impl Model {
         }
         world.set_state(node, step.next);
         let first_new = world.pending().len();
+        // Send the step's messages, except those that the scope drops to stay small.
         for message in &step.sends {
             if !self.searching
                 || !(self.scope.drop_if)(&self.table.message_record(*message).message.body)
@@ -226,6 +227,7 @@ impl Model {
 
     /// Removes obsolete replies after a step of `node`. Its new messages start at index `first_new`.
     fn prune_replies(&mut self, world: &mut World, node: u8, first_new: usize) {
+        // Copy the node states, because `keep` borrows the world.
         let mut states = [0; 8];
         states[..world.states().len()].copy_from_slice(world.states());
         let table = &mut self.table;
@@ -233,6 +235,7 @@ impl Model {
         world.keep(|message| {
             position += 1;
             let reply = &table.message_record(message).message;
+            // Only new replies, and replies to the node that has just changed, can have become obsolete.
             let Some(to) = node_index(reply.to).filter(|to| *to == node || position > first_new)
             else {
                 return true;

@@ -28,6 +28,7 @@ impl Recorder {
             let Some(finished) = world.last_operation(client) else {
                 continue;
             };
+            // An operation is new if its times differ from those of the last one recorded.
             let times = Some((finished.started, finished.ended));
             if *newest != times {
                 *newest = times;

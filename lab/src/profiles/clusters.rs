@@ -1,4 +1,4 @@
-//! Random cluster configurations, and the openings that precede the random actions.
+//! Random cluster configurations, and the fixed opening steps that precede the random actions.
 
 use super::OpeningStep;
 use crate::plugins::{CLIENTS, faults::DRIFT_PPM};
@@ -15,6 +15,7 @@ static KEYS: [&str; 21] = [
 ];
 
 /// Creates a range, adds a node and starts to move a replica, so that the first faults hit a move.
+/// `Event::add` takes a range's name and bounds, and `Event::Load` sets the background write rate.
 pub const FIRST_MOVE: &[OpeningStep] = &[
     |cluster| {
         cluster
@@ -105,6 +106,7 @@ pub fn joining(seed: u64) -> Setup {
 /// which leases, locks and watches need.
 pub fn random(seed: u64, sizes: &[u64], server_percent: u64) -> Setup {
     let mut rng = Streams::new(seed).claim(Source::Setup);
+    // The number of availability zones. Half of the seeds have none.
     let zones = [0, 0, 2, 3][rng.below(4) as usize];
     let mut setup = Setup::playground(sizes[rng.below(sizes.len() as u64) as usize], seed);
     setup.clients = CLIENTS;

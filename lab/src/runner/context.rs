@@ -55,7 +55,7 @@ pub struct Context {
     pub seed: u64,
     /// The current phase.
     pub phase: Phase,
-    /// The history of every key, maintained by the `ledger` plug-in.
+    /// The expected state of every key and lease, maintained by the `ledger` plug-in.
     pub(crate) ledger: Ledger,
     /// The most recent backups, oldest first.
     pub(crate) backups: Vec<Backup>,
@@ -67,6 +67,7 @@ pub struct Context {
     pub(crate) load_rate: u32,
     /// Why a checker could not decide.
     pub(crate) inconclusive: Option<String>,
+    /// The actions that were impossible or already in effect, with their times.
     pub(super) skipped: Vec<(u64, Event)>,
     pub(super) plugins: Vec<&'static str>,
     pub(super) counters: Counters,
@@ -115,6 +116,7 @@ impl Context {
         if self.is_redundant(&action) {
             return false;
         }
+        // Before the action: track partitions and load, and note situations for the counters.
         let mut corrupts_member = false;
         match &action {
             Event::CutOff(nodes) => self.partition.clone_from(nodes),

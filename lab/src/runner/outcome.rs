@@ -51,6 +51,7 @@ impl Outcome {
             detail,
             event,
         });
+        // A violation inside a Raft group is more specific, so it takes precedence.
         let group_violation = cx.cluster.incarnations().find_map(|group| {
             let mut violation = group.violation()?.clone();
             if script.profile.is_cluster() {
@@ -58,6 +59,7 @@ impl Outcome {
             }
             Some(violation)
         });
+        // A single group generates its own faults, so copy them into the script and the counters.
         let run = (!script.profile.is_cluster()).then(|| cx.cluster.run_of(MAIN));
         if let Some(run) = &run {
             script.load(run);
@@ -140,6 +142,7 @@ impl Outcome {
             .as_ref()
             .filter(|violation| violation.check == PANIC)
         {
+            // The claim is the failure and state hash that a replay is expected to reach.
             run.claim = Some(Claim {
                 check: PANIC.into(),
                 detail: panic.detail.clone(),

@@ -11,6 +11,7 @@ use raftwerk_wire::recording::{Caption, ClusterRecording, FailedCheck, Recording
 use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition};
 use std::collections::{BTreeSet, VecDeque};
 
+/// How many of the last states a recording keeps.
 const MAX_STEPS: usize = 100;
 /// The playback time between steps, in microseconds.
 const INTERVAL: u64 = 1_000_000;
@@ -25,8 +26,8 @@ impl Script {
         let detail = self.run().failure()?;
         let group = named_group(&detail).unwrap_or(0);
         let steps = self.last_steps(group);
-        let cards = steps.iter().flat_map(|step| &step.view.nodes);
-        let visible = BTreeSet::from_iter(cards.flat_map(relevant_replicas));
+        let node_states = steps.iter().flat_map(|step| &step.view.nodes);
+        let visible = BTreeSet::from_iter(node_states.flat_map(relevant_replicas));
         let mut items = Vec::new();
         let mut captions = Vec::new();
         let mut since = 0;
@@ -119,10 +120,10 @@ impl GroupState {
 
     /// Whether anything visible has changed: the range map, the network, or a replica's Raft state.
     fn differs_from(&self, other: &GroupState) -> bool {
-        let state = |card: &NodeCard| {
-            let node = card.view.as_ref();
+        let state = |node_state: &NodeCard| {
+            let node = node_state.view.as_ref();
             (
-                card.condition,
+                node_state.condition,
                 node.map(|node| (node.role, node.term, node.log.last, node.commit)),
             )
         };
@@ -141,16 +142,16 @@ impl GroupState {
     fn items(&self, visible: &BTreeSet<u64>, clock: u64) -> Vec<SupervisorEvent> {
         let mut items = Vec::new();
         let mut nodes = Vec::new();
-        for card in self
+        for node_state in self
             .view
             .nodes
             .iter()
-            .filter(|card| visible.contains(&card.id))
+            .filter(|node_state| visible.contains(&node_state.id))
         {
-            let node = card.id;
+            let node = node_state.id;
             let cuts = self.view.cuts.iter().filter(|cut| cut.0 == node);
             let to = cuts.map(|cut| cut.1).collect();
-            let view = card.view.clone().map(|mut view| {
+            let view = node_state.view.clone().map(|mut view| {
                 // Timers would run at the speed of playback.
                 view.election = None;
                 view.heartbeat = None;
@@ -160,6 +161,7 @@ impl GroupState {
                 view.clock = clock;
                 ReportKind::View(Box::new(view))
             });
+            // Each node reports its Raft state and its cut links.
             for kind in view.into_iter().chain([ReportKind::Cuts { to }]) {
                 items.push(SupervisorEvent::Node(Box::new(Report {
                     node,
@@ -171,7 +173,7 @@ impl GroupState {
             }
             nodes.push(ProcessView {
                 node,
-                condition: card.condition,
+                condition: node_state.condition,
                 pid: None,
                 url: String::new(),
             });
@@ -188,10 +190,10 @@ impl GroupState {
 }
 
 /// Returns a running replica's ID and its voters. This omits replicas that were removed long ago.
-fn relevant_replicas(card: &NodeCard) -> Vec<u64> {
-    match &card.view {
-        Some(view) if card.condition != NodeCondition::Crashed => {
-            [&view.voters[..], &[card.id]].concat()
+fn relevant_replicas(node_state: &NodeCard) -> Vec<u64> {
+    match &node_state.view {
+        Some(view) if node_state.condition != NodeCondition::Crashed => {
+            [&view.voters[..], &[node_state.id]].concat()
         }
         _ => Vec::new(),
     }

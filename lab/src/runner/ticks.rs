@@ -32,8 +32,10 @@ impl Runner<'_> {
         }
     }
 
+    /// Advances the cluster and then each plug-in by one tick.
     fn tick(&mut self) -> Result<(), CheckError> {
         if self.cx.phase == Phase::Faults {
+            // Extend the recorded fault phase first, so that it includes a tick that fails.
             self.script.heal_at = self.now() + TICK;
         }
         let result = self.cx.tick();
@@ -143,6 +145,7 @@ impl Runner<'_> {
         let nodes: Vec<u64> = self.cx.cluster.nodes().map(|(id, _)| id).collect();
         for node in nodes.into_iter().cycle().take(TIMEOUT as usize) {
             self.tick()?;
+            // Keep the keys whose write has not been acknowledged yet.
             keys.retain(|key| self.cx.cluster.receipt(key).is_none());
             let Some(key) = keys.last().cloned() else {
                 self.cx.count("liveness.majority_only", 1);

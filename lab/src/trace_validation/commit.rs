@@ -84,6 +84,7 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
         Kind::Applying { from, to } => applying(state, id, *from, *to),
         Kind::ReadConfirmed { proof, index, .. } => match proof {
             ReadProof::Round(_) | ReadProof::Lease { .. } => read_confirmed(state, id, *index),
+            // A quorum read, in which each voter reports its last log index.
             ReadProof::Marks {
                 membership,
                 marks: last_indexes,

@@ -150,6 +150,7 @@ fn became_follower(state: &mut State, id: NodeId, was: Role, reason: FollowerRea
     let is_campaigning = matches!(role, Role::Candidate | Role::PreCandidate);
     let is_valid = match reason {
         FollowerReason::HigherTerm { .. } => true,
+        // A candidate has received a message from the leader of its term.
         FollowerReason::LeaderSpoke { leader } => {
             check_leader(state, id, leader)?;
             is_campaigning
@@ -162,7 +163,8 @@ fn became_follower(state: &mut State, id: NodeId, was: Role, reason: FollowerRea
             let yields = pre_votes.any(|(_, voter, candidate)| (*voter, *candidate) == (id, to));
             role == Role::PreCandidate && (node.vote == Some(to) || yields)
         }
-        // The counts cover the new voter set. Under joint consensus the old set may lack a quorum.
+        // CheckQuorum has failed. The counts cover the new voter set, but under joint consensus the
+        // old set may be the one that lacks a quorum.
         FollowerReason::QuorumSilent { heard, need } => {
             let joint = state
                 .membership(id)
@@ -235,6 +237,8 @@ fn check_may_campaign(
     let before = state.membership_before(id).filter(|_| is_uncommitted);
     let is_voter_somewhere =
         newest.is_some_and(|(_, members)| is_voter(members)) || before.is_some_and(is_voter);
+    // A learner that has rejected a candidate for its older log may campaign once. Otherwise it is
+    // possible that no node can win.
     let has_blocked = newest.is_some_and(|(entry, _)| node.blocked_under == Some(entry));
     let is_unused = follows_pre_vote || !node.has_campaigned;
     require(

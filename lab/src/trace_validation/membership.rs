@@ -78,6 +78,7 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
             }
             Ok(())
         }
+        // Only a leader emits these events, which change no state that the machine tracks.
         Kind::Decided { .. }
         | Kind::ChangeStarted { .. }
         | Kind::LearnerCaughtUp { .. }
@@ -104,7 +105,8 @@ fn membership_appended(state: &mut State, id: NodeId, entry: LogId, step: Step) 
     require(is_idle && noop_committed, ONE_AT_A_TIME, || {
         format!("{entry}; the one before at {before:?}, committed up to {commit}")
     })?;
-    appended(state, id, entry, false)?;
+    let is_command = false;
+    appended(state, id, entry, is_command)?;
     if let Some(leader_state) = state.leader_state_of_mut(id) {
         leader_state.announced = Some((entry, step));
     }
@@ -162,6 +164,7 @@ fn check_overlap(before: &Members, after: &Members, step: Step) -> RuleResult {
     let new = &after.voters;
     let added = new.iter().filter(|voter| !old.contains(voter)).count();
     let removed = old.iter().filter(|voter| !new.contains(voter)).count();
+    // Whether consensus is joint before and after the change.
     let joint = (before.is_joint(), after.is_joint());
     let is_valid = match step {
         Step::Learners => added + removed == 0 && joint == (false, false),

@@ -56,6 +56,7 @@ pub(super) const RULES: &[Rule] = &[
 /// Checks disk events.
 pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult {
     match *kind {
+        // A message is held until the state that it depends on is durable, and then released.
         Kind::HeldForDisk { what: message } => held(state, id, message),
         Kind::Released { what: message } => released(state, id, message),
         Kind::Persisted { durable, .. } => persisted(state, id, durable),

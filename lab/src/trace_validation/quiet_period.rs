@@ -40,6 +40,7 @@ pub(super) fn validate(state: &State, event: &Event) -> RuleResult {
         Kind::StartedElection { reason, .. } if reason != ElectionReason::TimeoutNow => {
             check_expired(state, id, at)
         }
+        // The node declines to vote or to campaign, and reports how much of the period is left.
         Kind::RefusedVote {
             reason: VoteRefusal::Silent { left, .. },
             ..

@@ -92,6 +92,8 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
             removed,
         } => truncated(state, id, at, mine, theirs, removed),
         Kind::Matched { peer, to } => matched(state, id, peer, to),
+        // Both report a new nextIndex: after a rejection, or when the follower's replication state
+        // (probe, replicate or snapshot) changes.
         Kind::Backtracked { peer, next, .. } | Kind::ChangedPace { peer, next, .. } => {
             next_index(state, id, peer, next)
         }
@@ -265,6 +267,7 @@ fn matched(state: &mut State, id: NodeId, peer: NodeId, to: Index) -> RuleResult
     if state.nodes.get(&peer).is_some_and(|node| node.term == term) {
         state.record_ack_bound(peer);
     }
+    // The highest index that the peer could have acknowledged to this term's leader.
     let ack_bound = state
         .ack_bounds
         .get(&(term, peer))

@@ -44,6 +44,7 @@ pub(super) fn corruption_found(state: &mut State, id: NodeId, suspicion: Suspici
 
 /// Checks that a suspect node does not vote, campaign or take part in a quorum read.
 pub(super) fn check_abstains(state: &State, id: NodeId, kind: &Kind) -> RuleResult {
+    // `ToldMark` is a response to a quorum read, with the node's last log index.
     let participates = match kind {
         Kind::GrantedVote { .. }
         | Kind::StartedPreVote { .. }
@@ -62,10 +63,11 @@ pub(super) fn check_abstains(state: &State, id: NodeId, kind: &Kind) -> RuleResu
     })
 }
 
-/// Checks events of suspect nodes and their leaders.
+/// Checks events of suspect nodes, which have lost entries to corruption, and of their leaders.
 pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult {
     match *kind {
         Kind::Trusted { reason, durable } => trusted(state, id, reason, durable),
+        // The election timer fired, and the node did not campaign.
         Kind::ElectionForgone { .. } => {
             let suspect = state.node(id).suspect.is_some();
             require(suspect, ABSTAINS, || "the node is not suspect".to_string())

@@ -163,6 +163,7 @@ fn rejected(
     reason: VoteRefusal,
 ) -> RuleResult {
     let node = state.node(id);
+    // `theirs` is the candidate's term or last entry, and `mine` is the voter's.
     let is_valid = match reason {
         VoteRefusal::LeaderAlive { leader, .. } => {
             let leader_state = state.leader_states.get(&node.term);

@@ -4,6 +4,7 @@ use raftwerk_lab::linear::{Limit, Outcome, Recorder, Verdict, check};
 use raftwerk_sim::{Action, Op, Setup, World};
 use raftwerk_wire::client::ReadMode;
 
+/// Also requires enough operations, some with an unknown outcome, so that the test is not vacuous.
 #[test]
 fn random_histories_are_linearizable() {
     let mut operations = 0;
@@ -54,6 +55,7 @@ fn execute(world: &mut World, recorder: &mut Recorder, op: Op) {
     }
 }
 
+/// All nodes restart and lose an acknowledged write, so the following read finds nothing.
 #[test]
 fn a_write_lost_by_lying_disks_is_detected() {
     let mut setup = Setup::playground(3, 11);

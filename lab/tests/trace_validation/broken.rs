@@ -18,6 +18,13 @@ use raftwerk_core::{Index, LogId, NodeId, ReadPath, Round, Span, Suspicion, Term
 use raftwerk_lab::trace_validation::{Machine, rules};
 use std::collections::BTreeSet;
 
+// Node IDs.
+const S1: u64 = 1;
+const S2: u64 = 2;
+const S3: u64 = 3;
+/// A node that never starts.
+const S9: u64 = 9;
+
 /// These Raft guarantees follow from the other rules (P5.4.3). A trace that violates one of them also
 /// violates another rule, which is reported instead.
 const IMPLIED: [&str; 2] = [
@@ -49,37 +56,37 @@ impl TraceBuilder {
             now,
         };
         trace.assert_rejects(
-            1,
-            0,
+            S1,
+            Term(0),
             timed_out(),
             "only a running node that is not fenced emits events",
         );
         trace.assert_rejects(
-            1,
-            3,
+            S1,
+            Term(3),
             booted(3, None, log_id(0, 1)),
             "a new node has no term, no vote, and at most the initial",
         );
-        (1..=3).for_each(|node| trace.accept(node, 0, booted(0, None, log_id(0, 1))));
+        (1..=3).for_each(|node| trace.accept(node, Term(0), booted(0, None, log_id(0, 1))));
         trace
     }
 
     /// Appends an event that must be accepted.
-    fn accept(&mut self, node: u64, term: u64, kind: Kind) {
+    fn accept(&mut self, node: u64, term: Term, kind: Kind) {
         if let Err(rejection) = self.machine.accept(&self.event(node, term, kind)) {
             panic!("{rejection}");
         }
     }
 
-    fn event(&self, node: u64, term: u64, kind: Kind) -> Event {
+    fn event(&self, node: u64, term: Term, kind: Kind) -> Event {
         Event {
             at: self.now,
-            ..event(node, term, kind)
+            ..event(node, term.0, kind)
         }
     }
 
     /// Asserts that an event would violate `rule`, without appending it.
-    fn assert_rejects(&mut self, node: u64, term: u64, kind: Kind, rule: &str) {
+    fn assert_rejects(&mut self, node: u64, term: Term, kind: Kind, rule: &str) {
         let event = self.event(node, term, kind);
         match self.machine.clone().accept(&event) {
             Err(rejection) => {
@@ -97,30 +104,34 @@ impl TraceBuilder {
             .machine
             .node_state(NodeId(voter))
             .expect("the voter has started");
-        self.accept(node, term, started_election(last));
-        self.accept(node, term, released(Held::OwnVote));
-        self.accept(node, term, counted_vote(node, 1));
+        self.accept(node, Term(term), started_election(last));
+        self.accept(node, Term(term), released(Held::OwnVote));
+        self.accept(node, Term(term), counted_vote(node, 1));
         self.accept(
             voter,
-            term,
+            Term(term),
             saw_higher_term(before.role, node, before.term.0, term),
         );
-        self.accept(voter, term, granted(node, term, last, voter_last));
-        self.accept(voter, term, released(Held::Vote(NodeId(node))));
-        self.accept(node, term, counted_vote(voter, 2));
+        self.accept(voter, Term(term), granted(node, term, last, voter_last));
+        self.accept(voter, Term(term), released(Held::Vote(NodeId(node))));
+        self.accept(node, Term(term), counted_vote(voter, 2));
     }
 
     /// S1 leads term 1, and its no-op entry is on the disks of S1 and S2 and committed by S1.
     fn with_leader() -> TraceBuilder {
         let mut trace = TraceBuilder::new();
-        trace.campaign(1, 1, 2, log_id(0, 1), log_id(0, 1));
-        trace.accept(1, 1, became_leader(&[1, 2]));
-        trace.accept(1, 1, Kind::AppendedNoop { id: log_id(1, 2) });
-        trace.accept(1, 1, persisted(2));
-        trace.accept(2, 1, accepted(1, log_id(0, 1), 2, 1));
-        trace.accept(2, 1, persisted(2));
-        trace.accept(1, 1, matched(2, 2));
-        trace.accept(1, 1, committed_by_quorum(0, 2, &[(1, 2), (2, 2), (3, 0)]));
+        trace.campaign(S1, 1, S2, log_id(0, 1), log_id(0, 1));
+        trace.accept(S1, Term(1), became_leader(&[S1, S2]));
+        trace.accept(S1, Term(1), Kind::AppendedNoop { id: log_id(1, 2) });
+        trace.accept(S1, Term(1), persisted(2));
+        trace.accept(S2, Term(1), accepted(S1, log_id(0, 1), 2, 1));
+        trace.accept(S2, Term(1), persisted(2));
+        trace.accept(S1, Term(1), matched(S2, 2));
+        trace.accept(
+            S1,
+            Term(1),
+            committed_by_quorum(0, 2, &[(S1, 2), (S2, 2), (S3, 0)]),
+        );
         trace
     }
 }

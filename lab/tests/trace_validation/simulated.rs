@@ -116,6 +116,7 @@ fn quiet_periods_are_respected() {
     );
 }
 
+/// The leader's disk loses an entry that it reported as synced. The restart event must be rejected.
 #[test]
 fn restart_without_synced_entries_is_rejected() {
     for nodes in [1, 3, 5] {

@@ -28,6 +28,7 @@ pub fn control(
         (0..seeds).filter_map(run_seed).collect::<Vec<_>>()
     });
     let failures = failures.concat();
+    // `courses` is the released JSON name for profiles.
     let summary = json!({
         "courses": profiles.len(),
         "seeds": seeds,

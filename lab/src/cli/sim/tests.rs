@@ -49,6 +49,7 @@ fn links(lines: &[String]) -> Vec<Run> {
         .collect()
 }
 
+/// Each failing seed gets a replay command, and a link that replays to the same violation.
 #[test]
 fn every_failure_has_a_link_and_the_first_is_shrunk() {
     let (total, lines) = run(&LYING, "8");
@@ -74,6 +75,7 @@ fn every_failure_has_a_link_and_the_first_is_shrunk() {
     }
 }
 
+/// Of 13 failing seeds, ten are described. Their links record no violation, because a replay has none.
 #[test]
 fn unreproducible_failures_are_linked_up_to_the_limit() {
     let (total, lines) = run(&PANICKING, "13");
@@ -122,6 +124,7 @@ impl Plugin for NeedsFirstNode {
     }
 }
 
+/// Only the crash of node 1 causes the failure, so the saved script must drop the other crash.
 #[test]
 fn failing_script_is_shrunk_into_a_new_file() {
     static PLUGINS: &[PluginEntry] = &[plugin("first-node", |_| Box::new(NeedsFirstNode))];

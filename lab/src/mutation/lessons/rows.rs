@@ -25,7 +25,8 @@ macro_rules! row {
     };
 }
 
-/// In the order of the web UI's cards.
+/// In the order of the web UI's cards. Each row has the lesson's number, its mutant, the checks that
+/// it is about, every failing check with its event number, and an explanation.
 pub(super) const ROWS: [Row; 14] = [
     row!(
         1,

@@ -41,6 +41,7 @@ pub(super) fn late_response(world: &mut World) {
     hold_messages(world, link, is_response);
     run_until(world, 500_000, |world| world.committed() > before);
     hold_messages(world, link, is_response);
+    // Corrupt the follower's last record, which it detects when it restarts.
     act(world, Action::CorruptRecord { node, before: 0 });
     act(world, Action::Crash(node));
     act(world, Action::Restart(node));
@@ -164,6 +165,7 @@ fn await_first_write(world: &mut World) -> Option<(u64, u64)> {
     Some((leader, node))
 }
 
+/// Whether the leader has learned that this follower's log is corrupt.
 fn knows_of_corruption(world: &World, leader: u64, node: u64) -> bool {
     world.raft(leader).is_some_and(|raft| {
         let peers = raft.view().peers();

@@ -7,178 +7,178 @@ use super::*;
 pub fn elections() -> BTreeSet<&'static str> {
     let mut trace = TraceBuilder::new();
     // Before any campaign. Each call takes a node, its term, an event and the rule that it breaks.
-    trace.assert_rejects(1, 1, timed_out(), "currentTerm only increases");
+    trace.assert_rejects(S1, Term(1), timed_out(), "currentTerm only increases");
     trace.assert_rejects(
-        1,
-        2,
+        S1,
+        Term(2),
         started_election(log_id(0, 1)),
         "currentTerm only increases",
     );
     trace.assert_rejects(
-        1,
-        1,
+        S1,
+        Term(1),
         started_election(log_id(0, 2)),
         "a campaign advertises the candidate's last log entry",
     );
     trace.assert_rejects(
-        2,
-        1,
-        saw_higher_term(Role::Follower, 1, 0, 1),
+        S2,
+        Term(1),
+        saw_higher_term(Role::Follower, S1, 0, 1),
         "a node sends only terms that it has reached",
     );
     // S1 runs a pre-vote, which it has not won yet.
     let last = log_id(0, 1);
     let proposed = Term(2);
     trace.assert_rejects(
-        1,
-        0,
+        S1,
+        Term(0),
         Kind::StartedPreVote { proposed, last },
         "a pre-vote proposes the next term",
     );
     let proposed = Term(1);
-    trace.accept(1, 0, Kind::StartedPreVote { proposed, last });
+    trace.accept(S1, Term(0), Kind::StartedPreVote { proposed, last });
     let after = |reason| started_election_for(reason, last);
     trace.assert_rejects(
-        1,
-        1,
+        S1,
+        Term(1),
         after(ElectionReason::PreVoteWon),
         "a campaign after a pre-vote needs a majority of pre-votes",
     );
     trace.assert_rejects(
-        1,
-        1,
+        S1,
+        Term(1),
         after(ElectionReason::TimeoutNow),
         "a node campaigns immediately only after a TimeoutNow for the same log",
     );
     // S1 is a candidate in term 1, but its own vote is not on disk yet.
-    trace.accept(1, 1, started_election(last));
+    trace.accept(S1, Term(1), started_election(last));
     let assert_s1_rejects =
-        |kind, rule: &str, trace: &mut TraceBuilder| trace.assert_rejects(1, 1, kind, rule);
+        |kind, rule: &str, trace: &mut TraceBuilder| trace.assert_rejects(S1, Term(1), kind, rule);
     assert_s1_rejects(
-        counted_vote(1, 1),
+        counted_vote(S1, 1),
         "a counted vote was granted, and was on disk before it was sent",
         &mut trace,
     );
     assert_s1_rejects(
-        became_leader(&[1, 2]),
+        became_leader(&[S1, S2]),
         "a leader was a candidate whose own vote is on disk",
         &mut trace,
     );
     trace.assert_rejects(
-        2,
-        1,
-        granted(1, 1, last, last),
+        S2,
+        Term(1),
+        granted(S1, 1, last, last),
         "currentTerm only increases",
     );
     // S2 has moved to term 1, but S1 has not sent RequestVote yet.
-    trace.accept(2, 1, saw_higher_term(Role::Follower, 1, 0, 1));
+    trace.accept(S2, Term(1), saw_higher_term(Role::Follower, S1, 0, 1));
     trace.assert_rejects(
-        2,
-        1,
-        granted(1, 1, last, last),
+        S2,
+        Term(1),
+        granted(S1, 1, last, last),
         "a vote responds to a request from that candidate with that log",
     );
     // S1 has sent RequestVote. S2 must not grant it for another term, or after a wrong log
     // comparison.
-    trace.accept(1, 1, released(Held::OwnVote));
+    trace.accept(S1, Term(1), released(Held::OwnVote));
     trace.assert_rejects(
-        2,
-        1,
-        granted(1, 2, last, last),
+        S2,
+        Term(1),
+        granted(S1, 2, last, last),
         "a vote is for the voter's current term",
     );
     trace.assert_rejects(
-        2,
-        1,
-        granted(1, 1, last, log_id(0, 2)),
+        S2,
+        Term(1),
+        granted(S1, 1, last, log_id(0, 2)),
         "a vote compares the voter's real last log entry",
     );
     trace.assert_rejects(
-        2,
-        1,
-        granted(1, 1, log_id(0, 0), last),
+        S2,
+        Term(1),
+        granted(S1, 1, log_id(0, 0), last),
         "a vote goes only to a candidate whose log is at least as up-",
     );
     // S2 has granted its vote, but not sent it yet.
-    trace.accept(2, 1, granted(1, 1, last, last));
+    trace.accept(S2, Term(1), granted(S1, 1, last, last));
     assert_s1_rejects(
-        counted_vote(2, 1),
+        counted_vote(S2, 1),
         "a counted vote was granted, and was on disk before it was sent",
         &mut trace,
     );
     let vote = |to: u64| released(Held::Vote(NodeId(to)));
     trace.assert_rejects(
-        2,
-        1,
-        vote(3),
+        S2,
+        Term(1),
+        vote(S3),
         "a vote that is held for the disk or sent equals votedFor",
     );
     // S2's vote is on disk and sent, so it must survive a crash.
-    trace.accept(2, 1, vote(1));
+    trace.accept(S2, Term(1), vote(S1));
     trace.assert_rejects(
-        2,
-        1,
+        S2,
+        Term(1),
         booted(1, None, last),
         "term and vote survive a crash once another node relies on them",
     );
     trace.assert_rejects(
-        2,
-        1,
+        S2,
+        Term(1),
         booted(1, Some(1), log_id(0, 0)),
         "the log reported as durable",
     );
     trace.assert_rejects(
-        2,
-        1,
-        counted_vote(1, 1),
+        S2,
+        Term(1),
+        counted_vote(S1, 1),
         "only a candidate counts votes, and only a pre-candidate counts pre-votes",
     );
     // S1 has counted only its own vote. It must not miscount the next one, or win with one vote.
-    trace.accept(1, 1, counted_vote(1, 1));
+    trace.accept(S1, Term(1), counted_vote(S1, 1));
     assert_s1_rejects(
-        counted_vote(2, 1),
+        counted_vote(S2, 1),
         "only voters are counted, each once, and a majority is more than half",
         &mut trace,
     );
     assert_s1_rejects(
-        became_leader(&[1]),
+        became_leader(&[S1]),
         "a leader has the votes of a majority",
         &mut trace,
     );
     // S1 has a majority, and S3 campaigns in the same term.
-    trace.accept(1, 1, counted_vote(2, 2));
-    trace.accept(3, 1, started_election(last));
-    trace.accept(3, 1, released(Held::OwnVote));
+    trace.accept(S1, Term(1), counted_vote(S2, 2));
+    trace.accept(S3, Term(1), started_election(last));
+    trace.accept(S3, Term(1), released(Held::OwnVote));
     trace.assert_rejects(
-        2,
-        1,
-        granted(3, 1, last, last),
+        S2,
+        Term(1),
+        granted(S3, 1, last, last),
         "a node votes for at most one candidate in a term",
     );
-    let voted = |node| refused_vote(3, 1, VoteRefusal::VotedFor(NodeId(node)));
+    let voted = |node| refused_vote(S3, 1, VoteRefusal::VotedFor(NodeId(node)));
     trace.assert_rejects(
-        2,
-        1,
-        voted(2),
+        S2,
+        Term(1),
+        voted(S2),
         "a vote is rejected only for a reason that is true",
     );
-    trace.accept(2, 1, voted(1));
+    trace.accept(S2, Term(1), voted(S1));
     let leader = NodeId(1);
     trace.assert_rejects(
-        2,
-        1,
+        S2,
+        Term(1),
         Kind::FoundLeader { leader },
         "a node follows only the leader of its term",
     );
     // S1 is the leader.
-    trace.accept(1, 1, became_leader(&[1, 2]));
+    trace.accept(S1, Term(1), became_leader(&[S1, S2]));
     trace.assert_rejects(
-        3,
-        1,
+        S3,
+        Term(1),
         Kind::FoundLeader { leader },
         "a role change starts from the node's current role",
     );
-    trace.assert_rejects(1, 1, timed_out(), "a leader does not campaign");
+    trace.assert_rejects(S1, Term(1), timed_out(), "a leader does not campaign");
     let was = Role::Leader;
     let reason = FollowerReason::VoteLost;
     assert_s1_rejects(

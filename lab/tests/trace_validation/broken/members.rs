@@ -8,84 +8,84 @@ pub fn members_and_transfer() -> BTreeSet<&'static str> {
     let mut trace = TraceBuilder::with_leader();
     // S1 leads, and no transfer is in progress.
     trace.assert_rejects(
-        2,
-        1,
-        sent_timeout_now(3, log_id(1, 2)),
+        S2,
+        Term(1),
+        sent_timeout_now(S3, log_id(1, 2)),
         "the target of TimeoutNow has the full log, all of which is committed",
     );
     trace.assert_rejects(
-        2,
-        1,
-        transfer_started(3),
+        S2,
+        Term(1),
+        transfer_started(S3),
         "only a leader changes the membership or transfers leadership",
     );
     trace.assert_rejects(
-        1,
-        1,
-        transfer_started(1),
+        S1,
+        Term(1),
+        transfer_started(S1),
         "leadership transfers to one voter at a time",
     );
     trace.assert_rejects(
-        1,
-        1,
-        sent_timeout_now(2, log_id(1, 2)),
+        S1,
+        Term(1),
+        sent_timeout_now(S2, log_id(1, 2)),
         "leadership transfers to one voter at a time",
     );
     // S1 transfers leadership to S2.
-    trace.accept(1, 1, transfer_started(2));
+    trace.accept(S1, Term(1), transfer_started(S2));
     trace.assert_rejects(
-        1,
-        1,
+        S1,
+        Term(1),
         command(log_id(1, 3)),
         "a leader accepts no commands during a leadership transfer",
     );
-    trace.accept(1, 1, sent_timeout_now(2, log_id(1, 2)));
+    trace.accept(S1, Term(1), sent_timeout_now(S2, log_id(1, 2)));
     // Start over, and let S1 append a membership entry.
     let mut trace = TraceBuilder {
         tested: trace.tested,
         ..TraceBuilder::with_leader()
     };
     let id = log_id(1, 3);
-    trace.accept(1, 1, appended(id, Step::Direct));
+    trace.accept(S1, Term(1), appended(id, Step::Direct));
     trace.assert_rejects(
-        1,
-        1,
+        S1,
+        Term(1),
         membership_activated(id, voters(&[4, 5])),
         "majorities before and after a change",
     );
     trace.assert_rejects(
-        1,
-        1,
+        S1,
+        Term(1),
         membership_activated(log_id(1, 4), voters(&[1, 2])),
         "the newest membership in the log",
     );
     // The entry removes S3, and is not committed yet.
-    trace.accept(1, 1, membership_activated(id, voters(&[1, 2])));
+    trace.accept(S1, Term(1), membership_activated(id, voters(&[1, 2])));
     trace.assert_rejects(
-        1,
-        1,
+        S1,
+        Term(1),
         appended(log_id(1, 4), Step::Direct),
         "a membership change starts only after the previous one and",
     );
     trace.assert_rejects(
-        1,
-        1,
+        S1,
+        Term(1),
         Kind::MembershipCommitted { id },
         "a membership is committed with its entry",
     );
     // S3 accepts the entry and learns that its removal is committed, but campaigns anyway.
-    trace.accept(3, 1, saw_higher_term(Role::Follower, 1, 0, 1));
-    trace.accept(3, 1, accepted(1, log_id(0, 1), 3, 2));
-    trace.accept(1, 1, persisted(3));
-    trace.accept(2, 1, accepted(1, log_id(1, 2), 3, 1));
-    trace.accept(2, 1, persisted(3));
-    trace.accept(1, 1, matched(2, 3));
-    trace.accept(1, 1, committed_by_quorum(2, 3, &[(1, 3), (2, 3)]));
-    trace.accept(1, 1, Kind::MembershipCommitted { id });
-    trace.accept(3, 1, committed_by_leader(0, 3, 1));
+    trace.accept(S3, Term(1), saw_higher_term(Role::Follower, S1, 0, 1));
+    trace.accept(S3, Term(1), accepted(S1, log_id(0, 1), 3, 2));
+    trace.accept(S1, Term(1), persisted(3));
+    trace.accept(S2, Term(1), accepted(S1, log_id(1, 2), 3, 1));
+    trace.accept(S2, Term(1), persisted(3));
+    trace.accept(S1, Term(1), matched(S2, 3));
+    trace.accept(S1, Term(1), committed_by_quorum(2, 3, &[(S1, 3), (S2, 3)]));
+    trace.accept(S1, Term(1), Kind::MembershipCommitted { id });
+    trace.accept(S3, Term(1), committed_by_leader(0, 3, S1));
     trace.assert_rejects(
-        3,
-        2,
+        S3,
+        Term(2),
         started_election(log_id(1, 3)),
         "only a voter campaigns",
     );

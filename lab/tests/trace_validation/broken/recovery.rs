@@ -7,63 +7,63 @@ pub fn snapshots() -> BTreeSet<&'static str> {
     let mut trace = TraceBuilder::with_leader();
     let taken = |last| Kind::SnapshotTaken { last, bytes: 1 };
     trace.assert_rejects(
-        1,
-        1,
+        S1,
+        Term(1),
         taken(log_id(1, 2)),
         "a snapshot covers only applied entries",
     );
-    trace.accept(1, 1, applying(1, 2));
-    trace.accept(1, 1, taken(log_id(1, 2)));
+    trace.accept(S1, Term(1), applying(1, 2));
+    trace.accept(S1, Term(1), taken(log_id(1, 2)));
     let sent = |last| Kind::SnapshotSent {
         peer: NodeId(3),
         last,
         first: Index(3),
     };
     trace.assert_rejects(
-        1,
-        1,
+        S1,
+        Term(1),
         sent(log_id(0, 1)),
         "only a leader sends a snapshot, and only one that it has",
     );
-    trace.accept(1, 1, sent(log_id(1, 2)));
+    trace.accept(S1, Term(1), sent(log_id(1, 2)));
     // S3 has only the initial entry, so it needs the snapshot.
-    trace.accept(3, 1, saw_higher_term(Role::Follower, 1, 0, 1));
+    trace.accept(S3, Term(1), saw_higher_term(Role::Follower, S1, 0, 1));
     let ignored = |last, reason| Kind::SnapshotIgnored { last, why: reason };
     let in_log = ignored(log_id(1, 2), SnapshotUseless::InLog);
     trace.assert_rejects(
-        3,
-        1,
+        S3,
+        Term(1),
         in_log,
         "a snapshot is ignored only if the node already has its content",
     );
     trace.assert_rejects(
-        3,
-        1,
+        S3,
+        Term(1),
         installing(log_id(1, 3), log_id(0, 1)),
         "a received snapshot covers only committed entries",
     );
     trace.assert_rejects(
-        2,
-        1,
+        S2,
+        Term(1),
         installing(log_id(1, 2), log_id(1, 2)),
         "a snapshot replaces only a log that ends before it or conflicts with it",
     );
     // S3 replaces its log, but the snapshot is not on disk yet.
-    trace.accept(3, 1, installing(log_id(1, 2), log_id(0, 1)));
+    trace.accept(S3, Term(1), installing(log_id(1, 2), log_id(0, 1)));
     let installed = Kind::SnapshotInstalled { last: log_id(1, 2) };
     trace.assert_rejects(
-        3,
-        1,
+        S3,
+        Term(1),
         installed.clone(),
         "the state machine loads a snapshot only after it has",
     );
-    trace.accept(3, 1, persisted(2));
-    trace.accept(3, 1, installed);
+    trace.accept(S3, Term(1), persisted(2));
+    trace.accept(S3, Term(1), installed);
     // S1 restarts. It must start with its snapshot, or with nothing committed.
-    trace.accept(1, 1, booted(1, Some(1), log_id(1, 2)));
+    trace.accept(S1, Term(1), booted(1, Some(1), log_id(1, 2)));
     trace.assert_rejects(
-        1,
-        1,
+        S1,
+        Term(1),
         applying(2, 2),
         "a node starts with commitIndex at 0, or at the end of its snapshot",
     );
@@ -73,6 +73,8 @@ pub fn snapshots() -> BTreeSet<&'static str> {
 /// S2 loses the no-op entry, which is committed because it is on the disks of S1 and S2.
 pub fn corruption() -> BTreeSet<&'static str> {
     let mut trace = TraceBuilder::with_leader();
+    // A node with a corrupt log is suspect: it may have acknowledged entries `from..=to` and lost
+    // them. It is trusted again once it has them back.
     let suspicion = |to: u64| Suspicion {
         from: Index(2),
         to: Some(Index(to)),
@@ -88,20 +90,20 @@ pub fn corruption() -> BTreeSet<&'static str> {
     };
     // S9 has never started, so it has no disk.
     trace.assert_rejects(
-        9,
-        1,
+        S9,
+        Term(1),
         corruption_found(2),
         "corruption is detected at startup, by a node that has a disk",
     );
-    trace.accept(2, 1, corruption_found(2));
-    trace.accept(2, 1, booted(1, Some(1), log_id(0, 1)));
+    trace.accept(S2, Term(1), corruption_found(2));
+    trace.accept(S2, Term(1), booted(1, Some(1), log_id(0, 1)));
     trace.assert_rejects(
-        1,
-        1,
-        peer_suspect(3),
+        S1,
+        Term(1),
+        peer_suspect(S3),
         "a leader restarts replication only with a peer whose log was corrupt",
     );
-    trace.accept(1, 1, peer_suspect(2));
+    trace.accept(S1, Term(1), peer_suspect(S2));
     let trusted = |reason, durable| Kind::Trusted {
         reason,
         durable: Index(durable),
@@ -109,26 +111,26 @@ pub fn corruption() -> BTreeSet<&'static str> {
     let covered = |to, durable| trusted(TrustReason::Covered { to: Index(to) }, durable);
     let trust_rule = "a suspect node is trusted once its disk matches a leader's";
     // S2 is not trusted again until the lost entry is back on its disk.
-    trace.assert_rejects(2, 1, covered(1, 1), trust_rule);
-    trace.accept(2, 1, accepted(1, log_id(0, 1), 2, 1));
-    trace.assert_rejects(2, 1, covered(2, 2), trust_rule);
-    trace.accept(2, 1, persisted(2));
+    trace.assert_rejects(S2, Term(1), covered(1, 1), trust_rule);
+    trace.accept(S2, Term(1), accepted(S1, log_id(0, 1), 2, 1));
+    trace.assert_rejects(S2, Term(1), covered(2, 2), trust_rule);
+    trace.accept(S2, Term(1), persisted(2));
     trace.assert_rejects(
-        2,
-        1,
+        S2,
+        Term(1),
         trusted(TrustReason::NewerTerm { since: Term(0) }, 2),
         trust_rule,
     );
     trace.assert_rejects(
-        2,
-        1,
+        S2,
+        Term(1),
         trusted(TrustReason::NewerTerm { since: Term(1) }, 2),
         trust_rule,
     );
     let abstain_rule = "a node that lost part of its log";
-    trace.assert_rejects(2, 2, started_election(log_id(1, 2)), abstain_rule);
-    trace.accept(2, 1, covered(2, 2));
-    trace.accept(2, 2, started_election(log_id(1, 2)));
+    trace.assert_rejects(S2, Term(2), started_election(log_id(1, 2)), abstain_rule);
+    trace.accept(S2, Term(1), covered(2, 2));
+    trace.accept(S2, Term(2), started_election(log_id(1, 2)));
     trace.tested
 }
 
@@ -142,37 +144,37 @@ pub fn quiet_period() -> BTreeSet<&'static str> {
     let pre_vote = |proposed| Kind::StartedPreVote { proposed, last };
     // The nodes have just started, so they are in their quiet period.
     trace.now = Time(50);
-    trace.assert_rejects(1, 0, pre_vote(proposed), quiet_rule);
-    trace.assert_rejects(1, 1, started_election(last), quiet_rule);
+    trace.assert_rejects(S1, Term(0), pre_vote(proposed), quiet_rule);
+    trace.assert_rejects(S1, Term(1), started_election(last), quiet_rule);
     // A vote rejection that reports `left` microseconds of quiet period. At time 50, at least 50
     // and at most 100 remain.
     let reject_as_quiet = |left: u64| {
         let reason = Silence::Started;
         let left = Span(left);
-        refused_vote(3, 1, VoteRefusal::Silent { why: reason, left })
+        refused_vote(S3, 1, VoteRefusal::Silent { why: reason, left })
     };
     let duration_rule = "a quiet period follows a promise, and lasts at most an election timeout";
     for left in [0, 49, 101] {
-        trace.assert_rejects(2, 0, reject_as_quiet(left), duration_rule);
+        trace.assert_rejects(S2, Term(0), reject_as_quiet(left), duration_rule);
     }
-    trace.accept(2, 0, reject_as_quiet(50));
+    trace.accept(S2, Term(0), reject_as_quiet(50));
     trace.now = Time(100);
-    trace.assert_rejects(2, 0, reject_as_quiet(0), duration_rule);
-    trace.campaign(1, 1, 2, last, last);
+    trace.assert_rejects(S2, Term(0), reject_as_quiet(0), duration_rule);
+    trace.campaign(S1, 1, S2, last, last);
     // S2 has voted for S1; S3, which has not, campaigns.
     trace.now = Time(150);
-    trace.accept(3, 1, started_election(last));
-    trace.accept(3, 2, started_election(last));
-    trace.accept(3, 2, released(Held::OwnVote));
+    trace.accept(S3, Term(1), started_election(last));
+    trace.accept(S3, Term(2), started_election(last));
+    trace.accept(S3, Term(2), released(Held::OwnVote));
     let mut later = trace.clone();
     for trace in [&mut trace, &mut later] {
-        trace.accept(2, 1, granted(1, 1, last, last));
-        trace.assert_rejects(2, 1, pre_vote(Term(2)), quiet_rule);
-        trace.accept(2, 2, saw_higher_term(Role::Follower, 3, 1, 2));
-        trace.assert_rejects(2, 2, granted(3, 2, last, last), quiet_rule);
+        trace.accept(S2, Term(1), granted(S1, 1, last, last));
+        trace.assert_rejects(S2, Term(1), pre_vote(Term(2)), quiet_rule);
+        trace.accept(S2, Term(2), saw_higher_term(Role::Follower, S3, 1, 2));
+        trace.assert_rejects(S2, Term(2), granted(S3, 2, last, last), quiet_rule);
     }
     later.now = Time(250);
-    later.accept(2, 2, granted(3, 2, last, last));
+    later.accept(S2, Term(2), granted(S3, 2, last, last));
     // S1 leads, then transfers leadership to S2. Both followers are in their quiet period, but S2 may
     // campaign and S3 may vote for it.
     let mut trace = TraceBuilder {
@@ -180,30 +182,34 @@ pub fn quiet_period() -> BTreeSet<&'static str> {
         ..TraceBuilder::of(Machine::new(&voters(&[1, 2, 3])).with_quiet_period(Some(Span(100))))
     };
     trace.now = Time(100);
-    trace.campaign(1, 1, 2, last, last);
-    trace.accept(1, 1, became_leader(&[1, 2]));
-    trace.accept(1, 1, Kind::AppendedNoop { id: log_id(1, 2) });
-    trace.accept(1, 1, persisted(2));
+    trace.campaign(S1, 1, S2, last, last);
+    trace.accept(S1, Term(1), became_leader(&[S1, S2]));
+    trace.accept(S1, Term(1), Kind::AppendedNoop { id: log_id(1, 2) });
+    trace.accept(S1, Term(1), persisted(2));
     trace.now = Time(180);
-    trace.accept(2, 1, accepted(1, last, 2, 1));
-    trace.accept(2, 1, persisted(2));
-    trace.accept(3, 1, saw_higher_term(Role::Follower, 1, 0, 1));
+    trace.accept(S2, Term(1), accepted(S1, last, 2, 1));
+    trace.accept(S2, Term(1), persisted(2));
+    trace.accept(S3, Term(1), saw_higher_term(Role::Follower, S1, 0, 1));
     let leader = NodeId(1);
-    trace.accept(3, 1, Kind::FoundLeader { leader });
+    trace.accept(S3, Term(1), Kind::FoundLeader { leader });
     trace.now = Time(250);
-    trace.assert_rejects(2, 2, started_election(log_id(1, 2)), quiet_rule);
-    trace.assert_rejects(3, 1, pre_vote(Term(2)), quiet_rule);
-    trace.accept(1, 1, matched(2, 2));
-    trace.accept(1, 1, committed_by_quorum(0, 2, &[(1, 2), (2, 2), (3, 0)]));
-    trace.accept(1, 1, transfer_started(2));
-    trace.accept(1, 1, sent_timeout_now(2, log_id(1, 2)));
+    trace.assert_rejects(S2, Term(2), started_election(log_id(1, 2)), quiet_rule);
+    trace.assert_rejects(S3, Term(1), pre_vote(Term(2)), quiet_rule);
+    trace.accept(S1, Term(1), matched(S2, 2));
     trace.accept(
-        2,
-        2,
+        S1,
+        Term(1),
+        committed_by_quorum(0, 2, &[(S1, 2), (S2, 2), (S3, 0)]),
+    );
+    trace.accept(S1, Term(1), transfer_started(S2));
+    trace.accept(S1, Term(1), sent_timeout_now(S2, log_id(1, 2)));
+    trace.accept(
+        S2,
+        Term(2),
         started_election_for(ElectionReason::TimeoutNow, log_id(1, 2)),
     );
-    trace.accept(2, 2, released(Held::OwnVote));
-    trace.accept(3, 2, saw_higher_term(Role::Follower, 2, 1, 2));
-    trace.accept(3, 2, granted(2, 2, log_id(1, 2), last));
+    trace.accept(S2, Term(2), released(Held::OwnVote));
+    trace.accept(S3, Term(2), saw_higher_term(Role::Follower, S2, 1, 2));
+    trace.accept(S3, Term(2), granted(S2, 2, log_id(1, 2), last));
     trace.tested
 }

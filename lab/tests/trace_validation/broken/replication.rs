@@ -6,58 +6,58 @@ use super::*;
 /// Returns the rules that were tested.
 pub fn replication() -> BTreeSet<&'static str> {
     let mut trace = TraceBuilder::new();
-    trace.campaign(1, 1, 2, log_id(0, 1), log_id(0, 1));
-    trace.accept(1, 1, became_leader(&[1, 2]));
+    trace.campaign(S1, 1, S2, log_id(0, 1), log_id(0, 1));
+    trace.accept(S1, Term(1), became_leader(&[S1, S2]));
     // S1 leads term 1, and has not appended its no-op entry yet.
     trace.assert_rejects(
-        2,
-        1,
+        S2,
+        Term(1),
         Kind::AppendedNoop { id: log_id(1, 2) },
         "the first entry of a term is a no-op",
     );
     trace.assert_rejects(
-        2,
-        1,
+        S2,
+        Term(1),
         command(log_id(1, 2)),
         "only the leader of the term creates entries",
     );
     trace.assert_rejects(
-        1,
-        1,
+        S1,
+        Term(1),
         command(log_id(1, 2)),
         "the first entry of a term is a no-op",
     );
     trace.assert_rejects(
-        1,
-        1,
+        S1,
+        Term(1),
         Kind::AppendedNoop { id: log_id(1, 3) },
         "a leader appends entries of its current term at the end of its log",
     );
-    trace.accept(1, 1, Kind::AppendedNoop { id: log_id(1, 2) });
+    trace.accept(S1, Term(1), Kind::AppendedNoop { id: log_id(1, 2) });
     trace.assert_rejects(
-        1,
-        1,
+        S1,
+        Term(1),
         persisted(3),
         "the durable index stays within the log, and decreases only by truncation",
     );
-    trace.accept(1, 1, persisted(2));
+    trace.accept(S1, Term(1), persisted(2));
     // The no-op entry is on S1's disk, and S2 has not received it yet.
     trace.assert_rejects(
-        2,
-        1,
-        accepted(3, log_id(0, 1), 2, 1),
+        S2,
+        Term(1),
+        accepted(S3, log_id(0, 1), 2, 1),
         "only a follower accepts entries, and only from the leader of its term",
     );
     trace.assert_rejects(
-        2,
-        1,
-        accepted(1, log_id(1, 2), 2, 0),
+        S2,
+        Term(1),
+        accepted(S1, log_id(1, 2), 2, 0),
         "entries are accepted only if prevLogIndex and prevLogTerm match",
     );
     trace.assert_rejects(
-        2,
-        1,
-        accepted(1, log_id(0, 1), 3, 2),
+        S2,
+        Term(1),
+        accepted(S1, log_id(0, 1), 3, 2),
         "after accepting entries, the log matches the leader's up to",
     );
     let ack = |durable| {
@@ -76,96 +76,101 @@ pub fn replication() -> BTreeSet<&'static str> {
         mine: None,
         hint: log_id(0, 1),
     };
-    trace.assert_rejects(2, 1, rejected(log_id(0, 1)), "entries are rejected only if");
-    trace.accept(2, 1, rejected(log_id(1, 2)));
-    // S2 has the entry in memory, but not on disk.
-    trace.accept(2, 1, accepted(1, log_id(0, 1), 2, 1));
     trace.assert_rejects(
-        2,
-        1,
+        S2,
+        Term(1),
+        rejected(log_id(0, 1)),
+        "entries are rejected only if",
+    );
+    trace.accept(S2, Term(1), rejected(log_id(1, 2)));
+    // S2 has the entry in memory, but not on disk.
+    trace.accept(S2, Term(1), accepted(S1, log_id(0, 1), 2, 1));
+    trace.assert_rejects(
+        S2,
+        Term(1),
         ack(2),
         "an acknowledgment covers only durable entries",
     );
     trace.assert_rejects(
-        1,
-        1,
-        matched(2, 2),
+        S1,
+        Term(1),
+        matched(S2, 2),
         "a peer's disk matches the leader's log up to its matchIndex",
     );
     trace.assert_rejects(
-        2,
-        1,
+        S2,
+        Term(1),
         truncated(2, 1, 1, 1),
         "a log is truncated only from an entry that conflicts with the leader's",
     );
     // S2 has the entry on disk and acknowledges it.
-    trace.accept(2, 1, persisted(2));
-    trace.accept(2, 1, ack(2));
+    trace.accept(S2, Term(1), persisted(2));
+    trace.accept(S2, Term(1), ack(2));
     // S1 commits up to index 2, and reports each voter as a pair of node ID and matchIndex.
-    let commit_with = |s3_match| committed_by_quorum(0, 2, &[(1, 2), (2, 2), (3, s3_match)]);
+    let commit_with = |s3_match| committed_by_quorum(0, 2, &[(S1, 2), (S2, 2), (S3, s3_match)]);
     trace.assert_rejects(
-        1,
-        1,
+        S1,
+        Term(1),
         commit_with(0),
         "the replicas that are counted are the voters, each up to its matchIndex",
     );
-    trace.accept(1, 1, matched(2, 2));
+    trace.accept(S1, Term(1), matched(S2, 2));
     trace.assert_rejects(
-        1,
-        1,
-        backtracked(2, 2),
+        S1,
+        Term(1),
+        backtracked(S2, 2),
         "a peer's nextIndex is above its matchIndex",
     );
     trace.assert_rejects(
-        1,
-        1,
+        S1,
+        Term(1),
         commit_with(2),
         "the replicas that are counted are the voters, each up to its matchIndex",
     );
-    let too_few = committed_by_quorum(0, 2, &[(1, 2), (2, 1), (3, 0)]);
+    let too_few = committed_by_quorum(0, 2, &[(S1, 2), (S2, 1), (S3, 0)]);
     trace.assert_rejects(
-        1,
-        1,
+        S1,
+        Term(1),
         too_few,
         "an entry is committed only when it is on the disks of a majority",
     );
     trace.assert_rejects(
-        2,
-        1,
+        S2,
+        Term(1),
         commit_with(0),
         "only a leader commits by counting replicas",
     );
-    let older = committed_by_quorum(0, 1, &[(1, 2), (2, 2), (3, 0)]);
+    let older = committed_by_quorum(0, 1, &[(S1, 2), (S2, 2), (S3, 0)]);
     trace.assert_rejects(
-        1,
-        1,
+        S1,
+        Term(1),
         older,
         "only entries of the leader's current term are committed by",
     );
     trace.assert_rejects(
-        2,
-        1,
-        committed_by_leader(0, 2, 1),
+        S2,
+        Term(1),
+        committed_by_leader(0, 2, S1),
         "a follower commits only what a leader has committed",
     );
     trace.assert_rejects(
-        1,
-        1,
+        S1,
+        Term(1),
         applying(1, 2),
         "committed entries are applied in order",
     );
     // S1 commits the entry.
-    trace.accept(1, 1, commit_with(0));
+    trace.accept(S1, Term(1), commit_with(0));
     trace.assert_rejects(
-        1,
-        1,
+        S1,
+        Term(1),
         committed_by_quorum(0, 2, &[]),
         "commitIndex advances from its previous value, and stays within the log",
     );
-    trace.accept(2, 1, committed_by_leader(0, 2, 1));
+    trace.accept(S2, Term(1), committed_by_leader(0, 2, S1));
     trace.assert_rejects(
-        2,
-        1,
+        S2,
+        Term(1),
         truncated(2, 1, 1, 1),
         "a committed entry is never truncated",
     );
@@ -178,8 +183,8 @@ pub fn replication() -> BTreeSet<&'static str> {
         reads,
     };
     trace.assert_rejects(
-        1,
-        1,
+        S1,
+        Term(1),
         confirmed(1),
         "a read index covers the term's no-op entry",
     );
@@ -196,27 +201,32 @@ pub fn replication() -> BTreeSet<&'static str> {
     };
     let quorum_read_rule = "a quorum read uses the highest last index in a majority of a";
     // One response is not a majority, and the read must use the highest reported last index.
-    trace.assert_rejects(2, 1, quorum_read(&[(1, 2)], 2), quorum_read_rule);
-    trace.assert_rejects(2, 1, quorum_read(&[(1, 2), (2, 1)], 1), quorum_read_rule);
+    trace.assert_rejects(S2, Term(1), quorum_read(&[(S1, 2)], 2), quorum_read_rule);
+    trace.assert_rejects(
+        S2,
+        Term(1),
+        quorum_read(&[(S1, 2), (S2, 1)], 1),
+        quorum_read_rule,
+    );
     let ticket = Ticket(7);
     let path = ReadPath::Leader;
-    trace.accept(1, 1, Kind::ReadQueued { ticket, path });
-    trace.accept(1, 1, confirmed(2));
+    trace.accept(S1, Term(1), Kind::ReadQueued { ticket, path });
+    trace.accept(S1, Term(1), confirmed(2));
     let index = Index(2);
     trace.assert_rejects(
-        1,
-        1,
+        S1,
+        Term(1),
         Kind::ReadServed { ticket, index },
         "a read is served only after its read index is applied",
     );
-    trace.accept(1, 1, applying(1, 2));
-    trace.accept(1, 1, Kind::ReadServed { ticket, index });
+    trace.accept(S1, Term(1), applying(1, 2));
+    trace.accept(S1, Term(1), Kind::ReadServed { ticket, index });
     // S3 accepts unsynced entries in term 1, then claims to restart with them in term 0.
-    trace.accept(3, 1, saw_higher_term(Role::Follower, 1, 0, 1));
-    trace.accept(3, 1, accepted(1, log_id(0, 1), 2, 1));
+    trace.accept(S3, Term(1), saw_higher_term(Role::Follower, S1, 0, 1));
+    trace.accept(S3, Term(1), accepted(S1, log_id(0, 1), 2, 1));
     trace.assert_rejects(
-        3,
-        0,
+        S3,
+        Term(0),
         booted(0, None, log_id(1, 2)),
         "no entry has a term above currentTerm",
     );
