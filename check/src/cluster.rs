@@ -108,6 +108,7 @@ impl Step {
     /// Whether the node accepted the request that it received. `None` if it did not respond.
     pub fn accepted(&self) -> Option<bool> {
         let request = &self.received()?.message;
+        // The response to a message of type `X` has the type `X_res`.
         let responses = self.output.messages.iter().filter(|response| {
             response.dest == request.src
                 && response.body.name().strip_suffix("_res") == Some(request.body.name())
@@ -286,6 +287,7 @@ impl<'a> Cluster<'a> {
         Ok(step)
     }
 
+    /// The input that the program gets for an action.
     fn input(&self, action: &Action) -> Input {
         let state = self.state(action.node);
         match &action.trigger {
@@ -353,6 +355,7 @@ impl<'a> Cluster<'a> {
         self.trace.all.push(step);
     }
 
+    /// Fails a run that has grown too long or too large.
     fn check_limits(&self) -> Result<(), Failure> {
         let limit = if self.trace.steps().len() >= MAX_STEPS {
             "20,000 steps"

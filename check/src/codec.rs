@@ -184,6 +184,7 @@ pub fn decode(line: &Rc<str>, src: Node, setup: Setup) -> Result<Line> {
     }))
 }
 
+/// Decodes a line that is addressed to the client.
 fn client_response(kind: &str, body: &Value) -> Result<Line> {
     let read_value = |value: &Value| match value.as_array() {
         Some(items) => items
@@ -261,6 +262,7 @@ fn message(kind: &str, body: &Value, setup: Setup) -> Result<Body> {
     })
 }
 
+/// Decodes a `state` line. Its indexes become positions, which always count from 1.
 fn state(body: &Value, setup: Setup) -> Result<State> {
     let role = |role: &Value| match role.as_str()? {
         "follower" => Some(Role::Follower),
@@ -299,6 +301,7 @@ fn state(body: &Value, setup: Setup) -> Result<State> {
 fn entry(entry: &Value) -> Result<Entry> {
     let term = integer(&entry["term"]).ok_or(DecodeError::InvalidEntry)?;
     let command = &entry["command"];
+    // Any command other than a well-formed write or append counts as a no-op.
     let write = integer(&command["key"]).zip(integer(&command["value"]));
     let write = write
         .filter(|(key, _)| command["type"] == if *key == LIST_KEY { "append" } else { "write" });

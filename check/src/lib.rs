@@ -8,7 +8,7 @@
 //! | `protocol`, `codec` | The inputs and outputs of a step, and their JSON form |
 //! | `process` | Child processes, with limits on time and output |
 //! | `cluster` | Executes actions and keeps the trace |
-//! | `rule`, `remark`, `rules` | The names of the rules and warnings, and the checks after each step |
+//! | `rule`, `advisory`, `rules` | The names of the rules and warnings, and the checks after each step |
 //! | `stage`, `simulation`, `progress` | Generate actions from a seed, and check liveness |
 //! | `scenario` | Steers the nodes into orderings that random runs rarely produce |
 //! | `shrink` | Removes the actions that a failure does not need |
@@ -61,7 +61,7 @@ pub struct Options {
     pub runs: Option<u64>,
     /// Rules to skip.
     pub allowed: Vec<Rule>,
-    /// Treat every [`Remark`] as a violation.
+    /// Treat every warning and safe deviation from Figure 2 as a violation.
     pub strict: bool,
     /// Continue with the next case after a failure.
     pub keep_going: bool,
@@ -178,6 +178,7 @@ impl FailedRun {
             .is_some_and(|sent| sent.state.log != step.before.log);
         Some(match rule {
             Rule::RequestVote2 if logs_differ => "lesson=long-log-high-term",
+            // The default lesson for Leaders 4 is about committing an entry of an older term.
             Rule::Leaders4
                 if self.failure.is_liveness()
                     || step.after.contains(step.after.commit, step.after.term) =>
@@ -221,7 +222,7 @@ fn run_case(
     program: &mut dyn Program,
     options: &Options,
     case: Case,
-    remarks: &mut Remarks,
+    advisories: &mut Remarks,
     notify: &mut dyn FnMut(Case, Event),
 ) -> Status {
     let runs = options.runs_of(case);
@@ -238,8 +239,8 @@ fn run_case(
         });
         let run = run_seed(program, options, case, seed);
         // Keep the first example of each warning or safe deviation.
-        for (remark, example) in run.remarks {
-            remarks.entry(remark).or_insert(example);
+        for (advisory, example) in run.remarks {
+            advisories.entry(advisory).or_insert(example);
         }
         if let Err(failure) = run.result {
             return Status::Failed(Box::new(FailedRun {

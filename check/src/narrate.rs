@@ -252,6 +252,7 @@ pub fn join(items: impl IntoIterator<Item = impl Display>, separator: &str) -> S
 
 /// Shortens a line of program output, and escapes the characters that a terminal would interpret.
 pub fn excerpt(line: &str) -> String {
+    // Keep the start and the end. The range is empty for a short line.
     let omitted = MAX_CHARS / 2..line.chars().count().saturating_sub(MAX_CHARS / 2);
     let mut text = String::new();
     for (index, c) in line.chars().enumerate() {

@@ -143,6 +143,7 @@ enum ReadOutcome {
 }
 
 impl Process<'_> {
+    /// Sends one input, and reads the output up to the `state` line that ends the step.
     fn step(
         &mut self,
         input: &Input,

@@ -115,6 +115,7 @@ impl Probe {
             );
             return stalled(cluster, rule, detail);
         }
+        // Send a new write if the leader has dropped this one, or has yet to announce its commit.
         let rejected = self
             .current
             .position_in(&cluster.state(leader).log)

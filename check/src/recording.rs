@@ -32,6 +32,8 @@ pub fn record(run: &FailedRun) -> ClusterRecording {
     for step in earlier {
         states[step.action.node.0] = step.after.clone();
     }
+    // The first frame shows the cluster before the recorded steps. Each step then adds its
+    // message, the new node states and a caption.
     let mut age = shown as u64 * INTERVAL;
     let skipped = trace.steps().len() - shown;
     let mut items = cluster_views(trace, &states, skipped, age);

@@ -3,7 +3,7 @@
 use crate::Rule;
 use std::collections::BTreeMap;
 
-/// The remarks on a program, each with its first example.
+/// The advisories for a program, each with its first example.
 pub type Remarks = BTreeMap<Remark, String>;
 
 /// A safe deviation from Figure 2, or a warning.

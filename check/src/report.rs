@@ -148,18 +148,18 @@ impl Report {
                 .filter(|(case, _)| case.kind() == kind);
             Value::from_iter(results.map(|(case, status)| self.case_json(*case, status)))
         };
-        // Remarks are split into warnings and safe deviations from Figure 2.
-        let remarks = |warnings: bool| {
+        // Advisories are split into warnings and safe deviations from Figure 2.
+        let advisories_json = |is_warning: bool| {
             let selected = self
                 .outcome
                 .remarks
                 .iter()
-                .filter(|(remark, _)| remark.is_warning() == warnings);
-            Value::from_iter(selected.map(|(remark, example)| {
+                .filter(|(advisory, _)| advisory.is_warning() == is_warning);
+            Value::from_iter(selected.map(|(advisory, example)| {
                 json!({
-                    "name": remark.name(),
-                    "rule": remark.rule().name(),
-                    "detail": format!("{example}\n{}", remark.explanation()),
+                    "name": advisory.name(),
+                    "rule": advisory.rule().name(),
+                    "detail": format!("{example}\n{}", advisory.explanation()),
                 })
             }))
         };
@@ -170,8 +170,8 @@ impl Report {
             "not_run": Value::from_iter(self.not_run().iter().map(|case| case.name())),
             "allowed": Value::from_iter(self.options.allowed.iter().map(|rule| rule.name())),
             "strict": self.options.strict,
-            "warnings": remarks(true),
-            "deviations": remarks(false),
+            "warnings": advisories_json(true),
+            "deviations": advisories_json(false),
             "failure": self.outcome.failed().map(|run| self.failure_json(run)),
             "notes": self.notes,
         })
@@ -206,6 +206,7 @@ impl Report {
         entry
     }
 
+    /// The `failure` object of `--json`.
     fn failure_json(&self, run: &FailedRun) -> Value {
         let rule = run.failure.rule();
         let last_step = blamed_step(run).map(|step| {
@@ -367,8 +368,8 @@ impl Display for Report {
                 "\nNo rule was broken. Passing is no proof of correctness; --runs tries more seeds."
             )?,
         }
-        for (remark, example) in &self.outcome.remarks {
-            let heading = if remark.is_warning() {
+        for (advisory, example) in &self.outcome.remarks {
+            let heading = if advisory.is_warning() {
                 "Warning"
             } else {
                 "Safe, but not Figure 2"
@@ -376,8 +377,8 @@ impl Display for Report {
             writeln!(
                 f,
                 "\n{heading} ({}): {example}\n{}",
-                remark.rule().name(),
-                remark.explanation()
+                advisory.rule().name(),
+                advisory.explanation()
             )?;
         }
         self.notes
@@ -429,6 +430,7 @@ fn final_states(run: &FailedRun) -> Vec<String> {
     run.trace.nodes().map(state).collect()
 }
 
+/// Writes each node's input lines, for replaying them by hand, and the recording.
 fn write_files(run: &FailedRun, recording: &[u8], directory: &Path) -> io::Result<()> {
     fs::create_dir_all(directory)?;
     for node in Node::all(MAX_NODES) {

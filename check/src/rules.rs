@@ -166,6 +166,7 @@ impl Checker {
         self.violated(rule, detail).map_err(without_single_cause)
     }
 
+    /// Returns a violation of `rule`, unless `--allow` skips it.
     fn violated(&self, rule: Rule, detail: String) -> Verdict {
         if self.allowed.contains(&rule) {
             return Ok(());
@@ -179,16 +180,16 @@ impl Checker {
     }
 
     /// Records behavior that is a violation only under `--strict`. The first example is kept.
-    fn remark(&mut self, remark: Remark, example: String) -> Verdict {
+    fn remark(&mut self, advisory: Remark, example: String) -> Verdict {
         if self.strict {
             let detail = format!(
                 "{example}\n{}\nThis fails only with --strict.",
-                remark.explanation()
+                advisory.explanation()
             );
-            return self.violated(remark.rule(), detail);
+            return self.violated(advisory.rule(), detail);
         }
-        if !self.allowed.contains(&remark.rule()) {
-            self.remarks.entry(remark).or_insert(example);
+        if !self.allowed.contains(&advisory.rule()) {
+            self.remarks.entry(advisory).or_insert(example);
         }
         Ok(())
     }

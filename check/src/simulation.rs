@@ -198,6 +198,7 @@ impl<'a> Simulation<'a> {
                     } else {
                         node
                     };
+                    // The mask has one bit for each node on the minority side.
                     self.partition(1 << node.0 | 1 << follower.0);
                 }
                 Event::Restart(node) => self.step(node, Trigger::Restart)?,
@@ -221,6 +222,7 @@ impl<'a> Simulation<'a> {
         let before = step.before.clone();
         let after = step.after.clone();
         let reset_timer = step.output.reset_timer && !after.is_leader();
+        // The step changed the term, vote or log without saving, so a restart would expose that.
         let unsaved =
             !is_init && step.output.save.is_none() && before.persistent() != after.persistent();
         let elected = step.became_leader();

@@ -67,6 +67,8 @@ impl Checker {
         Ok(())
     }
 
+    /// Checks a sent AppendEntries against the leader's log and commit index. `require!` reports a
+    /// violation of the rule unless its condition holds.
     fn check_append_arguments(
         &mut self,
         step: &Step,
@@ -99,6 +101,7 @@ impl Checker {
             self.check_field(sent, "leader_commit", expected, request.leader_commit)?;
         }
         self.announced_commit = self.announced_commit.max(commit);
+        // Learn how this program says "no previous entry", which `blame_sender` needs.
         self.sent_usual_none |= request.prev_log_index == state.index(0);
         self.track_resends(sent, request);
         Ok(())

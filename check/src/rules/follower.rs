@@ -36,6 +36,7 @@ impl Checker {
             self.check_consistency(step, sent, request)?;
         }
         self.check_match_index(step, sent, request)?;
+        // The follower has coped with a `prev_log_index` below the usual value for "none".
         self.accepted_low_prev |= request.prev_log_index < before.index(0);
         require!(
             self,
@@ -78,6 +79,7 @@ impl Checker {
         if prev < before.snapshot {
             return Ok(true);
         }
+        // It is a deviation only if the node acknowledged a request that had something new for it.
         let last_new = prev + request.entries;
         let has_entries = common_prefix(&before.log, &sent.state.log) >= last_new;
         let has_commit = before.commit >= before.position(request.leader_commit).min(last_new);
@@ -282,8 +284,9 @@ impl Checker {
             self.match_index_is_exclusive
                 .get_or_insert(reported > last_new);
         }
-        let claimed =
-            reported.saturating_sub(usize::from(self.match_index_is_exclusive != Some(false)));
+        // Until the convention is known, assume the one that claims less.
+        let may_be_exclusive = self.match_index_is_exclusive != Some(false);
+        let claimed = reported.saturating_sub(usize::from(may_be_exclusive));
         // An entry of the leader's term matches even if the leader appended it after this request.
         let matches = claimed <= common_prefix(&after.log, &sent.state.log)
             || after.contains(claimed, request.term);

@@ -86,10 +86,12 @@ pub fn election_restriction(driver: &mut Driver) -> Scripted {
     driver.append(long, 6)?;
     driver.elect(short, &[voter])?;
     driver.commit_write(short, &[voter])?;
+    // The voter has the newer term, so it must reject the longer log.
     driver.try_elect(long, &[voter])?;
     driver.elect(voter, &[long])?;
     driver.commit_write(voter, &[short])?;
     driver.commit_write(voter, &[long])?;
+    // Now the last terms are equal, and the shorter log must lose.
     driver.try_elect(short, &[long])?;
     Ok(())
 }

@@ -68,6 +68,7 @@ pub fn delayed_heartbeat_read(driver: &mut Driver) -> Scripted {
 pub fn old_term_read(driver: &mut Driver) -> Scripted {
     let [old, new, follower] = driver.nodes();
     driver.bootstrap(old)?;
+    // Run several read rounds in the first term, and keep the responses to the last one.
     let mut old_responses = Vec::new();
     for _ in 0..driver.variant([12, 6, 3, 1]) {
         driver.read(old)?;
@@ -84,6 +85,7 @@ pub fn old_term_read(driver: &mut Driver) -> Scripted {
     )?;
     driver.replicate(old, &[new, follower])?;
 
+    // `old` loses and regains leadership, and is then deposed without noticing.
     for leader in [new, old] {
         driver.elect(leader, &[follower])?;
     }

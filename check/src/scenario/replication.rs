@@ -9,6 +9,7 @@ pub fn figure_7(driver: &mut Driver) -> Scripted {
     // The followers are named after the figure's rows.
     let [leader, row_b, row_d, row_e, row_f] = driver.nodes();
     driver.bootstrap(row_e)?;
+    // Successive leaders each leave unreplicated entries behind.
     let shared = driver.random(1..=3);
     driver.append(row_e, shared)?;
     driver.replicate(row_e, &[row_f])?;
@@ -26,6 +27,7 @@ pub fn figure_7(driver: &mut Driver) -> Scripted {
     driver.elect(row_d, &[row_b, row_e])?;
     driver.append(row_d, 2)?;
 
+    // The final leader must repair all four logs.
     let followers = [row_b, row_d, row_e, row_f];
     driver.elect(leader, &[row_b, row_f])?;
     driver.exchange(leader, &followers)?;
@@ -37,14 +39,15 @@ pub fn figure_7(driver: &mut Driver) -> Scripted {
 /// committing it by counting replicas.
 pub fn figure_8(driver: &mut Driver) -> Scripted {
     let [s1, s2, s3, s4, s5] = driver.nodes();
+    // The letters are the panels of the figure. `variant` picks one of four values by seed.
     // (a) With many entries, a leader that limits its batches sends some without its new no-op.
     driver.bootstrap(s1)?;
     driver.append(s1, driver.variant([1, 1, 4, 12]))?;
     driver.replicate(s1, &[s2])?;
-    // (b)
+    // (b) S5 is elected, and appends another entry at the same index.
     driver.elect(s5, &[s3, s4])?;
     driver.append(s5, 1)?;
-    // (c)
+    // (c) S1 is re-elected, and replicates its old entries to a majority.
     driver.elect(s1, &[s2, s3])?;
     driver.heartbeat(s1)?;
     driver.replicate(s1, &[s2, s3])?;
@@ -53,7 +56,7 @@ pub fn figure_8(driver: &mut Driver) -> Scripted {
     if driver.variant([false, true, false, false]) {
         driver.commit_write(s1, &[s2, s3])?;
     }
-    // (d)
+    // (d) If S5 can win, it overwrites them.
     if driver.try_elect(s5, &[s2, s3, s4])? {
         driver.commit_write(s5, &[s1, s2, s3, s4])?;
     }
@@ -95,6 +98,7 @@ pub fn lagging_follower(driver: &mut Driver) -> Scripted {
 pub fn reordered_appends(driver: &mut Driver) -> Scripted {
     let [leader, follower, other] = driver.nodes();
     driver.bootstrap(leader)?;
+    // `variant` picks one of four values by seed.
     let first_in_order = driver.variant([true, false, true, false]);
     let mut requests = Vec::new();
     for _ in 0..4 {
@@ -284,6 +288,7 @@ pub fn overwritten_write(driver: &mut Driver) -> Scripted {
     driver.elect(new, &[follower])?;
     driver.append(new, driver.variant([4, 4, 1, 1]))?;
     driver.replicate(new, &[old])?;
+    // Depending on the seed, the new leader stays or the old one is re-elected.
     let (leader, other) = driver.variant([(new, old), (old, new), (new, old), (old, new)]);
     if leader == old {
         driver.elect(old, &[follower])?;

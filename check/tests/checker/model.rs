@@ -214,6 +214,7 @@ impl Handler<'_> {
         self.output.responses.append(&mut self.responses);
     }
 
+    /// Whether the step must write its state. Each `has` selects a bug or variant that saves less.
     fn needs_save(&self) -> bool {
         let Memory { saved, state, .. } = &*self.node;
         let is_silent = self.outbox.is_empty() && self.responses.is_empty();

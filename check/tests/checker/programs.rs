@@ -105,6 +105,7 @@ fn the_extended_reference_passes_the_optional_stages() {
     assert_violation(&report, "Candidates 2", "1 of 1 votes");
 }
 
+/// Each pair is a text replacement in the Python reference. These move `save` after the messages.
 #[test]
 fn sending_before_save_is_a_warning() {
     let save_last = ("self.outbox.insert(0, self.outbox.pop())", "");
@@ -126,6 +127,7 @@ fn sending_before_save_is_a_warning() {
     assert_violation(&report, "Persistent state", "`write_ok` before `save`");
 }
 
+/// Edits the Python reference to use `_ok` response types, `init_ok`, and another `src` for clients.
 #[test]
 fn maelstrom_conventions_pass() {
     let edits = [
@@ -155,6 +157,7 @@ fn an_unknown_type_explains_a_missing_response() {
     }
 }
 
+/// Outside the snapshot stages, a program may use the snapshot field and type names for anything.
 #[test]
 fn snapshot_names_are_free_outside_the_snapshot_stages() {
     let edits = [
@@ -172,6 +175,7 @@ fn snapshot_names_are_free_outside_the_snapshot_stages() {
     assert_eq!(report.exit_code(), 0, "{report}");
 }
 
+/// Edits the Python reference so that nextIndex starts too low, and the follower rejects that.
 #[test]
 fn a_negative_prev_log_index_is_blamed_on_the_leader() {
     let edits = [
@@ -187,6 +191,8 @@ fn a_negative_prev_log_index_is_blamed_on_the_leader() {
     assert!(output.contains("leader_commit"), "{report}");
 }
 
+/// The edited reference always sends -1 for "no entry", and its follower truncates too much. The
+/// follower is to blame.
 #[test]
 fn minus_one_for_no_entry_does_not_shift_the_blame() {
     let edits = [
@@ -220,6 +226,7 @@ fn a_crash_is_shrunk() {
     assert!(failure["reduced_steps"].as_u64() <= Some(10), "{report}");
 }
 
+/// Edits the reference to emit null lists, floats, empty votes, CRLF and a terminal escape sequence.
 #[test]
 fn other_json_styles_and_stray_prints_pass() {
     let edits = [
@@ -255,6 +262,7 @@ fn a_malformed_message_is_quoted_rather_than_a_banner() {
     );
 }
 
+/// The edited reference saves 70 kB with a huge integer, and asserts that it gets the same back.
 #[test]
 fn saved_data_returns_unchanged_even_if_it_exceeds_a_pipe() {
     let edits = [
@@ -272,6 +280,7 @@ fn saved_data_returns_unchanged_even_if_it_exceeds_a_pipe() {
     assert_eq!(report.exit_code(), 0, "{report}");
 }
 
+/// A global log survives `init`, so the failure does not reproduce in new processes.
 #[test]
 fn state_that_survives_init_is_pointed_out() {
     let edits = [
@@ -343,6 +352,7 @@ fn a_crash_shows_status_input_and_the_end_of_stderr() {
     );
 }
 
+/// Each case is a shell script that never completes a step, the error kind, and part of the advice.
 #[test]
 fn a_missing_state_is_diagnosed() {
     let init_ok = STATE.replace("state", "init_ok");
@@ -375,6 +385,7 @@ fn floods_are_cut_off() {
     assert_error(&shell(&script, LONG), "flood", "1,000 messages");
 }
 
+/// Each case makes one replacement in a valid `state` line, and names part of the error message.
 #[test]
 fn invalid_lines_say_what_was_expected() {
     for (old, new, expected_text) in [

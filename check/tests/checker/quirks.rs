@@ -6,21 +6,21 @@ use raftwerk_check::{Remark, Stage};
 macro_rules! quirks {
     (
         variants { $($variant:ident,)* }
-        remarks { $($remark:ident,)* }
+        advisories { $($advisory:ident,)* }
         bugs { $($bug:ident => $rule:literal,)* }
         optional_bugs { $($optional:ident in $stage:ident => $optional_rule:literal,)* }
     ) => {
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Quirk {
-            $($variant,)* $($remark,)* $($bug,)* $($optional,)*
+            $($variant,)* $($advisory,)* $($bug,)* $($optional,)*
             /// A bug only in combination with a variant that sends part of the missing entries.
             CommitsUpToOwnLength,
         }
 
         /// Designs that pass even with `--strict`.
         pub const VARIANTS: &[Quirk] = &[$(Quirk::$variant,)*];
-        /// Designs that pass with the remark of the same name.
-        pub const REMARKS: &[(Quirk, Remark)] = &[$((Quirk::$remark, Remark::$remark),)*];
+        /// Designs that pass with the advisory of the same name.
+        pub const ADVISORIES: &[(Quirk, Remark)] = &[$((Quirk::$advisory, Remark::$advisory),)*];
         /// Bugs that the default check finds, and the rule that it names.
         pub const BUGS: &[(Quirk, &str)] = &[$((Quirk::$bug, $rule),)*];
         /// Bugs that only an optional stage finds.
@@ -59,7 +59,7 @@ quirks! {
         CompactsUnprompted,
         CommitRestartsAtZero,
     }
-    remarks {
+    advisories {
         IgnoresOldLeader,
         AcknowledgesCommitIndex,
         CommitsEntryOnAllNodes,

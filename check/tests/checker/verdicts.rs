@@ -2,7 +2,7 @@
 
 use crate::model::Model;
 use crate::quirks::Quirk::{self, *};
-use crate::quirks::{BUGS, OPTIONAL_BUGS, REMARKS, VARIANTS};
+use crate::quirks::{ADVISORIES, BUGS, OPTIONAL_BUGS, VARIANTS};
 use raftwerk_check::{
     Case, Failure, Options, Outcome, Processes, Report, Rule, Scenario, Stage, Status, check,
 };
@@ -34,7 +34,7 @@ fn legal_designs(rng: &mut Rng) -> Vec<Vec<Quirk>> {
         VARIANTS
             .iter()
             .copied()
-            .chain(REMARKS.iter().map(|(quirk, _)| *quirk)),
+            .chain(ADVISORIES.iter().map(|(quirk, _)| *quirk)),
     );
     let subset = all.iter().copied().filter(|_| rng.below(2) == 0).collect();
     let mut designs = Vec::from_iter(all.iter().map(|quirk| vec![*quirk]));
@@ -50,7 +50,7 @@ fn sweep(seeds: u64, select: impl Fn(u64) -> Vec<Case>) {
         for quirks in legal_designs(&mut rng) {
             let options = Options {
                 seed: Some(seed),
-                // Only a design with a remark is spared `--strict`.
+                // Use `--strict`, unless the design is expected to get a warning.
                 strict: quirks.iter().all(|quirk| VARIANTS.contains(quirk)),
                 ..only(select(seed))
             };
@@ -138,6 +138,7 @@ fn a_leader_may_append_send_and_step_down_in_one_step() {
     );
 }
 
+/// No legal design may keep a scenario from reaching the situation that it tests.
 #[test]
 fn legal_variants_reach_every_scenario() {
     let mut unreached = Vec::new();
@@ -154,17 +155,18 @@ fn legal_variants_reach_every_scenario() {
     assert_eq!(unreached, [""; 0]);
 }
 
+/// A design with a warning or a safe deviation passes by default, and fails with `--strict`.
 #[test]
-fn remarks_fail_only_with_strict() {
-    for &(quirk, remark) in REMARKS {
+fn advisories_fail_only_with_strict() {
+    for &(quirk, advisory) in ADVISORIES {
         let options = Options {
             runs: Some(4),
             ..Options::default()
         };
         let outcome = run(&[quirk], &options);
         assert_eq!(broken_rule(&outcome), None, "{quirk:?}");
-        assert_eq!(Vec::from_iter(outcome.remarks.keys()), [&remark]);
-        let heading = if remark.is_warning() {
+        assert_eq!(Vec::from_iter(outcome.remarks.keys()), [&advisory]);
+        let heading = if advisory.is_warning() {
             "Warning"
         } else {
             "Safe, but not Figure 2"
@@ -178,7 +180,7 @@ fn remarks_fail_only_with_strict() {
         let outcome = run(&[quirk], &strict);
         assert_eq!(
             broken_rule(&outcome),
-            Some(remark.rule().name()),
+            Some(advisory.rule().name()),
             "{quirk:?}"
         );
         assert!(
@@ -189,6 +191,8 @@ fn remarks_fail_only_with_strict() {
     }
 }
 
+/// Each bug is blamed on its rule. Shrunk runs have a median of at most 10 steps, and none has
+/// more than 40.
 #[test]
 fn each_bug_breaks_its_rule_and_shrinks() {
     let mut lengths = Vec::new();
@@ -368,6 +372,7 @@ fn scenarios_find_rare_bugs_in_other_designs() {
     assert_eq!(missed, []);
 }
 
+/// Running only the failing seed again gives the same report, for a stage and for a scenario.
 #[test]
 fn a_seed_reproduces_the_report() {
     for selection in [Options::default(), scenario("figure-8")] {
@@ -455,7 +460,7 @@ fn rules_have_lessons_and_everything_is_documented() {
         .chain(Stage::OPTIONAL.map(Case::Stage));
     for name in cases
         .map(Case::name)
-        .chain(REMARKS.iter().map(|(_, remark)| remark.name()))
+        .chain(ADVISORIES.iter().map(|(_, advisory)| advisory.name()))
     {
         assert!(manual.contains(&format!("| `{name}` |")), "{name}");
     }

@@ -43,6 +43,7 @@ impl Handler<'_> {
         }
     }
 
+    /// Starts an election. Each `has` selects a bug or a legal variant.
     fn campaign(&mut self) {
         self.state_mut().term += 1;
         self.state_mut().role = Role::Candidate;
@@ -70,6 +71,7 @@ impl Handler<'_> {
         }
     }
 
+    /// Handles RequestVote. Each `has` selects a bug or a legal variant.
     pub fn request_vote(&mut self, src: Node, candidate: &State) {
         let state = self.state();
         let is_newer = log_end(candidate) >= log_end(&state);
@@ -109,6 +111,7 @@ impl Handler<'_> {
         }
     }
 
+    /// Resets the leader's volatile state, and sends the first heartbeats.
     fn become_leader(&mut self) {
         let candidate = self.state();
         self.state_mut().role = Role::Leader;

@@ -10,6 +10,7 @@ const CHECK_QUORUM_PERIOD: usize = 6;
 
 /// The leader's side.
 impl Handler<'_> {
+    /// Sends heartbeats, and checks the quorum. Each `has` selects a bug or a legal variant.
     pub fn heartbeat_timeout(&mut self) {
         for request in std::mem::take(&mut self.node.buffered) {
             self.propose(request);
@@ -127,6 +128,7 @@ impl Handler<'_> {
         }
     }
 
+    /// Commits the highest entry on a majority, if it is from the current term.
     fn advance_commit(&mut self) {
         let state = self.state();
         let mut matched = self.node.match_index;
@@ -172,6 +174,7 @@ impl Handler<'_> {
         is_current
     }
 
+    /// Handles AppendEntries, and responds. Each `has` selects a bug or a legal variant.
     pub fn append_entries(&mut self, src: Node, request: AppendEntries, payload: &Payload) {
         let (success, position) = if self.follow(src, request.term) {
             self.try_append(request, &payload.sender.log)
@@ -249,6 +252,7 @@ impl Handler<'_> {
         )
     }
 
+    /// Appends `entries` after position `prev`, and truncates the log at the first conflict.
     fn merge(&mut self, prev: usize, entries: &[Entry]) {
         if self.has(AlwaysTruncates) {
             self.state_mut().log.truncate(prev);
@@ -264,6 +268,7 @@ impl Handler<'_> {
         }
     }
 
+    /// Advances commitIndex to min(leaderCommit, last new entry), unless a bug or variant differs.
     fn follow_commit(&mut self, leader_commit: usize, last_new: usize) {
         let state = self.state();
         if leader_commit <= state.commit || self.has(FollowerNeverCommits) {
