@@ -21,6 +21,7 @@ use crate::types::{Index, Lane, Match, NodeId, Round, SnapshotMeta};
 
 /// Whether a received snapshot is needed.
 enum SnapshotNeed {
+    /// The node already has everything that the snapshot covers.
     Useless(SnapshotUseless),
     /// The log ends before the snapshot, or conflicts with it.
     Needed(InstallReason),
@@ -43,15 +44,17 @@ impl Raft {
             return self.ignore(from, IgnoreReason::Malformed);
         }
         self.follow(from);
-        // The reply to the offer echoes the round, so no other reply is due for it.
+
+        // Record the replication session (`lane`) and heartbeat round. The `SnapshotReply` echoes
+        // both, so they must not trigger an AppendEntries result as well.
         let reply_was_due = self.ack.reply_due;
         self.note_contact(lane, round);
         self.ack.reply_due = reply_was_due;
         self.ack.offer_reply_due = true;
-        if let SnapshotNeed::Useless(why) = self.assess_snapshot(meta)
+        if let SnapshotNeed::Useless(reason) = self.assess_snapshot(meta)
             && !self.is_installing()
         {
-            self.ignore_snapshot(meta, why);
+            self.ignore_snapshot(meta, reason);
             // Entries committed here are in the log of every leader of this term (paper 5.4).
             self.record_match(self.commit_index);
         }
@@ -87,7 +90,8 @@ impl Raft {
         }
     }
 
-    /// Installs or discards a staged snapshot, if that can be decided yet. Called early in a drain.
+    /// Installs or discards the received (staged) snapshot, if that can be decided yet. It runs
+    /// before the other outputs are built.
     pub(crate) fn decide_staged(&mut self) {
         let Some(staged) = &self.snapshots.staged else {
             return;
@@ -110,14 +114,15 @@ impl Raft {
             return;
         };
         match verdict {
-            SnapshotNeed::Useless(why) => {
-                self.ignore_snapshot(&meta, why);
+            SnapshotNeed::Useless(reason) => {
+                self.ignore_snapshot(&meta, reason);
                 self.snapshots.discarded.push(meta);
             }
             SnapshotNeed::Needed(reason) => self.install(meta, reason),
         }
     }
 
+    /// Decides whether a snapshot must replace the log (Figure 13, rules 6 and 7).
     fn assess_snapshot(&self, meta: &SnapshotMeta) -> SnapshotNeed {
         let last = meta.last;
         let commit = self.commit_index;
@@ -136,14 +141,16 @@ impl Raft {
 
     /// Skips a snapshot. If the log contains its last entry, that entry is now known to be
     /// committed.
-    fn ignore_snapshot(&mut self, meta: &SnapshotMeta, why: SnapshotUseless) {
+    fn ignore_snapshot(&mut self, meta: &SnapshotMeta, reason: SnapshotUseless) {
         let last = meta.last;
-        self.trace(|_| Kind::SnapshotIgnored { last, why });
-        if why == SnapshotUseless::InLog {
+        self.trace(|_| Kind::SnapshotIgnored { last, why: reason });
+        if reason == SnapshotUseless::InLog {
             self.commit_by_snapshot(meta);
         }
     }
 
+    /// Advances `commitIndex` to the snapshot's end, because a snapshot contains only committed
+    /// entries.
     fn commit_by_snapshot(&mut self, meta: &SnapshotMeta) {
         let from = self.commit_index;
         let to = meta.last.index;
@@ -167,7 +174,7 @@ impl Raft {
             self.become_follower(term, None, FollowerReason::InstallsSnapshot);
         }
         let removed = self.log.last().index.0 - self.log.base().index.0;
-        let before = self.membership().map(|membership| membership.id);
+        let old_membership = self.membership().map(|membership| membership.id);
         self.trace(|_| Kind::InstallingSnapshot {
             last,
             reason,
@@ -183,9 +190,11 @@ impl Raft {
         };
         self.commit_by_snapshot(&meta);
         self.snapshots.replace(meta, &self.config.limits);
-        if self.membership().map(|membership| membership.id) != before {
+        if self.membership().map(|membership| membership.id) != old_membership {
             self.note_membership(false);
         }
+
+        // Trace that the acknowledgement now waits for the install to become durable.
         if let Some(to) = self.leader {
             let received = last.index;
             let durable = self.durability.index;
@@ -212,6 +221,8 @@ impl Raft {
             return;
         }
         self.ack.offer_reply_due = true;
+
+        // Trace that the acknowledgement no longer waits for the disk.
         if let Some(to) = self.leader {
             let received = self.leader_match.index;
             let what = Held::Acknowledgement {
