@@ -147,6 +147,7 @@ fn into_async(listener: std::net::TcpListener) -> Result<TcpListener> {
         .map_err(|err| anyhow!("cannot listen: {err}"))
 }
 
+/// The settings that every node process is started with.
 fn launch(dir: &PlayDir, cluster: &Cluster) -> Result<Launch> {
     let program = std::env::current_exe()
         .map_err(|err| anyhow!("cannot locate the raftwerk binary: {err}"))?;

@@ -63,6 +63,7 @@ pub fn page(path: &str, headers: &HeaderMap) -> Option<Response> {
     file(path, headers, NODE)
 }
 
+/// Looks up an embedded file. Precompressed copies are not served under their own names.
 fn file(path: &str, headers: &HeaderMap, mode: &str) -> Option<Response> {
     let name = match path.trim_start_matches('/') {
         "" => INDEX,

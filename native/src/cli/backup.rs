@@ -51,7 +51,7 @@ pub struct BackupFlags {
     pub client_flags: ClientFlags,
 }
 
-/// `backup FILE`.
+/// Streams a backup to a file or to standard output, and summarizes what it contains.
 pub async fn backup(endpoints: &Endpoints, flags: &BackupFlags) -> Result<Output, Failure> {
     let endpoints = accepting_newest_format(endpoints);
     let mut path = format!(
@@ -79,16 +79,16 @@ pub async fn backup(endpoints: &Endpoints, flags: &BackupFlags) -> Result<Output
             note: Some(format!("{written_bytes} bytes{warning}")),
         });
     }
-    let (head, bytes, response) = save(&endpoints, &path, &flags.file, flags.force).await?;
+    let (header, bytes, response) = save(&endpoints, &path, &flags.file, flags.force).await?;
     let file_name = flags.file.display();
-    let keys = head.total_keys();
-    let revision = head.revision;
-    let scope = match head.ranges.len() {
+    let keys = header.total_keys();
+    let revision = header.revision;
+    let scope = match header.ranges.len() {
         0 => format!("of revision {revision}"),
         ranges => format!("in main and {}", pluralize(ranges, "range")),
     };
     let omitted = omitted(&response, flags);
-    let log = match (head.last_term, head.last_index) {
+    let log = match (header.last_term, header.last_index) {
         (Some(term), Some(index)) if flags.uncommitted => {
             format!("; the log ends in term {term} at index {index}")
         }
@@ -96,8 +96,8 @@ pub async fn backup(endpoints: &Endpoints, flags: &BackupFlags) -> Result<Output
     };
     let output = Output::line(
         json!({ "file": flags.file, "bytes": bytes, "keys": keys, "revision": revision,
-            "cluster": head.cluster, "node": head.node, "omitted_entries": omitted,
-            "last_term": head.last_term, "last_index": head.last_index, "ranges": head.ranges }),
+            "cluster": header.cluster, "node": header.node, "omitted_entries": omitted,
+            "last_term": header.last_term, "last_index": header.last_index, "ranges": header.ranges }),
         format!(
             "{file_name}: {} {scope}, {bytes} bytes{log}",
             pluralize(keys, "key")
@@ -143,6 +143,7 @@ fn omitted(response: &ResponseStream, flags: &BackupFlags) -> Option<u64> {
     counted.or((flags.read != "stale").then_some(0))
 }
 
+/// The warning for a backup that omits, or may omit, entries at the end of the log.
 fn warning(omitted: Option<u64>) -> Option<String> {
     let Some(omitted) = omitted else {
         let message = "warning: this backup may omit acknowledged writes in the node's log. The \

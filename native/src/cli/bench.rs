@@ -102,13 +102,13 @@ struct Load<'a> {
 /// Runs the benchmark and reports throughput and latency.
 pub async fn bench(endpoints: &Endpoints, flags: &BenchFlags) -> Result<Output, Failure> {
     raftwerk_net::open_files::raise();
-    let count = match (flags.connections, flags.api) {
+    let connection_count = match (flags.connections, flags.api) {
         (Some(count), _) => count.into(),
         (None, Api::Etcd) => endpoints.urls().len(),
         (None, Api::Http) => flags.clients.into(),
     };
     let mut connections = Vec::new();
-    for url in endpoints.urls().iter().cycle().take(count) {
+    for url in endpoints.urls().iter().cycle().take(connection_count) {
         let url =
             PeerUrl::parse(url).map_err(|err| Failure::new("bad_endpoint", err.to_string()))?;
         let opened = Connection::open(endpoints, url, flags.api).await;
@@ -136,6 +136,7 @@ pub async fn bench(endpoints: &Endpoints, flags: &BenchFlags) -> Result<Output, 
         stats: RefCell::default(),
     };
     let clients = (0..flags.clients.into()).map(|client| load.client(client, &connections));
+    // Run all clients concurrently on this task, until the last one finishes.
     clients.collect::<FuturesUnordered<_>>().count().await;
     let mut output = load.stats.into_inner().report(load.started_at.elapsed())?;
     output.json["unoptimized"] = unoptimized.into();
@@ -163,8 +164,8 @@ impl Load<'_> {
         // With fewer clients than connections, use round-robin so that every node gets load.
         let round_robin = connections.len() > self.flags.clients.into();
         while let Some((number, due)) = self.next().await {
-            let connection = &connections
-                [if round_robin { number as usize } else { client } % connections.len()];
+            let index = if round_robin { number as usize } else { client };
+            let connection = &connections[index % connections.len()];
             match timeout(
                 self.request_timeout,
                 connection.send(self.request_for(number)),

@@ -281,6 +281,7 @@ impl Endpoints {
                         Err(reasons) => return Err(failures.timed_out(Some(reasons.to_string()))),
                     },
                 };
+                // The outer error is a transport failure, and the inner one an HTTP error response.
                 let failure = match open_stream(
                     &self.client,
                     &format!("{url}{path}"),
@@ -314,7 +315,7 @@ impl Endpoints {
         })
     }
 
-    /// One attempt at one node.
+    /// Sends the request to one node, and decides whether a failure can be retried.
     async fn attempt(
         &self,
         method: &Method,
@@ -344,8 +345,10 @@ impl Endpoints {
                 may_have_executed(&response),
                 self.is_transient(&response),
             ),
+            // The connection failed, either before the request was sent or after.
             Err(ClientError::NotSent(err)) => (Failure::new("unreachable", err), false, true),
             Err(ClientError::Unknown(err)) => (Failure::new("unreachable", err), true, true),
+            // A retry would only repeat these two errors.
             Err(ClientError::Invalid(err)) => (Failure::new("bad_answer", err), false, false),
             Err(err @ ClientError::TooLarge { .. }) => {
                 (Failure::new("bad_answer", err.to_string()), true, false)

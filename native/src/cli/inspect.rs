@@ -63,7 +63,7 @@ pub fn inspect(flags: &InspectFlags) -> Result<(Output, bool), Failure> {
 
 /// Describes a verified backup.
 fn backup(file: &BackupFile) -> Output {
-    let head = &file.preamble.header;
+    let header = &file.preamble.header;
     let leases = file.preamble.leases.len();
     let access = file.users.clone().unwrap_or_default();
     let users = access.users.len();
@@ -75,29 +75,29 @@ fn backup(file: &BackupFile) -> Output {
         ),
         Kind::Etcd { .. } => ("etcd".to_string(), vec!["snapshot of etcd".to_string()]),
     };
-    if !head.cluster.is_empty() {
+    if !header.cluster.is_empty() {
         lines.push(format!(
             "made by node {} of cluster {}, version {}",
-            head.node, head.cluster, head.version
+            header.node, header.cluster, header.version
         ));
     }
     let contents = |keys: u64, leases: usize| {
         format!("{}, {}", pluralize(keys, "key"), pluralize(leases, "lease"))
     };
-    let group = if head.ranges.is_empty() {
+    let group = if header.ranges.is_empty() {
         ""
     } else {
         " in main"
     };
     lines.push(format!(
         "revision {}: {}{group}",
-        head.revision,
-        contents(head.keys, leases)
+        header.revision,
+        contents(header.keys, leases)
     ));
-    if !head.range.is_empty() {
-        lines.push(format!("only the range {}", head.range));
+    if !header.range.is_empty() {
+        lines.push(format!("only the range {}", header.range));
     }
-    for (range, store) in head.ranges.iter().zip(&file.ranges) {
+    for (range, store) in header.ranges.iter().zip(&file.ranges) {
         let from = range.from.escape_debug();
         let to = range.to.escape_debug();
         let leases = store.preamble.leases.len();
@@ -108,11 +108,11 @@ fn backup(file: &BackupFile) -> Output {
             contents(range.keys, leases)
         ));
     }
-    if !head.ranges.is_empty() {
-        lines.push(format!("total: {}", pluralize(head.total_keys(), "key")));
+    if !header.ranges.is_empty() {
+        lines.push(format!("total: {}", pluralize(header.total_keys(), "key")));
     }
-    if !head.prefix.is_empty() {
-        lines.push(format!("only keys with the prefix {:?}", head.prefix));
+    if !header.prefix.is_empty() {
+        lines.push(format!("only keys with the prefix {:?}", header.prefix));
     }
     let enabled = if access.enabled { "" } else { "not " };
     lines.push(format!(
@@ -120,16 +120,16 @@ fn backup(file: &BackupFile) -> Output {
         pluralize(users, "user"),
         pluralize(roles, "role")
     ));
-    let created = date(head.created);
+    let created = date(header.created);
     lines.extend(created.iter().map(|date| format!("created {date}")));
     lines.extend(file.warnings());
     lines.push("no damage found".to_string());
     Output::line(
-        json!({ "format": format, "cluster": head.cluster, "node": head.node,
-            "version": head.version, "revision": head.revision, "prefix": head.prefix,
-            "keys": head.keys, "leases": leases, "users": users, "roles": roles,
-            "users_enabled": access.enabled, "omitted_entries": head.omitted_entries,
-            "range": head.range, "ranges": head.ranges, "total_keys": head.total_keys(),
+        json!({ "format": format, "cluster": header.cluster, "node": header.node,
+            "version": header.version, "revision": header.revision, "prefix": header.prefix,
+            "keys": header.keys, "leases": leases, "users": users, "roles": roles,
+            "users_enabled": access.enabled, "omitted_entries": header.omitted_entries,
+            "range": header.range, "ranges": header.ranges, "total_keys": header.total_keys(),
             "created": created }),
         lines.join("\n"),
     )
@@ -191,10 +191,11 @@ fn format_report(report: &Inspection) -> String {
             .as_ref()
             .map_or("members unknown".to_string(), members),
     );
-    lines.extend(report.shared.iter().flat_map(shared));
+    lines.extend(report.shared.iter().flat_map(format_shared_wal));
     for (id, url) in &report.addresses {
         lines.push(format!("node {id} is reached at {url}"));
     }
+    // A suspect node may have lost acknowledged entries. `newer` is data from a later version.
     lines.extend(report.suspect.iter().map(|lost| format!("suspect: {lost}")));
     lines.extend(report.newer.iter().map(|newer| format!("NEWER: {newer}")));
     for item in &report.damage {
@@ -218,6 +219,7 @@ fn format_report(report: &Inspection) -> String {
     lines.join("\n") + "\n"
 }
 
+/// Describes the index range and the size of the main Raft log.
 fn log(report: &Inspection) -> String {
     let log = &report.log;
     let bytes: usize = log.files.iter().map(|(_, bytes)| bytes).sum();
@@ -239,7 +241,7 @@ fn log(report: &Inspection) -> String {
 }
 
 /// Describes the WAL that the node's range replicas share.
-fn shared(log: &SharedWal) -> Vec<String> {
+fn format_shared_wal(log: &SharedWal) -> Vec<String> {
     let bytes: usize = log.files.iter().map(|(_, bytes)| bytes).sum();
     let main = if log.holds_main { "with" } else { "without" };
     let files = pluralize(log.files.len(), "file");
@@ -248,6 +250,7 @@ fn shared(log: &SharedWal) -> Vec<String> {
     lines
 }
 
+/// Describes one range replica: its term, vote, log and snapshots.
 fn replica(item: &Replica) -> Vec<String> {
     let node = |id: u64| match item.nodes.get(&id) {
         Some(node) => format!("node {node}"),
@@ -263,7 +266,9 @@ fn replica(item: &Replica) -> Vec<String> {
     // Membership entries refer to nodes by these replica IDs.
     let ids = item.nodes.iter();
     let ids = Vec::from_iter(ids.map(|(id, node)| format!("node {node} is member {id}")));
-    facts.extend((!ids.is_empty() && !item.entries.is_empty()).then(|| ids.join(", ")));
+    if !ids.is_empty() && !item.entries.is_empty() {
+        facts.push(ids.join(", "));
+    }
     let group = match &item.range {
         Some(range) => format!("range {range}"),
         None => format!("group {}", item.group),

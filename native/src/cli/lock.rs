@@ -105,6 +105,7 @@ pub fn run(name: &OsString, value: &[u8], flags: &HoldFlags) -> ExitCode {
     })
 }
 
+/// Acquires the lock unless a signal arrives first, holds it, and always releases the lease.
 async fn lock(
     endpoints: &Endpoints,
     name: &OsString,

@@ -75,11 +75,13 @@ impl NodeCommand {
             bail!("--dns does not support TLS: omit https://");
         }
         let names = NameOptions {
+            // With --join but no --id, the cluster assigns the node ID.
             assigned_id: self.id.is_none() && !self.options.join.is_empty(),
             dns: dns.map(|dns| dns.address),
             ..NameOptions::default()
         };
         Ok(NodeOptions {
+            // Zeros are placeholders, which `Self::options` resolves from the data directory.
             id: self.id.unwrap_or(0),
             cluster: self.cluster.unwrap_or(ClusterId(0)),
             listen: listen.address,
@@ -112,42 +114,46 @@ impl NodeCommand {
     /// # Errors
     /// A required flag is missing and cannot be recovered from the data directory.
     pub fn options(self) -> Result<NodeOptions> {
-        let id = self.id;
-        let cluster = self.cluster;
+        let id_flag = self.id;
+        let cluster_flag = self.cluster;
         let mut options = self.flag_options()?;
         let data = &options.data;
-        let assigned_id = options.names.assigned_id;
-        if assigned_id {
+        let cluster_assigns_id = options.names.assigned_id;
+        if cluster_assigns_id {
             archive_removed_data(&options)?;
         }
         let previous = PreviousRun::read(data)?;
-        options.names.any_cluster = previous.is_none() && cluster.is_none();
+        // If nothing names a cluster, a joining node accepts whichever cluster responds.
+        options.names.any_cluster = previous.is_none() && cluster_flag.is_none();
         // A log without an identity file must not be mistaken for a new node.
         let lost_identity = data.join("log").exists() && !data.join(JOINING_FILE).exists();
         // Flags win over the stored identity. ID 0 is a placeholder until the cluster assigns one.
         let (id, cluster) = match &previous {
             Some(previous) => (
-                id.or(Some(previous.node)),
-                cluster.or(Some(previous.cluster)),
+                id_flag.or(Some(previous.node)),
+                cluster_flag.or(Some(previous.cluster)),
             ),
-            None if assigned_id && !lost_identity => (Some(0), Some(options.cluster)),
-            None => (id, cluster),
+            None if cluster_assigns_id && !lost_identity => (Some(0), Some(options.cluster)),
+            None => (id_flag, cluster_flag),
         };
         // Without --initial-cluster or --join, the data directory must describe an existing node.
         let is_restart = options.initial_cluster.is_empty() && options.join.is_empty();
-        let (Some(id), Some(cluster), false) = (id, cluster, is_restart && previous.is_none())
-        else {
+        if is_restart && previous.is_none() {
+            bail!(previous_run::missing(data));
+        }
+        let (Some(id), Some(cluster)) = (id, cluster) else {
             bail!(previous_run::missing(data));
         };
         options.id = id;
         options.cluster = cluster;
-        let previous = previous.filter(|_| is_restart);
-        if previous.is_some() && options.advertise.is_none() {
+        // Only a plain restart takes the rest of its settings from the previous run.
+        let resumed_run = previous.filter(|_| is_restart);
+        if resumed_run.is_some() && options.advertise.is_none() {
             options.advertise = Some(previous_run::url_of(options.listen)?);
         }
         // An unfinished join is repeated, through the nodes that the previous run knew.
-        if let Some(previous) = previous.as_ref().filter(|run| run.is_joining) {
-            let others = previous.cluster_info.urls.iter();
+        if let Some(run) = resumed_run.as_ref().filter(|run| run.is_joining) {
+            let others = run.cluster_info.urls.iter();
             options.join = others.map(|(_, url)| url.clone()).collect();
         }
         if options.listen_tls {
@@ -156,7 +162,7 @@ impl NodeCommand {
                 *url = url.replacen("http://", "https://", 1);
             }
         }
-        options.cluster_info = previous.map(|previous| previous.cluster_info);
+        options.cluster_info = resumed_run.map(|run| run.cluster_info);
         Ok(options)
     }
 }

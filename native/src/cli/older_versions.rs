@@ -1,5 +1,6 @@
-//! Workarounds for nodes and files from earlier releases. Each one names the commit of the last
-//! release that needs it.
+//! Workarounds for nodes and files from earlier releases. Each one names the last release that
+//! needs it. The three releases before 0.4.0 all report version 0.1.0, so their commits tell them
+//! apart: 698b3da, e3c4c09 and d4c2f89d, in that order.
 
 use super::backup::{BackupFile, Kind};
 use super::endpoints::{Endpoints, parse_json};
@@ -15,17 +16,18 @@ use raftwerk_wire::ranges::{KeyRange, MAIN, Migration, RangeChange, RangesView};
 use serde_json::Value;
 use std::time::Duration;
 
-/// The first feature level at which a leadership transfer honors `--range`. Release e3c4c09 is
-/// older.
+/// The first feature level (protocol version) at which a leadership transfer honors `--range`. The
+/// second release (e3c4c09) is older.
 const RANGE_TRANSFER_LEVEL: u8 = 6;
 
-/// The first feature level at which a status lists all problems. Release d4c2f89d is older.
+/// The first feature level at which a status lists all problems. The release before 0.4.0
+/// (d4c2f89d) is older.
 const HEALTH_PROBLEMS_LEVEL: u8 = 7;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Sends a request, falling back to an upgraded endpoint if the first lacks the route (release
-/// d4c2f89d).
+/// Sends a request, falling back to an upgraded endpoint if the first lacks the route, as the
+/// release before 0.4.0 (d4c2f89d) may.
 pub async fn request_from_upgraded(
     endpoints: &Endpoints,
     method: Method,
@@ -57,10 +59,11 @@ pub async fn request_from_upgraded(
     Err(failure)
 }
 
-/// Plans a range change on the client, because release d4c2f89d cannot. The plan's bounds are empty
-/// if the server has to choose the split key.
+/// Plans a range change on the client, because the release before 0.4.0 (d4c2f89d) cannot. The
+/// plan's bounds are empty if the server has to choose the split key.
 pub fn plan(view: &RangesView, change: &RangeChange) -> Result<Option<Migration>> {
     let mut change = change.clone();
+    // Only a split without a split key needs special treatment.
     let RangeChange::Split {
         name,
         at: at @ None,
@@ -73,6 +76,7 @@ pub fn plan(view: &RangesView, change: &RangeChange) -> Result<Option<Migration>
     *at = match view.map.named(name) {
         Some(range) => Some(format!("{}\0", range.from)),
         None => {
+            // The source is `main`, which holds the keys that no range covers.
             let mut starts = view.map.ranges.iter().map(|range| &*range.to).chain([""]);
             starts
                 .find(|key| view.map.range_of(key.as_bytes()).is_none())
@@ -86,8 +90,8 @@ pub fn plan(view: &RangesView, change: &RangeChange) -> Result<Option<Migration>
     }))
 }
 
-/// Queries the node at `url` for alarms and unfinished restores, which release d4c2f89d omits from
-/// its status.
+/// Queries the node at `url` for alarms and unfinished restores, which the release before 0.4.0
+/// (d4c2f89d) omits from its status.
 pub async fn unreported_problems(
     endpoints: &Endpoints,
     url: &str,
@@ -128,7 +132,8 @@ pub async fn unreported_problems(
     extra_problems
 }
 
-/// Rejects a range's leadership transfer on release e3c4c09, which would transfer `main` instead.
+/// Rejects a range's leadership transfer on the second release (e3c4c09), which would transfer
+/// `main` instead.
 pub async fn check_transfer(endpoints: &Endpoints) -> Result<(), Failure> {
     if endpoints.range().is_none_or(|name| name == MAIN) {
         return Ok(());
@@ -147,8 +152,8 @@ pub async fn check_transfer(endpoints: &Endpoints) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Double-checks an "unknown lease" error with a lookup. In release e3c4c09, a leader that has just
-/// stepped down returns that error for a live lease.
+/// Double-checks an "unknown lease" error with a lookup. In the second release (e3c4c09), a leader
+/// that has just stepped down returns that error for a live lease.
 pub async fn lease_still_exists(endpoints: &Endpoints, path: &str, renewal: &Failure) -> bool {
     renewal.server_error == Some(ErrorKind::UnknownLease)
         && endpoints
@@ -157,7 +162,8 @@ pub async fn lease_still_exists(endpoints: &Endpoints, path: &str, renewal: &Fai
             .is_ok()
 }
 
-/// Rejects a binary key that release 698b3da converted lossily without also sending base64.
+/// Rejects a binary key that the first release (698b3da) converted lossily without also sending
+/// base64.
 pub fn check_key(item: &Item) -> Result<(), Failure> {
     if item.lossy && item.key_base64.is_none() && item.key.contains('\u{fffd}') {
         let message = "this node's version cannot return binary keys; upgrade the node";
@@ -166,12 +172,13 @@ pub fn check_key(item: &Item) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The flag and key that continue a listing on release 698b3da, which has no cursors.
+/// The flag and key that continue a listing on the first release (698b3da), which has no cursors.
 pub fn after_key(last: &Item) -> (&'static str, &str) {
     ("--after", &last.key)
 }
 
-/// Whether a backup has the format of e3c4c09: keys and values, without leases, users or the name of its range.
+/// Whether a backup has format 1, from the second release (e3c4c09): keys and values, without
+/// leases, users or the name of its range.
 pub fn has_only_keys(file: &BackupFile) -> bool {
     file.kind == Kind::Raftwerk(1)
 }
@@ -181,16 +188,17 @@ pub const RESTORED_ONLY_KEYS: &str = "warning: this backup is from an older vers
                                       leases or users. All keys are now permanent; delete stale \
                                       locks and recreate the users";
 
-/// The warning for a cluster on release e3c4c09, which restores a backup as ordinary writes. Its
-/// backups have no leases or users to lose.
+/// The warning for a cluster on the second release (e3c4c09), which restores a backup as ordinary
+/// writes. Its backups have no leases or users to lose.
 pub const RESTORED_AS_WRITES: &str = "warning: a member runs an older version, so only keys and values were restored, with new \
                                       revisions that may be lower than the old ones";
 
-/// Whether a backup from release e3c4c09 can be assumed to hold all of a range's keys. It records
-/// neither its group nor its bounds, so it may predate a key migration into the range.
+/// Whether a backup from the second release (e3c4c09) can be assumed to hold all of a range's keys.
+/// It records neither its group nor its bounds, so it may predate a key migration into the range.
 pub fn has_all_keys_of(range: &KeyRange) -> bool {
     print_stderr(
         "warning: this backup does not record its range and may belong to a different one",
     );
+    // `received` is the ID of the last migration into the range, or 0 if there was none.
     range.received == 0
 }

@@ -67,6 +67,7 @@ impl Failure {
             // Any server may answer 404; only a node proves that the key does not exist.
             Some(ErrorKind::NotFound) if kind == CommandKind::Lookup => 1,
             _ if kind == CommandKind::Lookup => 2,
+            // 412 Precondition Failed: the condition of a write was false.
             Some(error) if error.status() == 412 => 3,
             _ => 1,
         }
@@ -143,7 +144,8 @@ pub fn print(result: Result<Output, Failure>, json: bool, kind: CommandKind) -> 
                 }
                 (Err(err), _) => {
                     print_stderr(&format!("raftwerk: cannot print the response: {err}"));
-                    1 + u8::from(kind == CommandKind::Lookup)
+                    // For a lookup, 1 would mean that the key does not exist.
+                    if kind == CommandKind::Lookup { 2 } else { 1 }
                 }
             }
         }

@@ -101,6 +101,7 @@ pub async fn restore(endpoints: &Endpoints, flags: &RestoreFlags) -> Result<Outp
     })?;
     let exposure = Exposure::of(endpoints, &file).await?;
     let wants_keys_only = flags.keys_only || !below.is_empty();
+    // A backup has one store per Raft group. `--range` selects one of them.
     let (store, is_matching_store) = match flags.client_flags.range.as_deref() {
         None => (&file, true),
         Some(name) => store_for(&file, name)?,
@@ -121,10 +122,10 @@ pub async fn restore(endpoints: &Endpoints, flags: &RestoreFlags) -> Result<Outp
         )
         .await?
     };
-    let head = &file.preamble.header;
-    output.json["revision"] = head.revision.into();
-    output.json["cluster"] = head.cluster.clone().into();
-    output.json["omitted_entries"] = head.omitted_entries.into();
+    let header = &file.preamble.header;
+    output.json["revision"] = header.revision.into();
+    output.json["cluster"] = header.cluster.clone().into();
+    output.json["omitted_entries"] = header.omitted_entries.into();
     let notes = Vec::from_iter(output.note.into_iter().chain(file.warnings()));
     output.note = (!notes.is_empty()).then(|| notes.join("\n"));
     Ok(output)
@@ -191,6 +192,7 @@ async fn full_or_merge(
         None => NextRevision::Clock,
     };
     let must_be_full = start != NextRevision::Clock;
+    // Try a full restore first. The arms that do not return fall back to a merge.
     let warning = match begin(endpoints, file, flags).await? {
         Ok((restore, file)) => return restore.complete(&file, start).await,
         Err(FullRestoreBlocker::NotEmpty) if must_be_full => {
@@ -246,15 +248,16 @@ async fn begin(
             return Ok(started);
         }
         let earlier = std::mem::replace(&mut map, range::wait_for_migration(endpoints).await?);
-        if progress_of(&earlier) == progress_of(&map) {
+        if layout_fingerprint(&earlier) == layout_fingerprint(&map) {
             break;
         }
     }
     Ok(Err(FullRestoreBlocker::NotEmpty))
 }
 
-/// This changes whenever a range is added or removed, and not when replicas move.
-fn progress_of(map: &RangeMap) -> (usize, u64, bool) {
+/// A fingerprint of the range map that changes whenever a range is added or removed, but not when
+/// replicas move.
+fn layout_fingerprint(map: &RangeMap) -> (usize, u64, bool) {
     (
         map.ranges.len(),
         map.migration_count,
@@ -271,6 +274,7 @@ async fn with_shared_leases(
     let mut file = file.clone();
     let view = range::fetch_ranges(&endpoints.in_range(None)).await?;
     if let Some(range) = view.map.named(name) {
+        // A range that is still waiting for recovered keys has no leases to keep.
         if !view.awaits_keys(range) {
             file.preamble
                 .leases

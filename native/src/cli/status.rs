@@ -234,14 +234,14 @@ impl Overview {
             let report = report.and_then(|status| {
                 let node = status.node;
                 let cluster = &status.cluster;
-                match (node == member.id, *cluster == best.cluster) {
-                    (true, true) => Ok(status),
-                    (_, true) => Err(format!("this address belongs to node {node}")),
-                    _ => Err(format!(
-                        "this address belongs to node {node} of cluster {cluster}"
-                    )),
-                }
-                .map_err(NoStatus::Other)
+                let mismatch = if *cluster != best.cluster {
+                    format!("this address belongs to node {node} of cluster {cluster}")
+                } else if node != member.id {
+                    format!("this address belongs to node {node}")
+                } else {
+                    return Ok(status);
+                };
+                Err(NoStatus::Other(mismatch))
             });
             let member = member.clone();
             Row { member, report }
@@ -323,7 +323,8 @@ impl Overview {
     }
 }
 
-/// A node that lacks a leader which the rest of the cluster has cannot serve that group.
+/// Reports a node that has no contact with a Raft group's leader, unless the whole cluster lacks
+/// that leader.
 fn missing_leaders(report: &Status, cluster_wide: &[HealthProblem]) -> Option<HealthProblem> {
     let is_known = |kind| cluster_wide.iter().any(|problem| problem.kind == kind);
     let groups = if report.exclusion.is_some() || report.removed || is_known("no_leader") {

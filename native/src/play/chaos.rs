@@ -69,6 +69,7 @@ impl FaultHandler {
         }
     }
 
+    /// Applies one fault to the node processes or their links, and describes the result.
     async fn apply(&self, fault: Chaos) -> Result<FaultReport, ApiError> {
         match fault {
             Chaos::Crash { node } => {

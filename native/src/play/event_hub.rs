@@ -145,6 +145,7 @@ impl EventHub {
         record.number = record.number.max(report.number);
         // The nodes share this machine's clock, so a report keeps its exact time however late it arrives.
         record.history.report(report.clock, &report);
+        // Keep the latest handshake (`Hello`), Raft state (`View`) and cut links for new clients.
         let slot = match &report.kind {
             ReportKind::Hello { .. } => Some(&mut record.hello),
             ReportKind::View(_) => Some(&mut record.view),
@@ -255,7 +256,7 @@ impl EventHub {
     }
 }
 
-/// `GET /v1/past`.
+/// `GET /v1/past`: the recent events of all nodes, as a recording that the web UI can replay.
 pub async fn past(
     State(hub): State<Arc<EventHub>>,
     RawQuery(query): RawQuery,

@@ -100,6 +100,7 @@ fn may_reject_only_the_retry(kind: ErrorKind) -> bool {
 }
 
 impl Forwarder {
+    /// Tries up to [`MAX_ATTEMPTS`] nodes, moving on only if the request is safe to repeat.
     async fn forward(&self, request: Request) -> Result<Response, ApiError> {
         let is_write = !request.method().is_safe();
         let request = ProxyRequest::read(request, MAX_BODY_BYTES).await?;

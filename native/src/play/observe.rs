@@ -62,6 +62,7 @@ pub async fn observe(
         .max_message_size(MAX_INCOMING_BYTES)
         .max_frame_size(MAX_INCOMING_BYTES);
     upgrade.on_upgrade(async move |mut socket| {
+        // A query with `range=` asks for one range's events instead of the whole cluster's.
         let close = match query.filter(|query| query.contains("range=")) {
             None => serve(&state.hub, &mut socket).await.err().flatten(),
             Some(query) => serve_range(&state.hub, &query, &mut socket).await,

@@ -77,15 +77,16 @@ impl BackupFile {
         copies: &LeaseCopies,
     ) -> Result<BackupFile, BackupError> {
         // The new store takes its version and clock fields from the newest source store.
-        let heads = plan.stores().map(|store| &store.preamble.header);
-        let newest = heads.max_by_key(|head| (RevisionClock::for_backup(head), head.revision));
+        let headers = plan.stores().map(|store| &store.preamble.header);
+        let newest =
+            headers.max_by_key(|header| (RevisionClock::for_backup(header), header.revision));
         let BackupHeader {
             version,
             created,
             lead,
             ..
         } = newest.cloned().unwrap_or_default();
-        let mut head = BackupHeader {
+        let mut header = BackupHeader {
             range: range.to_string(),
             revision: plan.revision(),
             version,
@@ -95,11 +96,11 @@ impl BackupFile {
         };
         // The header precedes the keys, so a first pass counts them.
         plan.scan(&mut |_| {
-            head.keys += 1;
+            header.keys += 1;
             Ok(())
         })?;
         let preamble = Preamble {
-            header: head,
+            header,
             leases: plan.leases(copies)?,
             users: Vec::new(),
         };
@@ -145,18 +146,18 @@ impl BackupFile {
 
     /// Whether it is the backup of one prefix or range.
     pub fn is_partial(&self) -> bool {
-        let head = &self.preamble.header;
-        !head.prefix.is_empty() || !head.range.is_empty()
+        let header = &self.preamble.header;
+        !header.prefix.is_empty() || !header.range.is_empty()
     }
 
     /// Whether the backup records if its keys required authentication. Before 0.5.0, only the user
     /// list showed that, and format 1 and partial backups omit the list.
     pub fn records_protection(&self) -> bool {
-        let head = &self.preamble.header;
+        let header = &self.preamble.header;
         let omits_users = self.is_partial() || self.kind == Kind::Raftwerk(1);
         let is_old = ["0.1.", "0.4."]
             .iter()
-            .any(|release| head.version.starts_with(release));
+            .any(|release| header.version.starts_with(release));
         !(omits_users && is_old)
     }
 
@@ -173,6 +174,7 @@ impl BackupFile {
 
     /// Warnings about data that may be missing although the file is intact.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
+        // A copy of etcd's database file lacks the checksum that a snapshot ends with.
         let is_copy = self.kind
             == Kind::Etcd {
                 has_checksum: false,
@@ -180,6 +182,7 @@ impl BackupFile {
         let copy = "warning: this is a copy of etcd's database, not a snapshot. It has no \
                     checksum and may be missing recent writes; prefer `etcdctl snapshot save`";
         let omission = super::omission_warning(self.preamble.header.omitted_entries);
+        // `suspect` describes acknowledged entries that the node lost to disk corruption.
         let lost = self
             .preamble
             .header

@@ -76,6 +76,8 @@ impl Connection<'_> {
     pub async fn send(&self, bench_request: BenchRequest) -> Result<()> {
         match &self.sender {
             Sender::Http(idle) => {
+                // The connection is put back only after a complete response, so a failure or a
+                // timeout makes the next request reconnect.
                 let mut idle = idle.lock().await;
                 let mut connection = match idle.take() {
                     Some(connection) => connection,
@@ -94,6 +96,7 @@ impl Connection<'_> {
                 *idle = Some(connection);
                 let kind =
                     || serde_json::from_slice::<Problem>(&body).map(|problem| problem.error_kind());
+                // Reading a key that has not been written yet counts as a success.
                 if status == StatusCode::OK || matches!(kind(), Ok(ErrorKind::NotFound)) {
                     return Ok(());
                 }

@@ -31,6 +31,7 @@ impl Stats {
         self.first_error.get_or_insert_with(|| message.to_string());
     }
 
+    /// Summarizes throughput and latency. Fails if no request succeeded.
     pub fn report(self, elapsed: Duration) -> Result<Output, Failure> {
         let succeeded: u64 = self.latencies.values().sum();
         let errors = self.errors;
@@ -40,6 +41,7 @@ impl Stats {
         if succeeded == 0 {
             return Err(Failure::unknown(failures.unwrap_or_default()));
         }
+        // Each percentile is the first bucket at which the cumulative count reaches it.
         let [p50, p99, max_ms] = [50, 99, 100].map(|percent| {
             let mut cumulative = 0;
             let found = self.latencies.iter().find(|(_, count)| {

@@ -255,6 +255,7 @@ impl EtcdSettings {
         let token = self
             .value("initial-cluster-token")
             .unwrap_or("etcd-cluster");
+        // The `(flag, value)` pairs for --id, --cluster, --initial-cluster and --advertise.
         let flags = members::flags(list, token, &name);
         let data = settings.text("data");
         let identity = data.map(|data| Path::new(&data).join("identity.json"));
@@ -264,8 +265,8 @@ impl EtcdSettings {
             return match flags {
                 // The default list applies only if the stored node ID shows that the node
                 // bootstrapped with it.
-                Ok([(_, id), .., (flag, url)]) if is_given || has_id(&identity, &id) => {
-                    settings.set_default(flag, &url)
+                Ok([(_, id), .., (advertise, url)]) if is_given || has_id(&identity, &id) => {
+                    settings.set_default(advertise, &url)
                 }
                 _ => Ok(()),
             };
@@ -290,7 +291,7 @@ impl EtcdSettings {
     }
 }
 
-/// A file that cannot be read is reported when the node starts.
+/// Whether the identity file has this node ID. An unreadable file is reported later, at startup.
 fn has_id(identity: &Path, id: &str) -> bool {
     let found = read_json::<Identity>(identity).ok().flatten();
     found.is_some_and(|found| found.node.to_string() == id)

@@ -52,6 +52,7 @@ pub fn text(path: &Path) -> Result<String> {
     text.context("it is not UTF-8 text; save it as UTF-8")
 }
 
+/// Converts a TOML value to its command-line form, and sets the flag `name` unless it has a value.
 fn set(settings: &mut Settings, name: &str, value: &Value, file: &Path) -> Result<()> {
     let Some(setting) = settings.find(name).filter(|_| name != CONFIG) else {
         bail!("unknown setting {name:?}; `raftwerk help node` lists the flags");

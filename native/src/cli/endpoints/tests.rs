@@ -116,6 +116,8 @@ async fn unknown_lease_is_confirmed_by_a_lookup() {
     use crate::cli::lease::LeaseKeeper;
     const UNKNOWN_LEASE: &str = "HTTP/1.1 404 x\r\nconnection: close\r\n\r\n{\"status\":404,\"kind\":\"unknown_lease\",\"detail\":\"\"}";
     const ALIVE: &str = "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{\"lease\":7,\"seconds\":9}";
+    // The first renewal fails, but the lookup (request 1) and the next renewal (2) succeed. From
+    // then on, the lease is really gone.
     let old = node(IS_LEADER, |n| {
         if matches!(n, 1 | 2) {
             ALIVE

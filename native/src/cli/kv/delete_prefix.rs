@@ -48,6 +48,7 @@ pub async fn delete_prefix(
     }
 }
 
+/// Lists the prefix page by page and deletes each page's keys. `count` stays valid after an error.
 async fn each_page(
     endpoints: &Endpoints,
     prefix: &[u8],

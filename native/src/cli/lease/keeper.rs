@@ -171,13 +171,14 @@ impl LeaseKeeper {
         }
     }
 
-    /// Revokes the lease. If that fails, it expires.
+    /// Revokes the lease, and deletes the followed key directly. If both fail, the lease expires.
     pub async fn release(&self) {
         // Revoking a migrated lease can involve other ranges, which must not delay the next contender.
         let delete_key = async {
             let path = format!("/v1/kv/{}", percent_encode(self.key.as_ref()?));
             self.send(&self.endpoints, Method::DELETE, &path).await.ok()
         };
+        // A failed revocation is worth a warning only if the key was not deleted either.
         if let (Err(failure), None) = tokio::join!(self.request(Method::DELETE), delete_key)
             && !is_gone(&failure)
         {

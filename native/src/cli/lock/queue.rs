@@ -61,7 +61,8 @@ impl Queue {
         Ok(queue)
     }
 
-    /// Whether the selected range accepts the queue's keys although they are outside its bounds.
+    /// Whether the range selected with `--range` accepts the queue's keys although they are outside
+    /// its bounds. Such a range acts as a separate store, with its own locks.
     async fn is_in_separate_store(&self, selected: &Endpoints) -> Result<bool, Failure> {
         if selected.range().is_none_or(|range| range == MAIN) {
             return Ok(false);
@@ -83,6 +84,7 @@ impl Queue {
             }
             _ => {}
         }
+        // The selected range accepts the keys. It is a separate store unless it also owns them.
         match self.last_range().await {
             Ok((owner, _)) => Ok(owner.range() != selected.range()),
             // A separate store works while the owner is down. Reading the map needs the `root` role.
@@ -130,6 +132,7 @@ impl Queue {
                 .endpoints
                 .request(Method::GET, &path, Bytes::new())
                 .await?;
+            // Per-range `revisions` are present only if the listing spans several ranges.
             if parse_json::<ListPage>(&response)?.revisions.is_empty() {
                 let range = self
                     .endpoints
@@ -326,7 +329,8 @@ impl Queue {
         // Calls `report` if the owner has changed. Returns false if the observer wants to stop.
         let mut update = |list: &ListPage| {
             let owner = list.items.first();
-            let is_new = reported.replace(owner.cloned()) != Some(owner.cloned());
+            let last_reported = reported.replace(owner.cloned());
+            let is_new = last_reported != Some(owner.cloned());
             if is_new { report(owner) } else { Ok(true) }
         };
         loop {

@@ -51,11 +51,13 @@ pub fn run(
         if !has_job {
             std::mem::forget(sender);
         } else if let Some(holder) = fork().map_err(setup_failed)? {
+            // This is the parent process, the wrapper.
             std::mem::forget(sender);
             drop(witness);
             signals::set_holder(holder);
             return await_holder(holder, &unrelated);
         } else {
+            // This is the child process, the holder, which renews the lease and runs the job.
             drop(sender);
             #[cfg(target_os = "linux")]
             rename(c"lease-holder");

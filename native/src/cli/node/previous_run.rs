@@ -53,7 +53,8 @@ impl PreviousRun {
             read_json(&data.join(name)).map_err(|err| unusable(name, err.to_string()))?;
         let others = urls.unwrap_or_default().into_iter();
         let is_initial_member = identity.initial_members.contains(&identity.node);
-        let still_joins = !is_initial_member && !data.join("members.json").exists();
+        // A node that joins writes `members.json` only after it has received a membership.
+        let is_joining = !is_initial_member && !data.join("members.json").exists();
         let cluster_info = ClusterInfo {
             initial_members: identity.initial_members,
             urls: others.filter(|(id, _)| *id != identity.node).collect(),
@@ -62,7 +63,7 @@ impl PreviousRun {
             node: identity.node,
             cluster,
             cluster_info,
-            is_joining: still_joins,
+            is_joining,
         }))
     }
 }

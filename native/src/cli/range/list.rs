@@ -43,6 +43,7 @@ fn reported_metrics(
         nodes, mut ranges, ..
     }: ClusterMetrics,
 ) -> Vec<RangeMetrics> {
+    // A node that is down has no version, and an `older` one cannot report metrics.
     let has_reported = |node: &&NodeMetrics| !node.older && !node.version.is_empty();
     ranges.retain(|metrics| {
         let range = view.map.named(&metrics.name);

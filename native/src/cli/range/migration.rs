@@ -101,6 +101,7 @@ pub fn abort(client_flags: &ClientFlags) -> ExitCode {
 
 /// The first unused name of the form `NAME-2`, `NAME-3` and so on.
 pub fn next_name(map: &RangeMap, name: &str) -> String {
+    // Truncate the name, to leave room for the suffix.
     let mut names = (2..).map(|number| format!("{name:.28}-{number}"));
     names
         .find(|new| map.named(new).is_none())

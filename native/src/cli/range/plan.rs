@@ -74,6 +74,7 @@ pub async fn notice(endpoints: &Endpoints, map: &RangeMap, plan: Option<&Migrati
         .join("\n")
 }
 
+/// Describes which keys move, how much data that is, and where it goes.
 fn summary(plan: &Migration) -> Vec<String> {
     let Migration {
         source,
@@ -113,6 +114,7 @@ fn summary(plan: &Migration) -> Vec<String> {
     lines
 }
 
+/// Lists how the migration affects clients.
 fn impact(plan: &Migration, map: &RangeMap) -> Vec<String> {
     let Migration { source, target, .. } = plan;
     let mut lines = vec![
@@ -147,6 +149,7 @@ fn impact(plan: &Migration, map: &RangeMap) -> Vec<String> {
     lines
 }
 
+/// Warns about a migration that is slow to copy, or that brings its target near the quota.
 fn warnings(plan: &Migration, metrics: &ClusterMetrics) -> Vec<String> {
     let Migration { source, target, .. } = plan;
     let total_bytes = |name: &str| {

@@ -183,6 +183,7 @@ impl Driver for Recovery<'_> {
         })
     }
 
+    /// Tells the user which data the range will be recreated from.
     async fn announce(
         &mut self,
         planner: &Planner<'_, BackupFile>,
@@ -217,6 +218,7 @@ impl Driver for Recovery<'_> {
         Ok(())
     }
 
+    /// Fails on possible data loss, unless `--accept-loss` was given.
     fn accept(&mut self, loss: Loss) -> Result<(), Failure> {
         let loss = match loss {
             Loss::Unsaved(node, message) => {
@@ -235,6 +237,7 @@ impl Driver for Recovery<'_> {
         Ok(())
     }
 
+    /// Downloads a node's replica to a new backup file.
     async fn save(
         &mut self,
         node: u64,
@@ -251,7 +254,8 @@ impl Driver for Recovery<'_> {
         let query = format!("&hand_over={}", migration.id);
         let saved = save_replica(&at_node(self.endpoints), node, &query, file).await;
         match &saved {
-            Ok((head, _)) if head.is_sealed() => print_stderr(&format!(
+            // Sealed keys are frozen at the source for the migration, so this copy is final.
+            Ok((header, _)) if header.is_sealed() => print_stderr(&format!(
                 "The keys in {}..{} come from {name}, which has sealed {}.",
                 migration.from,
                 migration.to,
@@ -286,6 +290,7 @@ impl Driver for Recovery<'_> {
         BackupFile::of_plan(&self.range.name, plan, copies).map_err(|err| unreadable(&err))
     }
 
+    /// Replaces the range's Raft group with an empty one, and returns the new range map.
     async fn replace_group(&mut self) -> Result<RangeMap, Failure> {
         let interrupted = |failure: Failure| self.interrupted(&failure.detail);
         let range_endpoints = self.range_endpoints.idempotent();
@@ -303,6 +308,7 @@ impl Driver for Recovery<'_> {
         Ok(view.map_err(interrupted)?.map)
     }
 
+    /// Restores the recovered keys into the new group.
     async fn import(
         &mut self,
         store: BackupFile,
@@ -363,8 +369,8 @@ async fn compare_backup(
 /// unfinished split, cannot be recovered.
 fn range_of<'a>(view: &'a RangesView, name: &str) -> Result<&'a KeyRange, Failure> {
     view.map.named(name).ok_or_else(|| {
-        let boundless = view.map.groups().find(|range| range.name == name);
-        let advice = boundless.and_then(|boundless| view.advice(boundless));
+        let without_interval = view.map.groups().find(|range| range.name == name);
+        let advice = without_interval.and_then(|without_interval| view.advice(without_interval));
         rejected(advice.unwrap_or_else(|| format!("there is no range {name}")))
     })
 }
@@ -398,19 +404,19 @@ async fn save_replica(
         false,
     )
     .await;
-    let (head, ..) = saved.map_err(|failure| ReplicaUnavailable(failure.detail))?;
-    if head.node != node {
+    let (header, ..) = saved.map_err(|failure| ReplicaUnavailable(failure.detail))?;
+    if header.node != node {
         // Remove the file, because its name has the wrong node ID.
         let _ = std::fs::remove_file(file);
         return Err(ReplicaUnavailable(format!(
             "the response came from node {}",
-            head.node
+            header.node
         )));
     }
-    let keys = pluralize(head.keys, "key");
+    let keys = pluralize(header.keys, "key");
     let file_name = file.display();
     print_stderr(&format!("Saved {keys} of node {node} to {file_name}."));
-    Ok((head, file))
+    Ok((header, file))
 }
 
 async fn status(endpoints: &Endpoints) -> Result<Status, Failure> {
@@ -442,11 +448,11 @@ fn add_stores<'a>(
     range: &KeyRange,
 ) -> Result<(), Failure> {
     file.warnings().for_each(|warning| print_stderr(&warning));
-    let head = &file.preamble.header;
+    let header = &file.preamble.header;
     // Older backups of a single range do not record which intervals the range owned.
-    let has_no_bounds = head.complete_intervals.is_none()
-        && (!head.range.is_empty() || older_versions::has_only_keys(file));
-    if !head.prefix.is_empty() || matches!(file.kind, Kind::Etcd { .. }) {
+    let has_no_bounds = header.complete_intervals.is_none()
+        && (!header.range.is_empty() || older_versions::has_only_keys(file));
+    if !header.prefix.is_empty() || matches!(file.kind, Kind::Etcd { .. }) {
         planner.add(Role::Partial, Vec::new(), file);
     } else if has_no_bounds {
         let role = match older_versions::has_all_keys_of(range) {
@@ -455,7 +461,7 @@ fn add_stores<'a>(
         };
         planner.add(role, range_keys(&range.from, &range.to), file);
     } else {
-        planner.add_backup(head, file, &file.ranges);
+        planner.add_backup(header, file, &file.ranges);
     }
     if planner.plan().stores().next().is_none() {
         return Err(rejected(format!(

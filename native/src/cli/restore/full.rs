@@ -75,14 +75,14 @@ impl Restore {
     ) -> Result<Result<Restore, FullRestoreBlocker>, Failure> {
         let random = generate_id().map_err(|err| Failure::new("runtime", err.to_string()))?;
         let endpoints = endpoints.idempotent();
-        let head = &file.preamble.header;
-        let id = head.restore_id(random);
+        let header = &file.preamble.header;
+        let id = header.restore_id(random);
         let mut restore = Restore {
             endpoints,
             id,
             lead: 0,
         };
-        let ranges = metadata_chunk(head.ranges.clone(), Vec::new(), 0);
+        let ranges = metadata_chunk(header.ranges.clone(), Vec::new(), 0);
         let begin = migration_id.map_or("begin".to_string(), |id| format!("begin&hand_over={id}"));
         let Err(failure) = restore.step(&begin, ranges).await else {
             return Ok(Ok(restore));
@@ -92,7 +92,7 @@ impl Restore {
             // An earlier restore has activated some ranges. Resume it if it used the same backup.
             Some(ErrorKind::NotPossible) => {
                 let earlier = unfinished(&restore.endpoints).await?;
-                let same_backup = earlier.filter(|id| *id == head.restore_id(*id));
+                let same_backup = earlier.filter(|id| *id == header.restore_id(*id));
                 restore.id = same_backup.ok_or(failure)?;
                 return Ok(Ok(restore));
             }
@@ -105,7 +105,7 @@ impl Restore {
             }
             Some(ErrorKind::TooOld) => &failure.detail,
             // This step creates the backup's ranges one by one.
-            Some(kind) if kind.status() >= 500 && !head.ranges.is_empty() => {
+            Some(kind) if kind.status() >= 500 && !header.ranges.is_empty() => {
                 return Err(interrupted(
                     failure,
                     "Some ranges may have been created",
@@ -136,26 +136,27 @@ impl Restore {
         })?;
         // Choose the revision at which each store continues. By default it is derived from the wall
         // clock, so that it exceeds every revision that clients of the lost cluster saw.
-        let head = &BackupHeader {
+        let header = &BackupHeader {
+            // `lead` is how far earlier restores have put the revisions ahead of the clock.
             lead: file.preamble.header.lead.max(self.lead),
             ..file.preamble.header.clone()
         };
-        let clock = RevisionClock::for_backup(head).max(RevisionClock::covering(highest));
+        let clock = RevisionClock::for_backup(header).max(RevisionClock::covering(highest));
         let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
-        let by_clock = clock.after_restore(head, highest, now);
+        let by_clock = clock.after_restore(header, highest, now);
         let next = |revision: u64| match start {
             NextRevision::Clock => by_clock,
             NextRevision::Seamless => revision.saturating_add(1),
             NextRevision::Chosen(chosen) => chosen,
         };
-        let wanted = next(head.revision);
-        let mut ranges = head.ranges.clone();
+        let wanted = next(header.revision);
+        let mut ranges = header.ranges.clone();
         for range in &mut ranges {
             range.revision = next(range.revision);
         }
         // The final step carries the ranges' revisions and the users, and makes the data visible.
-        let last = metadata_chunk(ranges, file.preamble.users.clone(), clock.lead_of(head));
-        let finish = format!("finish&keys={}&revision={wanted}", head.keys);
+        let last = metadata_chunk(ranges, file.preamble.users.clone(), clock.lead_of(header));
+        let finish = format!("finish&keys={}&revision={wanted}", header.keys);
         let finished = self.step(&finish, last).await;
         let revision = finished.map_err(|failure| {
             let state = "It may have completed anyway; check whether the cluster has keys. You \
@@ -164,28 +165,29 @@ impl Restore {
         })?;
         let users = file.users.as_ref().map_or(0, |access| access.users.len());
         let leases = count_leases(file);
-        let keys = head.total_keys();
-        let subject = match head.ranges.len() {
-            0 if head.range.is_empty() => "the cluster".to_string(),
+        let keys = header.total_keys();
+        let subject = match header.ranges.len() {
+            0 if header.range.is_empty() => "the cluster".to_string(),
             0 => "the store".to_string(),
             ranges => format!("ranges: {ranges}; main"),
         };
         let output = Output::line(
             json!({ "written": keys, "kept": 0, "replaced": 0, "whole": true, "leases": leases,
-                "users": users, "ranges": head.ranges.len(), "new_revision": revision }),
+                "users": users, "ranges": header.ranges.len(), "new_revision": revision }),
             format!(
                 "wrote {keys} of {keys} keys (revision {}) with {} and {}; \
                  {subject} goes on at revision {revision}",
-                head.revision,
+                header.revision,
                 pluralize(leases, "lease"),
                 pluralize(users, "user")
             ),
         );
+        // Warn if the new revisions are ahead of the clock, or have to jump above 10^14.
         let warning = match start {
-            NextRevision::Clock if by_clock > clock.after_loss(0, head.lead) => {
+            NextRevision::Clock if by_clock > clock.after_loss(0, header.lead) => {
                 Some(AHEAD_OF_CLOCK)
             }
-            NextRevision::Clock if clock > RevisionClock::covering(head.revision) => {
+            NextRevision::Clock if clock > RevisionClock::covering(header.revision) => {
                 Some(LONG_REVISIONS)
             }
             _ => None,
@@ -198,13 +200,13 @@ impl Restore {
     /// The highest revision in the backup, in the scheduled backups next to it, or in the other groups of a
     /// single range's cluster. A key migration may have carried it into any group.
     async fn highest_known(&self, file: &BackupFile) -> Result<u64, Failure> {
-        let head = &file.preamble.header;
+        let header = &file.preamble.header;
         let path = Path::new(&file.name).canonicalize().ok();
         let dir = path.as_deref().and_then(Path::parent);
         let saved = dir
             .map_or(0, BackupSchedule::highest_revision_in)
-            .max(head.highest_revision());
-        if head.range.is_empty() {
+            .max(header.highest_revision());
+        if header.range.is_empty() {
             return Ok(saved);
         }
         let main = self.endpoints.in_range(None);
@@ -279,19 +281,20 @@ impl Restore {
 /// The copies of a shared lease count as one lease.
 fn count_leases(file: &BackupFile) -> usize {
     let leases = || file.stores().flat_map(|store| &store.preamble.leases);
+    // Copies of one lease in several groups have the same ID and the same `mark`.
     let shared = leases().filter_map(|lease| Some((lease.id, lease.mark()?)));
     BTreeSet::from_iter(shared).len() + leases().filter(|lease| lease.copies.is_none()).count()
 }
 
 /// Encodes a chunk that has only metadata.
 fn metadata_chunk(ranges: Vec<SavedRange>, users: Vec<u8>, lead: u64) -> Vec<u8> {
-    let head = BackupHeader {
+    let header = BackupHeader {
         lead,
         ranges,
         ..BackupHeader::default()
     };
     let preamble = Preamble {
-        header: head,
+        header,
         users,
         leases: Vec::new(),
     };
@@ -335,6 +338,7 @@ pub async fn has_keys(endpoints: &Endpoints) -> Result<bool, Failure> {
     Ok(!parse_json::<ListPage>(&response)?.items.is_empty())
 }
 
+/// The error for a partly completed restore: the cause, the cluster's state and what to do next.
 fn interrupted(failure: Failure, state: &str, remedy: &str) -> Failure {
     let message = format!(
         "{}\nThe restore was interrupted. {state}. {remedy}",
@@ -346,6 +350,7 @@ fn interrupted(failure: Failure, state: &str, remedy: &str) -> Failure {
     }
 }
 
+/// What the user must know after a full restore about authentication or missing data.
 fn note(file: &BackupFile) -> Option<&'static str> {
     match &file.users {
         Some(users) if users.enabled => Some(

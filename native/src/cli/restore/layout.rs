@@ -63,6 +63,7 @@ async fn is_empty(endpoints: &Endpoints, map: &RangeMap) -> Result<bool, Failure
     Ok(true)
 }
 
+/// Whether a range shares its name or any keys with one of the backup's ranges.
 fn conflicts(range: &KeyRange, saved: &[SavedRange]) -> bool {
     saved.iter().any(|saved| {
         let first = saved.from.as_bytes().into();
@@ -93,25 +94,26 @@ fn partition(file: &BackupFile, map: &RangeMap) -> Result<BackupFile, BackupErro
         stores[store].header.keys += 1;
         used.insert((item.lease, store));
     }
-    let head = &file.preamble.header;
+    let header = &file.preamble.header;
     // A lease goes to `main` (store 0) and to each store that has one of its keys or anchors. An
     // anchor is a key by which the other copies of the lease find a group.
     for lease in &file.preamble.leases {
         let with_keys = used.range((lease.id, 0)..=(lease.id, usize::MAX));
-        let mut holders = BTreeSet::from_iter(with_keys.map(|(_, store)| *store));
-        holders.extend(lease.anchors().iter().map(|key| store_of(key)));
-        holders.insert(0);
+        let mut lease_stores = BTreeSet::from_iter(with_keys.map(|(_, store)| *store));
+        lease_stores.extend(lease.anchors().iter().map(|key| store_of(key)));
+        lease_stores.insert(0);
         let mut lease = lease.clone();
-        if holders.len() > 1 {
-            let anchors = Vec::from_iter(holders.iter().map(|store| map.key_of(groups[*store])));
+        if lease_stores.len() > 1 {
+            let anchors =
+                Vec::from_iter(lease_stores.iter().map(|store| map.key_of(groups[*store])));
             // The mark links the copies of a lease. It must be the same if the restore is rerun.
-            let mark = lease.mark().unwrap_or(head.restore_id(0));
+            let mark = lease.mark().unwrap_or(header.restore_id(0));
             lease.link(&Lease {
                 copies: Some(Arc::new(Copies { mark, anchors })),
                 ..lease.clone()
             });
         }
-        for store in holders {
+        for store in lease_stores {
             stores[store].leases.push(lease.clone());
         }
     }
@@ -119,21 +121,21 @@ fn partition(file: &BackupFile, map: &RangeMap) -> Result<BackupFile, BackupErro
     let mut added = Vec::new();
     for (store, range) in stores[1..].iter_mut().zip(&map.ranges) {
         store.header.range.clone_from(&range.name);
-        store.header.revision = head.revision;
+        store.header.revision = header.revision;
         added.push(SavedRange {
             span: None,
-            ..SavedRange::new(map, range, head.revision, store.header.keys)
+            ..SavedRange::new(map, range, header.revision, store.header.keys)
         });
     }
     stores[0].users.clone_from(&file.preamble.users);
     stores[0].header = BackupHeader {
         keys: stores[0].header.keys,
         ranges: Vec::new(),
-        ..head.clone()
+        ..header.clone()
     };
     let mut stores = file.split(&stores, store_of)?;
     let mut main = stores.remove(0);
-    main.preamble.header.ranges = [head.ranges.clone(), added].concat();
+    main.preamble.header.ranges = [header.ranges.clone(), added].concat();
     main.ranges = [file.ranges.clone(), stores].concat();
     Ok(main)
 }

@@ -208,6 +208,7 @@ async fn compare(
     key_prefix: &Arc<[u8]>,
     owns: impl Fn(&[u8]) -> bool + Send + 'static,
 ) -> Result<Plan, Failure> {
+    // The backup reader blocks, so it runs on another thread and gets the chunks through a channel.
     let (sender, receiver) = mpsc::channel(4);
     let file = file.read();
     let key_prefix = Arc::clone(key_prefix);
@@ -286,6 +287,7 @@ struct Put {
     revision: u64,
 }
 
+/// Writes the planned keys, and tracks progress and conflicts.
 struct Writer {
     progress: Progress,
     done: usize,

@@ -140,6 +140,8 @@ async fn warns_when_full_disks_threaten_quorum() {
 async fn every_node_counts_toward_fault_tolerance() {
     let urls = [1, 2, 3].map(|id| format!("http://h:{id}"));
     let endpoints = Endpoints::new(&urls, 1).unwrap();
+    // Returns each problem's kind and node, after `change` edits node 2's status and the node
+    // `down` stops responding.
     let kinds = async |change: fn(&mut Status), down: Option<u64>| {
         let reports = (1..).zip(&urls).map(|(id, url)| {
             let mut node_status = report(id, 7, Some(1));

@@ -19,12 +19,18 @@ pub struct Feed<'a> {
     from: u64,
     /// The revision of the store when the watch was first opened.
     opened_at: Option<u64>,
-    /// For a multi-range watch: the last event ID, and whether that event ended the replay of
-    /// history.
-    covered: Option<(String, bool)>,
+    /// The position of a multi-range watch, which a single revision cannot express.
+    position: Option<MultiRangePosition>,
     stream: Option<(ResponseStream, EventReader)>,
     /// The remaining events of the last chunk.
     events: std::vec::IntoIter<WatchEvent>,
+}
+
+struct MultiRangePosition {
+    /// The last event ID, which holds a revision for each range, such as `main:7,users:3`.
+    event_id: String,
+    /// Whether that event ended the replay of history.
+    ends_replay: bool,
 }
 
 impl<'a> Feed<'a> {
@@ -35,7 +41,7 @@ impl<'a> Feed<'a> {
             query,
             from,
             opened_at: None,
-            covered: None,
+            position: None,
             stream: None,
             events: Vec::new().into_iter(),
         }
@@ -43,8 +49,8 @@ impl<'a> Feed<'a> {
 
     /// Whether all events up to the time when the watch was opened have been returned.
     pub fn has_caught_up(&self) -> bool {
-        match &self.covered {
-            Some((_, is_last)) => *is_last,
+        match &self.position {
+            Some(position) => position.ends_replay,
             None => self.opened_at.is_some_and(|revision| self.from > revision),
         }
     }
@@ -61,10 +67,10 @@ impl<'a> Feed<'a> {
                 if let WatchEvent::Update(update) = event {
                     self.from = update.revision.saturating_add(1);
                     // In a multi-range watch, an event without a range marks the end of the replay.
-                    self.covered = update
-                        .covered
-                        .clone()
-                        .map(|id| (id, update.range.is_none()));
+                    self.position = update.covered.clone().map(|event_id| MultiRangePosition {
+                        event_id,
+                        ends_replay: update.range.is_none(),
+                    });
                     return Ok(update);
                 }
             }
@@ -84,11 +90,12 @@ impl<'a> Feed<'a> {
         }
     }
 
+    /// Opens the stream at any endpoint, resuming after the last event received.
     async fn open(&mut self) -> Result<(), Failure> {
         let path = format!("/v1/watch?{}&from={}", self.query, self.from);
         let mut endpoints = self.endpoints.clone();
         // Unlike `from`, an event ID stays valid when the keys migrate to another range.
-        let id = self.covered.clone().map(|(id, _)| id);
+        let id = self.position.as_ref().map(|last| last.event_id.clone());
         let id = id.or(self.opened_at.map(|_| (self.from - 1).to_string()));
         if let Some(id) = id {
             endpoints

@@ -25,6 +25,7 @@ pub fn choose<'a>(urls: &'a str, advertised: Option<&str>) -> (&'a str, String) 
             .any(|host| url.contains(host))
     };
     let mut urls = Vec::from_iter(urls.split(',').map(str::trim));
+    // `false` sorts first: prefer the advertised URL, and then any that is not loopback.
     urls.sort_by_key(|url| (Some(*url) != advertised, is_loopback(url)));
     (urls[0], urls[1..].join(","))
 }
