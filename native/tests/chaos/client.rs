@@ -79,6 +79,7 @@ impl Recorder {
     /// Repeats a put in a session until it is acknowledged. All attempts count as one operation, so the
     /// check notices if two are executed.
     async fn put_in_session(&mut self, key: u64, value: u64) -> bool {
+        // The first call only opens the session.
         let Some((_, sequence)) = &mut self.session else {
             self.session = self
                 .worker
@@ -100,6 +101,7 @@ impl Recorder {
         panic!("no node acknowledges a put in a session");
     }
 
+    /// Sends one attempt, in a random read mode. A timeout leaves the outcome unknown.
     async fn send(&mut self, key: u64, action: Action, session: Option<(u64, u64)>) -> Outcome {
         let mode = http::READS[self.worker.random.below(http::READS.len() as u64) as usize];
         let request = async {

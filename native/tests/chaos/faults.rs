@@ -60,10 +60,9 @@ pub async fn inject(
     cluster: &mut Cluster,
     workload: &Workload,
     random: &mut Rng,
-    choice: (Fault, bool),
+    (fault, hits_leader): (Fault, bool),
     has_ranges: bool,
 ) {
-    let (fault, hits_leader) = choice;
     let mut nodes = cluster.ids();
     let leader = cluster.leader_of(&nodes).await;
     shuffle(&mut nodes, random);
@@ -97,7 +96,9 @@ async fn apply_and_repair(
                 workload.wait_for_writes(WRITES).await;
             }
             for id in &nodes[..count] {
-                torn::restart(cluster, *id, *id == first, random).await;
+                // The first node also gets a torn WAL write, as after a power loss.
+                let tear_first = *id == first;
+                torn::restart(cluster, *id, tear_first, random).await;
             }
         }
         Fault::Pause(count) => {

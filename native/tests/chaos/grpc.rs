@@ -9,6 +9,7 @@ use raftwerk_api::etcd::proto::mvccpb::event::EventType;
 use raftwerk_net::client::channel::CallError;
 use raftwerk_net::grpc::Code;
 
+/// Makes a unary KV call. An error says whether it may have taken effect.
 async fn call<M: Message + Default>(
     client: &Client,
     method: &str,

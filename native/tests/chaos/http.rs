@@ -39,6 +39,8 @@ pub async fn send(
         Err(ClientError::NotSent(_)) => return Err(Outcome::NotExecuted),
         Err(_) => return Err(Outcome::Unknown),
     };
+    // For a request that changed nothing: the store's revision, the key's revision (0 if it is
+    // missing) and its value, as far as the response reveals them.
     let (store, key, value) = match (response.status.as_u16(), action) {
         (200, Action::Get) => {
             let revision = number(&response.headers[HEADER_REVISION]);

@@ -76,7 +76,8 @@ async fn run_single_group(cluster: &mut Cluster, random: &mut Rng, duration: Dur
     let start = Instant::now();
     while start.elapsed() < duration {
         for fault in faults::shuffled(random) {
-            faults::inject(cluster, &workload, random, fault, false).await;
+            let has_ranges = false;
+            faults::inject(cluster, &workload, random, fault, has_ranges).await;
         }
     }
 
@@ -96,7 +97,7 @@ async fn run_single_group(cluster: &mut Cluster, random: &mut Rng, duration: Dur
     operations.extend(read_everything(cluster, &workload).await);
 
     // A write with an unknown outcome may still commit, so the two watches can differ in length.
-    let revision = cluster.digests().await[0].1;
+    let (_, revision) = cluster.digests().await[0];
     let mut histories = Vec::new();
     for watcher in watchers {
         histories.push(watcher.finish(revision).await);

@@ -7,15 +7,15 @@
 mod backups;
 mod caller;
 mod lease;
-mod ledger;
 mod mirror;
 mod operator;
+mod progress;
 mod writer;
 
 use super::faults;
 use crate::common::{Cluster, TIMEOUT, Workload};
 use caller::Caller;
-use ledger::Ledger;
+use progress::Progress;
 use raftwerk_core::rng::Rng;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -45,7 +45,7 @@ const REQUIRED: [&str; 9] = [
 /// State shared by the tasks of this phase.
 struct SharedState {
     workload: Arc<Workload>,
-    ledger: Ledger,
+    progress: Progress,
     counts: Mutex<BTreeMap<&'static str, u64>>,
 }
 
@@ -67,7 +67,7 @@ impl SharedState {
 pub async fn run(cluster: &mut Cluster, random: &mut Rng, duration: Duration) {
     let shared = Arc::new(SharedState {
         workload: Workload::new(cluster),
-        ledger: Ledger::new(),
+        progress: Progress::new(),
         counts: Default::default(),
     });
     let node = cluster.ids()[0];
@@ -79,8 +79,9 @@ pub async fn run(cluster: &mut Cluster, random: &mut Rng, duration: Duration) {
                 .await;
         }
     }
-    for chain in &shared.ledger.chains {
-        for (value, key) in chain.keys.iter().enumerate() {
+    // Give each writer's keys their first values.
+    for writer in &shared.progress.writers {
+        for (value, key) in writer.keys.iter().enumerate() {
             cluster.put_with_retry(node, key, &value.to_string()).await;
         }
     }
@@ -93,8 +94,8 @@ pub async fn run(cluster: &mut Cluster, random: &mut Rng, duration: Duration) {
         tokio::spawn(backups::take_and_verify(caller(), keys)),
         tokio::spawn(operator::run(caller())),
     ];
-    let writers = 0..shared.ledger.chains.len();
-    tasks.extend(writers.map(|chain| tokio::spawn(writer::run(caller(), chain))));
+    let writer_indexes = 0..shared.progress.writers.len();
+    tasks.extend(writer_indexes.map(|index| tokio::spawn(writer::run(caller(), index))));
     let mirror = mirror::Mirror::start(caller());
     let mut final_caller = caller();
 
@@ -114,16 +115,11 @@ pub async fn run(cluster: &mut Cluster, random: &mut Rng, duration: Duration) {
         if round.is_empty() {
             round = faults::shuffled(random);
         }
-        faults::inject(
-            cluster,
-            &shared.workload,
-            random,
-            round.pop().unwrap(),
-            true,
-        )
-        .await;
+        let fault = round.pop().unwrap();
+        let has_ranges = true;
+        faults::inject(cluster, &shared.workload, random, fault, has_ranges).await;
         shared.count("faults");
-        shared.ledger.all_keys_are_written().await;
+        shared.progress.all_keys_are_written().await;
         if let Some(finished) = tasks.iter_mut().find(|task| task.is_finished()) {
             panic!("a task has ended early: {:?}", finished.await);
         }

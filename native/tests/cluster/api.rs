@@ -21,6 +21,7 @@ fn written(response: &raftwerk_net::client::Response) -> WriteResult {
     serde_json::from_slice(&response.body).expect("a result")
 }
 
+/// Followers forward writes to the leader, and serve follower and stale reads themselves.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn any_node_serves_any_client() {
     let cluster = Cluster::started(3).await;
@@ -72,6 +73,7 @@ async fn any_node_serves_any_client() {
     );
 }
 
+/// A failed condition gets 412 with the key's current revision, and `?prev` returns the old value.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn conditions_and_previous_values() {
     let cluster = Cluster::started(1).await;
@@ -159,6 +161,7 @@ async fn binary_keys_and_pagination() {
     );
 }
 
+/// Each invalid request gets the expected status and a well-formed `application/problem+json` body.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn errors_are_problem_json() {
     let cluster = Cluster::started(1).await;

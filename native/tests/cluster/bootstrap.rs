@@ -29,7 +29,7 @@ async fn assert_pre_votes_ignored(cluster: &Cluster, nodes: [u64; 2]) {
 }
 
 /// Fires a node's election timer and asserts that no election starts.
-async fn assert_no_campaign(cluster: &Cluster, id: u64) {
+async fn assert_no_election(cluster: &Cluster, id: u64) {
     let time_out = format!(r#"{{"fault":"time_out","node":{id}}}"#);
     cluster.chaos(id, &time_out).await;
     // The event loop handles this request after the timeout.
@@ -102,7 +102,7 @@ async fn wiped_majority_does_not_bootstrap_again() {
             wait_until_excluded(&cluster, id, "node 1 met it").await;
         }
         for id in [2, 3] {
-            assert_no_campaign(&cluster, id).await;
+            assert_no_election(&cluster, id).await;
             assert_rejects_all_requests(&cluster, id, "empty_disk", "node 1").await;
         }
         for id in [2, 3] {
@@ -185,6 +185,7 @@ async fn second_cluster_stops_when_the_original_returns() {
     }
     cluster.start_with(options(&cluster, 1, &[1]));
     cluster.leader_of(&[1]).await;
+    // The original members return, and report that node 1 used to have another data directory.
     for id in [2, 3] {
         let rejoining = joining_options(&cluster, id, &[1], None);
         cluster.start_with(rejoining);

@@ -29,7 +29,7 @@ fn last_error(status: &Status, id: u64) -> &str {
     member.last_error.as_deref().unwrap_or_default()
 }
 
-/// Otherwise two nodes with one ID would acknowledge different writes.
+/// Peers reject a clone, because two nodes with one ID would acknowledge different writes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clone_of_a_running_node_is_rejected() {
     let mut cluster = Cluster::started(3).await;

@@ -135,6 +135,7 @@ async fn voter_recovers_lost_snapshot_without_peer_addresses() {
     corrupt_snapshots(&cluster, victim);
     let lost = joining_options(&cluster, victim, &[victim % 3 + 1], None);
     cluster.start_with(with_stable_leader(lost));
+    // The node is "suspect" (it may have lost acknowledged entries) until it has caught up.
     let status = cluster.status(victim).await;
     assert!(status.disk.starts_with("suspect"), "{}", status.disk);
     cluster
@@ -263,6 +264,7 @@ async fn corrupt_command_is_refetched_from_peers() {
     cluster.start(victim);
     let status = cluster.status(victim).await;
     assert!(status.disk.starts_with("suspect"), "{}", status.disk);
+    // The node keeps copies of the corrupt entry and its WAL file for diagnosis.
     let copies = contents(&cluster.data(victim).join("log"));
     let is_copy = |path: &PathBuf| path.to_string_lossy().contains("damaged-1-entry-");
     assert!(copies.keys().any(is_copy), "{:?}", copies.keys());

@@ -161,13 +161,13 @@ async fn wiped_node_is_not_mistaken_for_its_old_self() {
     cluster.start(3);
     let is_rejected_by_both = |status: &Status| {
         assert_eq!(status.leader, None, "no leader may contact the wiped node");
-        let knows = |member: &&MemberStatus| {
+        let reports_empty_disk = |member: &&MemberStatus| {
             member
                 .last_error
                 .as_ref()
                 .is_some_and(|reason| reason.contains("empty disk"))
         };
-        status.members.iter().filter(knows).count() == 2
+        status.members.iter().filter(reports_empty_disk).count() == 2
     };
     cluster
         .wait_for_status(3, "both others refuse it", is_rejected_by_both)

@@ -64,8 +64,12 @@ async fn requests_are_counted_once() {
         (metrics.ranges[0].keys, metrics.ranges[0].leader > 0),
         (11, true)
     );
-    let has_latencies =
-        |second: &raftwerk_wire::metrics::MetricsSample| second.latency.0 > 0 && second.sync.1 > 0;
+    // Some one-second sample must include both request and fsync latencies.
+    let has_latencies = |second: &raftwerk_wire::metrics::MetricsSample| {
+        let (mean_request_latency, _) = second.latency;
+        let (_, max_fsync_latency) = second.sync;
+        mean_request_latency > 0 && max_fsync_latency > 0
+    };
     assert!(metrics.seconds.iter().any(has_latencies), "{metrics:?}");
     assert!(
         metrics

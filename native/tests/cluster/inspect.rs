@@ -116,9 +116,9 @@ async fn corruption_is_reported_with_its_location() {
     std::fs::write(&path, &bytes).expect("the path should be writable");
     let corrupted = inspect_unchanged(&cluster, 1, None);
     let place = format!("log/{name}, byte {second}");
-    let what = corrupted.damage.iter().find(|entry| entry.place == place);
-    let what = &what.unwrap_or_else(|| panic!("{corrupted:?}")).what;
-    assert!(what.contains("as suspect"), "{what}");
+    let report = corrupted.damage.iter().find(|entry| entry.place == place);
+    let description = &report.unwrap_or_else(|| panic!("{corrupted:?}")).what;
+    assert!(description.contains("as suspect"), "{description}");
     assert_eq!((corrupted.term, corrupted.vote), (found.term, found.vote));
     assert_eq!(corrupted.log.last, 0, "no entry precedes the corruption");
 }
@@ -169,7 +169,7 @@ async fn inconsistent_files_are_reported() {
     let identity = dir.join("identity.json");
     let suspect_file = dir.join("log").join(SUSPECT_FILE);
 
-    // A suspect marker from an earlier term than this log's.
+    // The suspect file marks a log that may have lost entries. This one is from an earlier term.
     let foreign = SuspectRecord {
         suspicion: Suspicion {
             from: Index(1),
@@ -185,6 +185,7 @@ async fn inconsistent_files_are_reported() {
     std::fs::remove_file(&suspect_file).expect("the path should be writable");
     assert!(inspect_unchanged(&cluster, 1, None).damage.is_empty());
 
+    // The identity file is missing, then names another node, and finally has no log.
     let text = std::fs::read_to_string(&identity).expect("the path should be readable");
     std::fs::remove_file(&identity).expect("the path should be writable");
     let expected = ["although there is a log", "identity.json is missing"];

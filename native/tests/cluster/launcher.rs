@@ -66,9 +66,11 @@ impl Cluster {
     /// Waits until every running node is connected to all members. Agreeing on a leader shows only
     /// that they are connected to the leader.
     pub async fn wait_until_connected(&self) {
-        let has_met_all = |status: &Status| status.members.iter().all(|member| member.connected);
+        let is_fully_connected =
+            |status: &Status| status.members.iter().all(|member| member.connected);
         for id in self.ids() {
-            self.wait_for_status(id, "connected", has_met_all).await;
+            self.wait_for_status(id, "connected", is_fully_connected)
+                .await;
         }
     }
 

@@ -179,6 +179,7 @@ async fn stalled_uploads_do_not_block_other_connections() {
     cluster.client(1).put_sized("key".into(), 500_000).await;
 }
 
+/// An anonymous request that is still queued when authentication is enabled must be rejected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn queued_request_is_authorized_when_it_runs() {
     let cluster = Cluster::started(1).await;
@@ -352,6 +353,8 @@ async fn oversized_txn_is_rejected_before_execution() {
         .unwrap();
 }
 
+/// A large value can be written and read through frames of 64 KiB, but an oversized read request
+/// closes the connection.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn websocket_limits_frame_and_message_sizes() {
     let cluster = Cluster::started(1).await;

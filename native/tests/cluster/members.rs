@@ -136,8 +136,8 @@ async fn joining_node_learns_used_ids() {
     }
     cluster.start_with(joining(&cluster));
     // Used IDs are listed as inclusive intervals.
-    let knows = |status: &Status| status.used_ids == [[1, 4], [9, 9]];
-    wait_for_membership(&cluster, 4, knows).await;
+    let knows_used_ids = |status: &Status| status.used_ids == [[1, 4], [9, 9]];
+    wait_for_membership(&cluster, 4, knows_used_ids).await;
 }
 
 /// The node learns of its removal when it returns, even after its peers have forgotten its address.
@@ -188,7 +188,7 @@ async fn of_two_conflicting_additions_one_is_rejected() {
                 .post("/v1/cluster/members", &body)
         };
         let responses: [Response; 2] = tokio::join!(add(0), add(1)).into();
-        let winner = usize::from(responses[0].status != 200);
+        let winner = if responses[0].status == 200 { 0 } else { 1 };
         assert_eq!(responses[winner].status, 200, "{responses:?}");
         assert_eq!(problem(&responses[1 - winner]).kind, kind);
         let (id, port) = additions[winner];

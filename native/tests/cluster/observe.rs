@@ -67,6 +67,8 @@ async fn read_until(socket: &mut Socket, is_match: impl Fn(&Report) -> bool) -> 
     }
 }
 
+/// The event streams show one write being appended, persisted and applied at the leader, and its
+/// AppendEntries arriving at a follower.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn write_is_traceable_across_nodes() {
     let cluster = Cluster::started(3).await;
@@ -86,6 +88,7 @@ async fn write_is_traceable_across_nodes() {
     let mut at_follower = open(cluster.url(follower), "", None)
         .await
         .expect("the socket should be open");
+    // A stream starts with a handshake, the node's Raft state and the list of cut links.
     for socket in [&mut at_leader, &mut at_follower] {
         let hello = next(socket).await;
         assert!(
@@ -102,25 +105,24 @@ async fn write_is_traceable_across_nodes() {
     // Follow the write until it is both persisted and applied, in either order: followers can
     // commit it before the leader's own fsync. Events from before the subscription are ignored.
     let appended = Cell::new(None);
-    let progress = Cell::new((false, false));
+    let is_persisted = Cell::new(false);
+    let is_applied = Cell::new(false);
     let reported = read_until(&mut at_leader, |report| {
         let ReportKind::Event(event) = &report.kind else {
             return false;
         };
         let covers_write = |to| appended.get().is_some_and(|(_, at)| to >= at);
-        let (persisted, applied) = progress.get();
         match event.event.kind {
             Kind::AppendedCommand { id, .. } => appended.set(Some((event.id, id.index))),
-            Kind::Persisted { durable, .. } => {
-                progress.set((persisted || covers_write(durable), applied))
-            }
-            Kind::Applying { to, .. } => progress.set((persisted, applied || covers_write(to))),
+            Kind::Persisted { durable, .. } if covers_write(durable) => is_persisted.set(true),
+            Kind::Applying { to, .. } if covers_write(to) => is_applied.set(true),
             _ => {}
         }
-        progress.get() == (true, true)
+        is_persisted.get() && is_applied.get()
     })
     .await;
     let (appended, index) = appended.get().expect("it was appended first");
+    // Reports are numbered consecutively. Unnumbered ones have the number 0.
     let mut numbers = reported
         .iter()
         .map(|report| report.number)
@@ -166,6 +168,7 @@ async fn write_is_traceable_across_nodes() {
         .iter()
         .find(|(_, to)| *to == follower)
         .expect("an append with it");
+    // A message is identified by its sender, the sender's boot ID and a serial number.
     let boot = reported[0].boot;
     read_until(&mut at_follower, |report| {
         matches!(report.kind, ReportKind::Received { serial: s, from, boot: b }
@@ -174,6 +177,8 @@ async fn write_is_traceable_across_nodes() {
     .await;
 }
 
+/// A client resumes with the number of its last report and the node's boot ID, which changes on
+/// restart.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn resumed_stream_has_no_gap() {
     let mut cluster = Cluster::started(1).await;
@@ -283,6 +288,7 @@ async fn cross_origin_subscribers_are_rejected() {
     ));
 }
 
+/// Node 1 relays node 2's events (`?node=2`) exactly as node 2 reports them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn relayed_stream_matches_direct_stream() {
     let mut cluster = Cluster::started(3).await;

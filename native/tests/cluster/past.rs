@@ -51,6 +51,7 @@ async fn history_has_every_leader_without_subscribers() {
         elections(&reported).last().map(|(node, _)| *node),
         Some(first)
     );
+    // Each node's history ends with a view (its Raft state) that includes all 50 writes.
     let states = |node| {
         let states = reported
             .iter()
@@ -119,6 +120,7 @@ async fn stopped_node_is_omitted() {
     assert_eq!([nodes(1), nodes(2), nodes(3)], [true, false, true]);
 }
 
+/// Querying a time window returns the messages of an election that no client was watching.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_window_has_the_messages_of_an_unwatched_election() {
     let cluster = Cluster::started(3).await;

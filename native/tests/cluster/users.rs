@@ -79,6 +79,7 @@ async fn every_route_requires_permission_at_every_node() {
             "{path}"
         );
     }
+    // Ada gets a token only with the right password.
     let log_in = r#"POST /v1/tokens {"user":"ada","password":"pw"}"#;
     assert_eq!(
         send_as(&cluster, leader, "", &log_in.replace("pw", "no"))
@@ -145,6 +146,7 @@ async fn every_route_requires_permission_at_every_node() {
         r#"POST /v1/chaos?everywhere {"fault":"heal"}"#,
     )
     .await;
+    // The event history shows changes to users without their password hashes.
     let past = send_ok(&cluster, follower, ROOT, "GET /v1/past")
         .await
         .to_string();
@@ -250,6 +252,7 @@ async fn lagging_node_rejects_anonymous_requests() {
     };
     let (responses, _) = tokio::join!(responses, heal);
     let statuses = Vec::from_iter(responses.iter().map(|response| response.status.as_u16()));
+    // The etcd API reports a missing user as 400.
     assert_eq!(statuses, [401, 401, 401, 400], "{responses:?}");
     assert_eq!(
         send_ok(&cluster, leader, ROOT, "GET /v1/kv").await["revision"],
@@ -338,6 +341,8 @@ async fn a_lagging_follower_honors_current_permissions() {
     let serializable =
         [r#"POST /v3/kv/txn {"success":[{"request_range":{"key":"YS8x","serializable":true}}]}"#];
     let plain = [&KEY_REQUESTS[..], &serializable[..]].concat();
+    // Each change is made while the follower is cut off, and must still decide Ada's requests
+    // there.
     for (change, requests, status) in [
         (revoke, &plain[..], 403),
         (grant.as_str(), &plain[..], 200),
@@ -385,6 +390,7 @@ async fn with_cached_login() -> (Cluster, u64, u64) {
     (cluster, leader, lagging)
 }
 
+/// A paged read completes although the follower's cached login becomes invalid while it starts.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn range_stream_survives_stale_login_cache() {
     let (cluster, leader, lagging) = with_cached_login().await;

@@ -25,6 +25,16 @@ impl Cluster {
         Launcher::start(PROGRAM, count, flags).into()
     }
 
+    /// An unused path in the cluster's directory, for a file such as a backup.
+    pub fn scratch_file(&self) -> std::path::PathBuf {
+        self.directory().join("scratch")
+    }
+
+    /// A second unused path, for tests that need two files.
+    pub fn other_scratch_file(&self) -> std::path::PathBuf {
+        self.directory().join("other-scratch")
+    }
+
     /// A node's log, across restarts.
     pub fn log(&self, id: u64) -> String {
         std::fs::read_to_string(self.data(id).with_extension("log")).unwrap()

@@ -185,6 +185,7 @@ fn responses_from_other_servers_are_not_trusted() {
         &["member", "promote", "4"],
         &["transfer"],
     ];
+    // The CLI's exit status is 1 for a definite failure, and 2 if the outcome is unknown.
     for (status_line, write_status) in [("404 Not Found", 1), ("502 Bad Gateway", 2), ("200 OK", 2)]
     {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -336,13 +337,13 @@ async fn status_ignores_a_removed_node() {
     let cluster = Cluster::start(3, &[]);
     stdout_of(&cluster, &["put", "a", "1", "--timeout", "60"]);
     stdout_of(&cluster, &["member", "remove", "3", "--timeout", "60"]);
-    let knows = async || {
+    let knows_removal = async || {
         cluster
             .try_status(3)
             .await
             .is_some_and(|status| status.removed)
     };
-    wait_for("node 3 knows that it was removed", knows).await;
+    wait_for("node 3 knows that it was removed", knows_removal).await;
     let leader = cluster.leader_of(&[1, 2]).await;
     let output = command(&cluster, &[3, 1, 2], &["status"]).output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();

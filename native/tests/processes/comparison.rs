@@ -22,6 +22,7 @@ fn corrupt_memory(cluster: &Cluster, id: u64, value: &str) {
         let (start, rest) = region.split_once('-').unwrap();
         let bounds = [start, rest.split(' ').next().unwrap()];
         let [start, end] = bounds.map(|bound| u64::from_str_radix(bound, 16).unwrap());
+        // The page map has one 8-byte entry per page.
         let mut entries = vec![0; ((end - start) / size * 8) as usize];
         pagemap
             .read_exact_at(&mut entries, start / size * 8)
@@ -69,6 +70,8 @@ async fn comparisons(cluster: &Cluster) -> [u64; 2] {
     counts
 }
 
+/// One follower's memory is corrupted in two Raft groups. Every node must report that, until a
+/// restart rebuilds the follower's state from its log.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_flipped_bit_is_critical_until_the_replica_agrees_again() {
     let mut cluster = Cluster::start(3, &[]);

@@ -5,6 +5,7 @@ use hyper::Request;
 use raftwerk_net::limits::HTTP2_REQUESTS_OF_CONNECTION;
 use tokio::time::timeout;
 
+/// Open watch streams do not count against a connection's limit on concurrent requests.
 #[tokio::test]
 async fn one_connection_carries_many_watches() {
     let cluster = Cluster::start(1, &[]);

@@ -21,6 +21,8 @@ const UNAVAILABLE: u64 = 14;
 
 /// The lock holder's queue entry: `(lease, key version)`.
 const HOLDER: (i64, u64) = (1, 1);
+/// The queue entry of a waiter with lease 2.
+const WAITER: (i64, u64) = (2, 1);
 
 /// Starts a cluster in which lease 1 holds the lock. Returns the node IDs with the leader first.
 async fn cluster_with_held_lock(count: usize) -> (Cluster, Vec<u64>) {
@@ -47,7 +49,7 @@ pub async fn waiters_give_up(client: &Contender) {
     for paths in [LOCK, CAMPAIGN] {
         for transport in TRANSPORTS {
             let call = client.begin(transport, paths, 2, "").await;
-            client.wait_for_queue(&[HOLDER, (2, 1)]).await;
+            client.wait_for_queue(&[HOLDER, WAITER]).await;
             drop(call);
             client.wait_for_queue(&[HOLDER]).await;
         }
@@ -66,6 +68,7 @@ async fn cancelled_waiter_removes_its_key_and_implicit_lease() {
     let client = Contender(cluster.client(1));
     waiters_give_up(&client).await;
     let leases = async || client.post("lease/leases", json!({})).await["leases"].clone();
+    // With lease 0, the server grants one. Afterward only the test's three leases may remain.
     let call = client.begin(Transport::Gateway, LOCK, 0, "").await;
     wait_until(
         async || client.queue().await.unwrap().len(),
@@ -117,6 +120,7 @@ async fn http_watch_survives_half_close() {
     let client = Contender(cluster.client(1));
     let mut socket = BufReader::new(client.http("GET /v1/watch?prefix=cc/", "").await);
     socket.shutdown().await.unwrap();
+    // Wait for two keep-alive comments of the event stream.
     for _ in 0..2 {
         read_until(&mut socket, "\n:\n\n").await;
     }
@@ -160,8 +164,9 @@ async fn waiter_wakes_when_predecessor_or_own_key_is_deleted() {
     let (cluster, _) = cluster_with_held_lock(1).await;
     let client = Contender(cluster.client(1));
     let second = client.begin(Transport::Grpc, LOCK, 2, "").await;
-    client.wait_for_queue(&[HOLDER, (2, 1)]).await;
+    client.wait_for_queue(&[HOLDER, WAITER]).await;
     let third = client.begin(Transport::Gateway, LOCK, 3, "").await;
+    // Each of the two waiters watches its predecessor's key and its own.
     wait_for_watches(&cluster, 4).await;
     client.unlock(1).await;
     assert_eq!(second.code().await, OK);
@@ -184,7 +189,7 @@ async fn waiter_leaves_queue_on_shutdown_or_leader_loss() {
     leader.wait_for_queue(&[HOLDER]).await;
 
     let call = follower.begin(Transport::Gateway, LOCK, 2, "").await;
-    leader.wait_for_queue(&[HOLDER, (2, 1)]).await;
+    leader.wait_for_queue(&[HOLDER, WAITER]).await;
     cluster.signal(nodes[1], Signal::TERM);
     assert_eq!(call.code().await, UNAVAILABLE);
     leader.wait_for_queue(&[HOLDER]).await;

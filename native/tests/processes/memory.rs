@@ -81,6 +81,7 @@ async fn stalled_watchers_of_a_range_share_one_copy_of_an_event() {
     }
     put(&cluster, 1, "b", 1_000_000).await;
     for client in &mut clients {
+        // A copy of the 1 MB event for each of the 300 clients would exceed 150 MiB.
         read_until(client, b"vvv").await;
         assert!(cluster.memory(1) < 150 << 20);
     }

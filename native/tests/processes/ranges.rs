@@ -61,6 +61,8 @@ impl Cluster {
     /// pending.
     async fn wait_until_settled(&self, node: u64, nodes: usize) -> RangesView {
         self.wait_for_ranges(node, |view| {
+            // `reports` has one entry per range with a leader. `next_step` and `decide` return the
+            // membership and placement changes that are still due.
             view.nodes.len() == nodes
                 && view.nodes.iter().all(|node| node.health == Health::Steady)
                 && view.reports.len() == view.map.ranges.len().max(1)

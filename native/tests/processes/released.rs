@@ -1,8 +1,8 @@
 //! Data that a release stored must open in every later version. `contract` covers the APIs.
 //!
 //! `tests/released/RELEASE` holds what each release's binary wrote, with the preallocated zeros cut off
-//! the WAL. For 698b3da that is a node with a snapshot, a session, deleted keys and binary data, and a
-//! second node that joined it. `stores` describes the later fixtures.
+//! the WAL. For the first release (698b3da), that is a node with a snapshot, a session, deleted keys
+//! and binary data, and a second node that joined it. `stores` describes the later fixtures.
 //!
 //! For a new release, add its version to [`RELEASES`] and run:
 //!
@@ -75,6 +75,7 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
+/// Data directories from the first release (698b3da) keep their keys, revisions and sessions.
 #[tokio::test]
 async fn first_release_data_is_readable_and_writable() {
     let released = fixture_dir("698b3da");

@@ -111,14 +111,14 @@ impl Upgrade {
     /// Waits until all nodes know that all members have this feature level.
     async fn wait_for_level(&self, level: u8) {
         for id in self.cluster.ids() {
-            let knows = async || {
+            let knows_level = async || {
                 self.cluster
                     .try_status(id)
                     .await
                     .map(|node_status| node_status.level)
                     == Some(level)
             };
-            wait_for(&format!("node {id} knows level {level}"), knows).await;
+            wait_for(&format!("node {id} knows level {level}"), knows_level).await;
         }
     }
 

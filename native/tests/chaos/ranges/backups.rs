@@ -3,7 +3,7 @@
 //! predecessors.
 
 use super::caller::Caller;
-use super::ledger::Chain;
+use super::progress::WriterProgress;
 use crate::client::number;
 use crate::common::backup::stores;
 use crate::common::{Cluster, random_delay};
@@ -24,7 +24,7 @@ pub async fn take_and_verify(mut caller: Caller, keys: usize) {
     while shared.workload.is_running() {
         random_delay(&mut caller.worker.random, 1_000).await;
         caller.worker.fail_over().await;
-        let before = shared.ledger.done();
+        let before = shared.progress.done();
         let line = format!("backup {} --force --timeout=3", file.display());
         if !caller.command(&line).await.status.success() {
             shared.count("backups that failed");
@@ -32,8 +32,8 @@ pub async fn take_and_verify(mut caller: Caller, keys: usize) {
         }
         let saved = items(&file);
         assert_eq!(saved.len(), keys);
-        for (chain, before) in shared.ledger.chains.iter().zip(before) {
-            assert_point_in_time(chain, &saved, before);
+        for (writer, before) in shared.progress.writers.iter().zip(before) {
+            assert_point_in_time(writer, &saved, before);
         }
         shared.count("backups");
         if saved.values().any(|(range, _)| !range.is_empty()) {
@@ -74,13 +74,18 @@ fn items(file: &Path) -> Saved {
 
 /// Checks that the backup has exactly the writer's latest writes as of one moment, which is no
 /// earlier than its write of the value `before`.
-fn assert_point_in_time(chain: &Chain, saved: &Saved, before: u64) {
-    let values = chain.keys.iter().map(|key| number(&saved[key].1.value[..]));
+fn assert_point_in_time(writer: &WriterProgress, saved: &Saved, before: u64) {
+    let values = writer
+        .keys
+        .iter()
+        .map(|key| number(&saved[key].1.value[..]));
     let values = Vec::from_iter(values);
     let done = values.iter().copied().fold(before, u64::max);
     for (index, value) in values.iter().enumerate() {
-        let keys = &chain.keys;
-        let is_consistent = chain.index_of(*value) == index && value + keys.len() as u64 > done;
+        let keys = &writer.keys;
+        // A writer puts consecutive numbers into its keys round-robin. So each key must hold a
+        // number that belongs to it, from the last round before the highest number, `done`.
+        let is_consistent = writer.index_of(*value) == index && value + keys.len() as u64 > done;
         assert!(
             is_consistent,
             "a backup after {before} has {values:?} in {keys:?}"

@@ -95,6 +95,7 @@ async fn watch(caller: &Caller, id: &mut String, items: &Mutex<Vec<Item>>) -> Op
                 *old = item;
                 caller.shared.count("changes that the watch delivered");
             }
+            // A multi-range watch resumes from a list of per-range revisions.
             *id = update.covered.unwrap_or(update.revision.to_string());
         }
     }

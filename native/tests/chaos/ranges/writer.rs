@@ -29,12 +29,12 @@ struct Key {
     session: Option<Session>,
 }
 
-/// Runs the writer with this index in the ledger until the workload stops.
-pub async fn run(mut caller: Caller, chain: usize) {
+/// Runs the writer with this index until the workload stops.
+pub async fn run(mut caller: Caller, writer_index: usize) {
     let shared = Arc::clone(&caller.shared);
-    let chain = &shared.ledger.chains[chain];
+    let writer = &shared.progress.writers[writer_index];
     let mut keys = Vec::new();
-    for key in &chain.keys {
+    for key in &writer.keys {
         let known = caller.read(key).await.0;
         let session = None;
         keys.push(Key { known, session });
@@ -42,8 +42,8 @@ pub async fn run(mut caller: Caller, chain: usize) {
     // After the workload stops, one more round verifies the last writes.
     let mut last_round = 0..keys.len();
     while shared.workload.is_running() || last_round.next().is_some() {
-        let value = chain.done.load(SeqCst) + 1;
-        let index = chain.index_of(value);
+        let value = writer.done.load(SeqCst) + 1;
+        let index = writer.index_of(value);
         let mut was_sent = false;
         let key = &mut keys[index];
         loop {
@@ -55,7 +55,7 @@ pub async fn run(mut caller: Caller, chain: usize) {
             }
             assert_eq!(found, key.known, "in {range}");
             was_sent = true;
-            let response = match chain.has_sessions {
+            let response = match writer.has_sessions {
                 true => key.put_in_session(&mut caller, &range, value).await,
                 false => key.put_if_unchanged(&mut caller, value).await,
             };
@@ -69,7 +69,7 @@ pub async fn run(mut caller: Caller, chain: usize) {
                 break;
             }
         }
-        chain.done.store(value, SeqCst);
+        writer.done.store(value, SeqCst);
         shared.workload.acknowledge();
         shared.count("writes");
         random_delay(&mut caller.worker.random, 30).await;

@@ -29,6 +29,7 @@ async fn transactions_are_atomic_at_any_node() {
     cluster.put(1, "from", b"9").await;
     cluster.put(1, "to", b"0").await;
     for node in [1, 2, 3] {
+        // Each round moves one unit from `from` to `to`. Repeating it takes the `else` branch.
         let from = 10 - node;
         let to = node - 1;
         let body = format!(

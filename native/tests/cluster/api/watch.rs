@@ -178,6 +178,7 @@ async fn compaction_fails_a_slow_watcher_without_a_gap() {
         (410, "compacted".into())
     );
     // A watch without events of its own keeps up through progress updates, and survives.
+    // The 76 writes created revisions 2 to 77.
     let progress = quiet.find(|update| update.revision == 77).await;
     assert_eq!(progress.unwrap().changes, []);
     cluster.put(1, "quiet", b"").await;

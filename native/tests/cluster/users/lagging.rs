@@ -105,6 +105,8 @@ pub async fn sharded() -> Cluster {
     sharded_with(|_| ()).await
 }
 
+/// Like [`sharded`], with extra node options. Each group gets its leader and a lease on its secret
+/// key.
 pub async fn sharded_with(configure: impl Fn(&mut NodeOptions)) -> Cluster {
     let mut cluster = Cluster::new(3);
     for (id, ms) in [(1, 1_500), (2, 1_500), (BEHIND, 30_000)] {
@@ -226,6 +228,7 @@ fn requests(
     lease: i64,
     selected: &[Needs],
 ) -> Vec<(Client, Request)> {
+    // Fill in the placeholders of each sample request, and add the matching etcd calls.
     let mut all = Vec::new();
     for group in &GROUPS {
         let client = group.client(cluster, BEHIND, user);
@@ -390,6 +393,7 @@ async fn open_streams_of_a_range_stop_at_a_revocation_that_their_node_has_missed
     let cluster = &sharded().await;
     let [main, range] = &GROUPS;
     change(cluster, json!({"do": "enable"})).await;
+    // At the lagging node, Bob opens a watch on each API and a lease renewal stream.
     let bob = range.client(cluster, BEHIND, &log_in(cluster, "bob").await);
     range.grant(cluster, 8).await;
     range
@@ -441,6 +445,8 @@ async fn open_streams_of_a_range_stop_at_a_revocation_that_their_node_has_missed
     );
 }
 
+/// A request that needs other nodes fails with an old password, even at a node that missed the
+/// change.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lagging_node_does_not_pass_an_old_password_on() {
     let cluster = &sharded().await;
@@ -458,6 +464,8 @@ async fn a_lagging_node_does_not_pass_an_old_password_on() {
     assert!(!response.status.is_success(), "{response:?}");
 }
 
+/// The lagging node misses the change in `main` and catches up on the range by snapshot. It must
+/// still not serve an anonymous linearizable read.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_snapshot_of_a_range_does_not_hide_that_authentication_was_enabled() {
     let cluster = &sharded_with(|options| {
@@ -498,6 +506,8 @@ async fn a_snapshot_of_a_range_does_not_hide_that_authentication_was_enabled() {
     );
 }
 
+/// The range's leader is cut off from the leader of `main`. Once `enable` has returned, it must no
+/// longer serve anonymous reads.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn enabling_waits_for_a_range_that_it_cannot_reach() {
     // These are the longest timeouts with which a node pauses after ten seconds.

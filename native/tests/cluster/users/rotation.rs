@@ -122,6 +122,7 @@ async fn running_work_survives_a_password_change() {
     }
 }
 
+/// A lease token authorizes one lease. It must not work for a later lease with the same ID.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lease_token_is_invalid_for_a_reused_lease_id() {
     let cluster = &sharded().await;

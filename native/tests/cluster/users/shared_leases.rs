@@ -34,10 +34,13 @@ fn in_range(cluster: &Cluster, node: u64, user: &str) -> Client {
     cluster.client(node).with_headers(&headers)
 }
 
+/// Whether the response is final. A 503 is retried.
 fn is_decided(response: &Response) -> bool {
     response.status != 503
 }
 
+/// A revocation checks the user's permission for the lease's keys in every group. If a forbidden
+/// key is attached during that search, the revocation fails and deletes nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_key_that_is_attached_during_a_revocation_keeps_the_whole_lease() {
     let cluster = &sharded().await;

@@ -51,6 +51,7 @@ fn flag_with_optional_value_accepts_booleans() {
     }
 }
 
+/// Each case is an invalid config file and a part of the expected error.
 #[test]
 fn config_file_errors_are_explained() {
     let dir = tempfile::tempdir().unwrap();

@@ -11,6 +11,8 @@ use std::time::Instant;
 
 /// The flags that kubeadm gives etcd.
 fn kubeadm(n: u64, members: &str) -> String {
+    // `@N` expands to the Nth reserved address. Addresses 1 and 2 are for peers, 3 and 4 for
+    // clients.
     let clients = n + 2;
     format!(
         "node --name=m{n} --data-dir=n{n} --initial-cluster={members} --snapshot-count=10000 \
@@ -185,6 +187,7 @@ fn etcd_booleans_are_case_insensitive() {
     assert!(reason.contains("--client-ca"), "{reason}");
 }
 
+/// Each case is a command line, a config file and a part of the expected error.
 #[test]
 fn no_etcd_setting_is_silently_ignored() {
     let allowed = "peer-transport-security:\n  allowed-cn: node";
@@ -227,6 +230,7 @@ fn no_etcd_setting_is_silently_ignored() {
     assert!(warning.contains("--require-client-cert"), "{warning}");
 }
 
+/// Each case is a command line, and a part of the effective settings that it must produce.
 #[test]
 fn flag_forms_from_real_deployments_are_translated() {
     let k3s = "data-dir: d\nsocket-options: {reuse-address: true}\n\
@@ -451,6 +455,7 @@ fn tls_versions_and_cipher_suites_are_enforced() {
         );
         let probe = "--cacert n1/tls/ca.pem https://@1/healthz";
         cluster.expect_curl(&format!("{accepted} {probe}"), "status: 0");
+        // curl exits with 35 if the TLS handshake fails.
         cluster.expect_curl(&format!("{rejected} {probe}"), "status: 35");
     }
 }

@@ -9,6 +9,7 @@ const SINGLE_NODE: &str = "--listen @1 --initial-cluster 1=@1";
 const CHECK: &str = "status --check --endpoint @1";
 const SUCCESS: &str = "status: 0";
 
+/// Asserts that a problem appears in `status`, the console's data, the metrics and the log.
 fn assert_reported(cluster: &Cluster, kind: &str, severity: &str, text: &str) {
     cluster.expect_cli(CHECK, text);
     cluster.expect_cli(
@@ -119,6 +120,7 @@ async fn memory_monitor_recovers_and_warns_before_limit() {
     let cluster = Cluster::start(1, &["--memory-bytes=144MiB"]);
     cluster.leader().await;
     let pid = Pid::from_raw(cluster.pid(1).cast_signed());
+    // Without free file descriptors, the node cannot read its own memory usage.
     let no_files = Rlimit {
         current: Some(3),
         ..getrlimit(Resource::Nofile)
@@ -126,6 +128,7 @@ async fn memory_monitor_recovers_and_warns_before_limit() {
     let normal = prlimit(pid, Resource::Nofile, no_files).unwrap();
     cluster.expect_log(1, "memory limit is not enforced");
     prlimit(pid, Resource::Nofile, normal).unwrap();
+    // Fill the node to just over the warning threshold, 70% of its limit.
     for key in 0.. {
         if cluster.memory(1) > (144 << 20) / 100 * 72 {
             break;

@@ -61,6 +61,7 @@ async fn lock_is_fifo_across_leader_crash() {
     assert_eq!(stdout_of(&cluster, &["list"]), "");
 }
 
+/// A waiter cleans up after a signal (exit status 1) and after `--wait` expires (3).
 #[test]
 fn cancelled_waiter_removes_its_key_and_lease() {
     let cluster = started(1);
@@ -113,6 +114,8 @@ fn job_gets_lock_key_and_signals_and_sets_exit_status() {
     assert_eq!(stdout_of(&cluster, &["lease", "list"]), "");
 }
 
+/// The lock is lost when its key is deleted, and when its lease cannot be renewed. Both exit with
+/// 2.
 #[test]
 fn job_is_killed_when_lock_is_lost() {
     let mut cluster = started(1);
@@ -197,6 +200,8 @@ fn await_contenders(cluster: &Cluster, count: usize) {
     });
 }
 
+/// An election and a DNS registration survive splits and merges, and the lock stays exclusive: a
+/// contender with `--wait` exits with 3.
 #[test]
 fn locks_follow_their_keys_through_migrations() {
     let cluster = started(1);

@@ -115,7 +115,7 @@ async fn a_partial_restore_exits_with_2_and_can_be_repeated() {
     for key in 0..250 {
         old.put_with_retry(1, &format!("k{key:03}"), "v").await;
     }
-    let file = old.data(9).display().to_string();
+    let file = old.scratch_file().display().to_string();
     stdout_of(&old, &["backup", &file]);
     // The proxy forwards `accepted` requests to the route and rejects the rest. `visible` keys
     // exist afterward.

@@ -17,6 +17,8 @@ const WEBSOCKET: &str = "--http1.1 -H connection:upgrade -H upgrade:websocket \
                          -H sec-websocket-version:13 \
                          -H sec-websocket-key:AAAAAAAAAAAAAAAAAAAAAA==";
 
+/// Two nodes that each generate their own CA reject each other, until one gets a copy of the
+/// other's.
 #[test]
 fn peers_connect_once_they_share_a_tls_dir() {
     let cluster = Cluster::new(4, &[]);
@@ -134,6 +136,7 @@ fn client_only_certificate_cannot_act_as_peer() {
             cert: file(name, "pem"),
             cert_key: file(name, "key"),
         };
+        // Request the node-to-node protocol through ALPN. Only the node's certificate may use it.
         let mut config = (*client_config(&tls_options).unwrap().unwrap()).clone();
         config.alpn_protocols = vec![NODE_PROTOCOL.to_vec()];
         let tls = ClientConnection::new(config.into(), "127.0.0.1".try_into().unwrap()).unwrap();
@@ -182,6 +185,7 @@ fn peer_routes_are_closed_to_clients() {
     }
 }
 
+/// A truncated, expired or mismatched certificate file is ignored, and a valid one is picked up.
 #[test]
 fn certificate_reload_keeps_the_last_valid_one() {
     let cluster = Cluster::new(4, &[]);

@@ -79,6 +79,7 @@ fn no_command_ignores_the_range_flag() {
     stdout_of(&cluster, &["member", "list", "--range", "main"]);
 }
 
+/// Each case is a command line and a part of the expected error. None may create a file.
 #[test]
 fn ineffective_flags_and_unexpanded_paths_are_rejected() {
     let cluster = Cluster::new(1, &[]);

@@ -67,7 +67,7 @@ fn lists_are_tables_only_on_a_terminal() {
 fn reports_account_for_ranges() {
     let cluster = started(1);
     assert_eq!(stderr(&cluster, "lease list"), "");
-    let file = cluster.data(9).display().to_string();
+    let file = cluster.scratch_file().display().to_string();
     for line in [
         "range add users u..v",
         "put a 1",
@@ -121,7 +121,7 @@ fn lock_needs_only_its_prefix_and_denials_name_the_permission() {
 fn invisible_whitespace_in_a_password_file_gets_a_warning() {
     let cluster = started(1);
     for (user, text, warns) in [("ada", "pw \r\n", true), ("bob", "p w\r\n", false)] {
-        let file = cluster.data(9);
+        let file = cluster.scratch_file();
         std::fs::write(&file, text).unwrap();
         let mut add = super::command(&cluster, &[1], &["access", "add-user", user, "-"]);
         add.stdin(std::fs::File::open(file).unwrap());

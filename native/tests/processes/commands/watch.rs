@@ -21,6 +21,7 @@ async fn watch_delivers_each_revision_once_across_failover() {
         assert!(Instant::now() < deadline, "no node has the watch");
         victim = victim % 3 + 1;
     }
+    // Three writers use another node. Halfway through, the first kills the watch's node.
     let write = async |writer: u64| {
         let mut done = 0;
         while done < 40 {

@@ -96,7 +96,8 @@ pub const COMMANDS: [&str; 22] = [
     "odd",
 ];
 
-/// What each later release added. A line is `$ COMMAND` or `METHOD PATH [BODY]`.
+/// What each release after the first added. Releases before 0.4.0 are named by their commit.
+/// A line is `$ COMMAND` or `METHOD PATH [BODY]`.
 pub const ADDITIONS: [(&str, &str); 3] = [
     (
         "e3c4c09",
@@ -153,6 +154,7 @@ pub const ADDITIONS: [(&str, &str); 3] = [
         GET /v1/kv?prefix="#,
     ),
     (
+        // The release before 0.4.0.
         "d4c2f89d",
         "
         GET /v1/browse?values=true

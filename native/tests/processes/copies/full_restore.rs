@@ -112,6 +112,7 @@ async fn interrupted_full_restore_can_be_rerun() {
     let client_flags = [&["--endpoint", &url, "--timeout", "60"], &ROOT[..]].concat();
     let again = json(&[&["backup", text(&after)], &client_flags[..]].concat());
     assert!(items(&after) == items(&before));
+    // The revision has jumped to a value derived from the clock, which stays below 10^14.
     assert!(again["revision"].as_u64() > Some(1_000_000_000));
     assert!(again["revision"].as_u64() < Some(10_u64.pow(14)));
     let anonymous = new.client(leader % 3 + 1).get("/v1/kv/a?read=stale");
@@ -126,6 +127,8 @@ async fn interrupted_full_restore_can_be_rerun() {
     );
 }
 
+/// The backup is at revision 50 and has a key under a one-second lease. With
+/// `--continue-revisions`, a watch from revision 51 sees that key expire.
 #[tokio::test(flavor = "multi_thread")]
 async fn restored_lease_expires_and_revisions_can_continue() {
     use raftwerk_kv::{KeyValue, Lease};
@@ -354,6 +357,7 @@ async fn revision_lead_is_inherited_by_later_backups() {
     };
     original.leader_of(&[1]).await;
     assert_eq!(save(&original, &first), 0);
+    // Restore far ahead of the clock. Each later restore must continue above the previous one.
     let (ahead, mut last, _) = restored(&[text(&first), "--revision", "90000000000000"]).await;
     let lead = save(&ahead, &second);
     assert!(lead > 0);
@@ -385,6 +389,7 @@ async fn revision_lead_applies_only_to_clock_derived_revisions() {
         std::fs::write(&file, backup.with_keys(&[])).unwrap();
         file
     };
+    // A cluster backup that is far ahead of the clock, and a range backup that is not.
     let ahead = save("ahead", "", LEAD);
     let older = save("older", "high", 0);
     let cluster = Cluster::start(1, &[]);

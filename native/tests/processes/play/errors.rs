@@ -57,6 +57,7 @@ async fn foreign_origins_are_rejected_and_nodes_die_with_supervisor() {
     .await;
 }
 
+/// Each case is an invalid request, its status and a part of the expected error.
 #[tokio::test(flavor = "multi_thread")]
 async fn errors_are_problem_json_with_advice() {
     let temp_dir = tempfile::tempdir().unwrap();
@@ -105,6 +106,8 @@ async fn errors_are_problem_json_with_advice() {
     }
 }
 
+/// Checks the exit status and advice for a busy port, an unreachable cluster, invalid arguments and
+/// a node count that differs from the data directory's.
 #[test]
 fn startup_and_usage_errors_are_explained() {
     let temp_dir = tempfile::tempdir().unwrap();

@@ -9,6 +9,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 use std::process::Command;
 
+/// Keys survive a leader crash and a restart of `raftwerk play`, which leaves no process behind.
 #[tokio::test(flavor = "multi_thread")]
 async fn cluster_survives_leader_crash_and_full_restart() {
     let temp_dir = tempfile::tempdir().unwrap();

@@ -48,7 +48,8 @@ async fn request_to_frozen_node_ends_early() {
     let mut term = 0;
     let mut attempts = 0;
     loop {
-        (leader, term) = play.leader(3, term + u64::from(leader > 0)).await;
+        let min_term = if leader > 0 { term + 1 } else { term };
+        (leader, term) = play.leader(3, min_term).await;
         let stopped = pid(process(leader).pid.unwrap());
         kill_process(stopped, Signal::STOP).unwrap();
         wait_until_stopped(process(leader).pid.unwrap());
@@ -82,6 +83,8 @@ async fn request_to_frozen_node_ends_early() {
     play.leader(3, term + 1).await;
 }
 
+/// The first attempt is stuck at a stopped leader, and the next leader rejects the anonymous retry.
+/// That says nothing about the first attempt, so the client must get 504.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_denied_retry_leaves_the_outcome_unknown() {
     let temp_dir = tempfile::tempdir().unwrap();

@@ -8,7 +8,7 @@ use raftwerk_kv::KeyValue;
 
 impl Cluster {
     fn backup(&self, node: u64) -> Vec<(Preamble, Vec<KeyValue>)> {
-        let file = self.data(9);
+        let file = self.scratch_file();
         self.run(node, &format!("backup {} --force", file.display()))
             .unwrap();
         stores(&file)
@@ -29,7 +29,7 @@ async fn one_restore_brings_back_ranges_keys_and_leases() {
         assert_eq!(put.status, 200);
     }
     let before = old.backup(non_replica_node(&view, "low"));
-    let file = old.data(9).display().to_string();
+    let file = old.scratch_file().display().to_string();
     let inspected = std::process::Command::new(old.program(1))
         .args(["inspect", &file])
         .output();
@@ -76,10 +76,11 @@ async fn partial_restore_resumes_only_with_the_same_backup() {
         old.run(1, line).unwrap();
         new.run(1, line).unwrap();
     }
-    let other = old.data(8).display().to_string();
+    let other = old.other_scratch_file().display().to_string();
     for line in [&format!("backup {other}"), "put a 1", "put c 1", "put n 1"] {
         old.run(1, line).unwrap();
     }
+    // One `(preamble, keys)` pair per Raft group: `main`, `low` and `high`.
     let stores = old.backup(1);
     // Simulate a restore that was interrupted after the range `low` had activated its keys.
     let id = stores[0].0.header.restore_id(7);
@@ -99,7 +100,7 @@ async fn partial_restore_resumes_only_with_the_same_backup() {
     // A different backup cannot finish that restore, but the original one can.
     let rejected = new.run(1, &format!("restore {other}")).unwrap_err();
     assert!(rejected.contains("with the original backup"), "{rejected}");
-    new.run(1, &format!("restore {}", old.data(9).display()))
+    new.run(1, &format!("restore {}", old.scratch_file().display()))
         .unwrap();
     for (before, after) in stores.iter().zip(new.backup(1)) {
         assert_eq!(before.1, after.1);

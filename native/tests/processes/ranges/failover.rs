@@ -19,6 +19,7 @@ async fn every_group_fails_over_without_an_election_timeout() {
             cluster.wait_until_settled(node, 3).await;
         }
         let view = cluster.wait_until_settled(1, 3).await;
+        // Kill each node once, then the leader of `main`, and then the leader of each range.
         let victim = match round {
             0..3 => round as u64 + 1,
             3 => cluster.leader().await,

@@ -8,6 +8,7 @@ const WARNING: &str = "warning: this backup does not record whether its keys req
 #[tokio::test(flavor = "multi_thread")]
 async fn a_complete_format_1_backup_warns_only_in_an_open_cluster() {
     let cluster = Cluster::with_commands(&[]).await;
+    // The second release (e3c4c09) wrote format 1.
     let file = fixture_dir("e3c4c09").join("unsharded.backup");
     // Runs a restore that must succeed, and returns its standard error.
     let restore = |line: &str| {

@@ -14,6 +14,7 @@ fn write_twice(cluster: &Cluster, key: &str) -> u64 {
     written["revision"].as_u64().unwrap()
 }
 
+/// Reads and watches a key at a past revision. 200 means that it is kept, 410 that it is compacted.
 async fn assert_history(cluster: &Cluster, key: &str, revision: u64, status: u16) {
     let read = format!("/v1/kv/{key}?revision={revision}");
     let watch = format!("/v1/watch?key={key}&from={revision}&follow=false");

@@ -48,12 +48,12 @@ impl Cluster {
         let id = migration.id;
         // The source stops serving the migrating key intervals by sealing them.
         let parts = migration.intervals();
-        let whole = migration.unrouted_range.is_none();
-        let home = view.map.key_of(migration.source);
+        let retires_source = migration.unrouted_range.is_none();
+        let source_anchor = view.map.key_of(migration.source);
         let step = MigrationStep::Seal {
             parts,
-            retires_source: whole,
-            source_anchor: home,
+            retires_source,
+            source_anchor,
         };
         self.commit(migration.source, Command::Migration { id, step });
         view
@@ -156,10 +156,12 @@ impl Cluster {
     }
 }
 
+/// The target of a merge loses quorum after the range map switched to it, but before it stored the
+/// keys. Recovery must take them from the source.
 #[tokio::test(flavor = "multi_thread")]
 async fn target_lost_after_switch_recovers_keys_from_source() {
     let (mut cluster, view) = Cluster::with_keys_in("low b..d,top d..f").await;
-    let whole = cluster.data(8);
+    let whole = cluster.other_scratch_file();
     let backup = format!("backup {}", whole.display());
     cluster.run(1, &backup).unwrap();
     let merge = r#"{"do":"merge","name":"top","into":"low"}"#;
@@ -168,10 +170,10 @@ async fn target_lost_after_switch_recovers_keys_from_source() {
 
     // Interrupt the first recovery after the group is replaced. The source must keep its sealed
     // keys.
-    let file = cluster.data(9).display().to_string();
+    let file = cluster.scratch_file().display().to_string();
     let backup = format!("backup {file} --range low --read stale --uncommitted");
     cluster.run(node, &backup).unwrap();
-    let saved = crate::common::backup::stores(&cluster.data(9));
+    let saved = crate::common::backup::stores(&cluster.scratch_file());
     assert!(saved[0].0.header.revision >= SWITCHED_AT);
     cluster.replace_low(node).await;
     let rejected = cluster.run(node, &format!("restore {} --range low", whole.display()));
@@ -190,13 +192,15 @@ async fn target_lost_after_switch_recovers_keys_from_source() {
     assert_eq!(cluster.run(node, "get e").unwrap(), "migrated");
 }
 
+/// The target of a split loses quorum before the switch. A backup still has the keys, and an abort
+/// returns them to the source.
 #[tokio::test(flavor = "multi_thread")]
 async fn split_with_lost_target_allows_backup_and_abort() {
     let (mut cluster, view) = Cluster::with_keys_in("low b..f").await;
     let view = cluster.stop_during(view, SPLIT, false);
     let node = cluster.restart_without_quorum(&view, "top", "low").await;
 
-    let backup = cluster.data(9);
+    let backup = cluster.scratch_file();
     let read = tokio::spawn(cluster.client(node).try_get("/v1/kv/e"));
     cluster
         .run(node, &format!("backup {}", backup.display()))

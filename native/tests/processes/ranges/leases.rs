@@ -84,7 +84,7 @@ const SPREAD_LEASE: [&str; 5] = [
 #[tokio::test(flavor = "multi_thread")]
 async fn lease_copies_stay_linked_after_restore() {
     let old = Cluster::with_commands(&SPREAD_LEASE).await;
-    let file = old.data(9).display().to_string();
+    let file = old.scratch_file().display().to_string();
     old.run_all(&[&format!("backup {file}")]);
     let new = Cluster::with_commands(&[&format!("restore {file}")]).await;
     new.assert_renewal_reaches("main", "high").await;
@@ -96,12 +96,14 @@ async fn lease_copies_stay_linked_after_restore() {
     assert_eq!(new.all_keys(1).await.len(), 0);
 }
 
+/// A lease with keys in several Raft groups has a copy in each. Restoring only one group leaves a
+/// copy whose counterpart is missing.
 #[tokio::test(flavor = "multi_thread")]
 async fn lease_with_missing_copy_is_not_renewed_but_keeps_keys() {
     let cluster =
         Cluster::with_commands(&["lease grant 3600 --id 7", "put n leased --lease 7"]).await;
     cluster.run_all(&["put a leased --lease 7", "range add high m.."]);
-    let file = cluster.data(9).display().to_string();
+    let file = cluster.scratch_file().display().to_string();
     cluster.run_all(&[&format!("backup {file}")]);
 
     // In this cluster, `main` has an unrelated lease with the same ID instead of the copy.
@@ -133,7 +135,7 @@ async fn lease_with_missing_copy_is_not_renewed_but_keeps_keys() {
 #[tokio::test(flavor = "multi_thread")]
 async fn rejected_renewals_neither_shorten_nor_extend_the_ttl() {
     let old = Cluster::with_commands(&["lease grant 8 --id 7", "put n leased --lease 7"]).await;
-    let file = old.data(9).display().to_string();
+    let file = old.scratch_file().display().to_string();
     old.run_all(&["range add high m..", &format!("backup {file}")]);
 
     // `main` lacks its copy, and one node has no replica of `high`.
@@ -280,7 +282,7 @@ async fn generated_ids_do_not_prevent_a_merge() {
 #[tokio::test(flavor = "multi_thread")]
 async fn restoring_one_range_keeps_the_leases_that_it_shares() {
     let cluster = Cluster::with_commands(&["range add low b..t"]).await;
-    let file = cluster.data(9).display().to_string();
+    let file = cluster.scratch_file().display().to_string();
     cluster.run_all(&[
         &format!("backup {file}"),
         "lease grant 3600 --id 7 --range low",

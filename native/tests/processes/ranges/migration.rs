@@ -50,7 +50,7 @@ async fn migration_preserves_revisions_and_leases() {
     assert!(run("range add all ..").ends_with("keys 3\n"));
     let split = r#"{"do":"split","name":"all","at":"m","new":"all-2"}"#;
     cluster.begin(1, split).await;
-    let file = cluster.data(9);
+    let file = cluster.scratch_file();
     let backup = format!("backup {} --force", file.display());
     cluster
         .wait_for_ranges(1, |view| view.map.migration.is_none())
@@ -110,6 +110,8 @@ async fn a_recovery_aborts_a_migration_whose_source_is_lost() {
         .wait_for_ranges(1, |view| view.reports.len() == 1)
         .await;
     cluster.run(1, "put c 1").unwrap();
+    // Kill two of the range's three replicas, then start a migration out of it, which cannot
+    // finish.
     let replicas = &view.map.ranges[0].replicas;
     let lost = [replicas[0].node, replicas[1].node];
     let node = replicas[2].node;

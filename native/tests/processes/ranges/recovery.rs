@@ -76,7 +76,7 @@ impl Cluster {
         let mut command = std::process::Command::new(PROGRAM);
         command.args(["node", "--exit-with-parent", "--listen", &self.url(node)]);
         command.arg("--data").arg(self.data(node));
-        let process = Process::start(command, &self.data(8)).unwrap();
+        let process = Process::start(command, &self.other_scratch_file()).unwrap();
         (String::from_utf8(output.stderr).unwrap(), process)
     }
 
@@ -193,10 +193,12 @@ async fn range_recovers_from_survivor_and_fences_lost_nodes() {
     }
 }
 
+/// After only the first step of a recovery, the range has an empty Raft group. It must reject
+/// requests, rather than report its keys as missing, until a backup is restored.
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupted_recovery_blocks_range_until_restored() {
     let (mut cluster, view) = Cluster::sharded().await;
-    let file = cluster.data(9).display().to_string();
+    let file = cluster.scratch_file().display().to_string();
     for line in ["put c saved", &format!("backup {file}"), "put c later"] {
         cluster.run(1, line).unwrap();
     }
@@ -252,6 +254,7 @@ async fn recover_merges_ranges_from_surviving_directories() {
     }
     let view = cluster.wait_until_settled(1, 3).await;
     assert_eq!(nodes(&view, "low").len(), 3);
+    // Node 1 catches up, and then misses the writes to `low`.
     cluster.run(1, "get n --read follower").unwrap();
     cluster.kill(1);
     for count in 0..6 {
@@ -296,7 +299,8 @@ async fn recover_merges_ranges_from_surviving_directories() {
 async fn outdated_backup_is_clipped_to_current_range_bounds() {
     let mut cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
     cluster.leader().await;
-    let [full, range] = [8, 9].map(|id| cluster.data(id).display().to_string());
+    let [full, range] = [cluster.other_scratch_file(), cluster.scratch_file()]
+        .map(|file| file.display().to_string());
     for line in [
         "range add first b..d",
         "range add low d..x",
@@ -348,7 +352,7 @@ async fn outdated_backup_is_clipped_to_current_range_bounds() {
 async fn lease_from_pre_split_backup_is_relinked() {
     let cluster = &mut Cluster::start(5, &["--autopilot-stable-ms=500"]);
     cluster.leader().await;
-    let file = cluster.data(9).display().to_string();
+    let file = cluster.scratch_file().display().to_string();
     for line in [
         "lease grant 3600 --id 7",
         "put n leased --lease 7",
@@ -385,7 +389,7 @@ async fn lease_from_pre_split_backup_is_relinked() {
 async fn a_recovered_range_renews_exactly_the_leases_in_its_backup() {
     let mut cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
     cluster.leader().await;
-    let file = cluster.data(9).display().to_string();
+    let file = cluster.scratch_file().display().to_string();
     // The backup has the shared lease 6 and the local lease 7, but not 8. Lease 9 never enters the range.
     cluster.run_all(&[
         "lease grant 3600 --id 6",
@@ -472,6 +476,8 @@ async fn lease_missing_on_survivor_is_not_renewed() {
     assert_eq!(keys, ["a", "c"]);
 }
 
+/// While a range has no quorum, an ordinary user's permission for the lease's keys there cannot be
+/// checked. Root needs no such check.
 #[tokio::test(flavor = "multi_thread")]
 async fn only_root_revokes_lease_shared_with_lost_range() {
     let mut cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
@@ -505,6 +511,7 @@ async fn only_root_revokes_lease_shared_with_lost_range() {
             .client(node)
             .with_headers(&[("authorization", "Basic YXBwOmE=")]);
         let lease_path = format!("/v1/leases/{id}");
+        // The two Basic credentials are `app:a` and `root:r`.
         let root = [("authorization", "Basic cm9vdDpy")];
         let root = cluster.client(node).with_headers(&root);
         crate::common::wait_until(|| root.post(&lease_path, ""), |reply| reply.status == 200).await;

@@ -93,6 +93,7 @@ async fn a_stopped_cluster_starts_on_this_build() {
     upgrade(Order::AllAtOnce).await;
 }
 
+/// The forwarding node is upgraded and the replicas are not, and then the other way around.
 #[tokio::test]
 #[ignore = "needs the released binary: `cargo xtask test upgrade`"]
 async fn streams_are_forwarded_between_versions() {

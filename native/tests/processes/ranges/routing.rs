@@ -60,7 +60,7 @@ async fn any_node_serves_keys_of_all_ranges() {
     }
 
     let node = non_replica_node(&view, "low");
-    let file = cluster.data(9);
+    let file = cluster.scratch_file();
     // A transaction must stay within one range.
     let txn = r#"{"if":[{"key":"b1","value":"1"}],"then":[{"do":"put","key":"m1","value":"2"}]}"#;
     let rejected = problem(&cluster.client(node).post("/v1/txn", txn).await);

@@ -232,12 +232,13 @@ async fn groups_share_the_wal_thread_and_socket_writes() {
         .await;
     cluster.wait_until_settled(1, 3).await;
     assert_eq!(cluster.log_threads(1), 1);
-    let before = cluster.appends_and_segments().await;
+    // Wait for about 30 heartbeats per group.
+    let (appends_before, segments_before) = cluster.appends_and_segments().await;
     let (appends, segments) = loop {
         tokio::time::sleep(Duration::from_millis(200)).await;
-        let now = cluster.appends_and_segments().await;
-        if now.0 - before.0 >= 30 * GROUPS {
-            break (now.0 - before.0, now.1 - before.1);
+        let (appends, segments) = cluster.appends_and_segments().await;
+        if appends - appends_before >= 30 * GROUPS {
+            break (appends - appends_before, segments - segments_before);
         }
     };
     println!("{appends} heartbeats and their replies in {segments} writes");

@@ -5,6 +5,7 @@ use axum::http::Method;
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION};
 use serde_json::json;
 
+/// The two halves of a split reject each other's keys, also after a backup and restore.
 #[tokio::test(flavor = "multi_thread")]
 async fn split_siblings_reject_each_others_keys() {
     let old = Cluster::with_commands(&[
@@ -13,7 +14,7 @@ async fn split_siblings_reject_each_others_keys() {
         "range split main x --new last",
     ])
     .await;
-    let file = old.data(9).display().to_string();
+    let file = old.scratch_file().display().to_string();
     old.run_all(&[&format!("backup {file}")]);
     let restore = format!("restore {file}");
     let used = Cluster::with_commands(&["put a v", "del a", &restore]).await;

@@ -49,7 +49,7 @@ impl Cluster {
     /// Takes a stale backup. Returns its key count and the number of log entries that it reports as
     /// omitted.
     fn stale_backup(&self, node: u64, range: &str, flags: &str) -> (u64, u64) {
-        let file = self.data(9);
+        let file = self.scratch_file();
         let line = format!(
             "backup {} --force --json --read stale --range {range}{flags}",
             file.display()
@@ -128,7 +128,7 @@ async fn stale_backup_reports_or_includes_uncommitted_entries() {
         assert!(output.status.success(), "{output:?}");
         String::from_utf8(output.stderr).unwrap()
     };
-    let file = cluster.data(9).display().to_string();
+    let file = cluster.scratch_file().display().to_string();
     for target in [&format!("{file} --force"), "-"] {
         let line = format!("backup {target} --read stale --range users");
         let printed = warning(&cluster, leader, &line);
@@ -141,7 +141,7 @@ async fn stale_backup_reports_or_includes_uncommitted_entries() {
         .unwrap();
     let term = log.replicas[0].term;
     let index = log.replicas[0].last;
-    let copy = cluster.data(8).display().to_string();
+    let copy = cluster.other_scratch_file().display().to_string();
     let line = format!("backup {copy} --read stale --uncommitted --range users");
     let output = cluster.run(leader, &line).unwrap();
     assert!(

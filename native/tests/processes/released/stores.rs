@@ -1,4 +1,5 @@
-//! Data directories and backups with history, leases, users and ranges, which exist since e3c4c09.
+//! Data directories and backups with history, leases, users and ranges, which exist since the
+//! second release (e3c4c09).
 //!
 //! For each layout, a fixture holds the data directory `LAYOUT`, the backup `LAYOUT.backup`, and the
 //! released binary's responses in `LAYOUT.json`.
@@ -21,7 +22,8 @@ const ROOT: &str = "root:secret";
 const SHOP: &str = "shop:secret";
 const LEASE: &str = "/v1/leases/77";
 
-/// e3c4c09 cannot split ranges, and its backups hold only the keys and values of one range.
+/// The second release (e3c4c09) cannot split ranges, and its backups hold only the keys and values
+/// of one range.
 fn has_splits_and_full_backups(release: &str) -> bool {
     release != "e3c4c09"
 }

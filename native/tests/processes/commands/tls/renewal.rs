@@ -101,6 +101,7 @@ fn expiry_warning_lasts_until_valid_renewal() {
     cluster.expect_cli(&format!("status {CA} --endpoint https://@1"), warning);
     cluster.expect_curl(&metrics, "certificate_seconds_left{node=\"1\"} 12");
 
+    // Renewals without a host name, or without server authentication, are rejected.
     authority.sign_with("node", |params| params.subject_alt_names.clear());
     cluster.expect_log(
         1,

@@ -5,7 +5,7 @@ use crate::common::wait_for;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 
 /// The keys of one writer, which writes 0, 1, 2 and so on to them round-robin, one write at a time.
-pub struct Chain {
+pub struct WriterProgress {
     pub keys: Vec<String>,
     /// Whether it makes retries safe with sessions rather than conditional writes.
     pub has_sessions: bool,
@@ -13,9 +13,9 @@ pub struct Chain {
     pub done: AtomicU64,
 }
 
-impl Chain {
-    fn new(prefixes: &[&str], name: usize, has_sessions: bool) -> Chain {
-        Chain {
+impl WriterProgress {
+    fn new(prefixes: &[&str], name: usize, has_sessions: bool) -> WriterProgress {
+        WriterProgress {
             keys: Vec::from_iter(
                 prefixes
                     .iter()
@@ -32,30 +32,32 @@ impl Chain {
     }
 }
 
-pub struct Ledger {
-    pub chains: Vec<Chain>,
+/// The progress of all writers.
+pub struct Progress {
+    pub writers: Vec<WriterProgress>,
 }
 
-impl Ledger {
+impl Progress {
     /// Four writers span the ranges. Three stay in `main`, so that writes continue while a range is
     /// unavailable.
-    pub fn new() -> Ledger {
-        let crossing = (0..4).map(|name| Chain::new(&PREFIXES, name, name % 2 == 0));
-        let staying = (4..7).map(|name| Chain::new(&["main"], name, false));
-        let chains = crossing.chain(staying).collect();
-        Ledger { chains }
+    pub fn new() -> Progress {
+        let crossing = (0..4).map(|name| WriterProgress::new(&PREFIXES, name, name % 2 == 0));
+        let staying = (4..7).map(|name| WriterProgress::new(&["main"], name, false));
+        let writers = crossing.chain(staying).collect();
+        Progress { writers }
     }
 
     /// The last acknowledged value of each writer.
     pub fn done(&self) -> Vec<u64> {
-        Vec::from_iter(self.chains.iter().map(|chain| chain.done.load(SeqCst)))
+        Vec::from_iter(self.writers.iter().map(|writer| writer.done.load(SeqCst)))
     }
 
     /// Waits until every writer has checked and written each of its keys again.
     pub async fn all_keys_are_written(&self) {
-        for (chain, before) in self.chains.iter().zip(self.done()) {
-            let has_advanced = async || chain.done.load(SeqCst) > before + chain.keys.len() as u64;
-            wait_for(&format!("{:?} are written", chain.keys), has_advanced).await;
+        for (writer, before) in self.writers.iter().zip(self.done()) {
+            let has_advanced =
+                async || writer.done.load(SeqCst) > before + writer.keys.len() as u64;
+            wait_for(&format!("{:?} are written", writer.keys), has_advanced).await;
         }
     }
 }
