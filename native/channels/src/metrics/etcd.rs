@@ -7,7 +7,6 @@ use super::labeled::Labeled;
 use super::text::{Counts, Labels, SYNC_HELP, Scrape, gauge};
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::registry::Registry;
-use raftwerk_disk::limits::SNAPSHOT_BYTES;
 use raftwerk_kv::{CommandResult, OperationResult};
 use raftwerk_net::grpc::Code;
 use std::borrow::Cow;
@@ -184,9 +183,11 @@ impl Metrics {
         let name = "network_peer_round_trip_time_seconds";
         let help = "Round-trip time to peers";
         etcd.register(name, help, self.round_trips.metric());
-        let help = "Storage quota, or the largest supported store size if --quota-bytes is not set";
-        let quota = scrape.quota.unwrap_or(SNAPSHOT_BYTES);
-        gauge(etcd, "server_quota_backend_bytes", help, quota);
+        // Without a quota, no store size makes writes fail, so there is no value to report.
+        if let Some(quota) = scrape.quota {
+            let help = "Storage quota. Requires --quota-bytes";
+            gauge(etcd, "server_quota_backend_bytes", help, quota);
+        }
         let full = scrape.etcd_version;
         let (minor, _patch) = full.rsplit_once('.').unwrap_or_default();
         for (name, version) in [("server_version", full), ("cluster_version", minor)] {

@@ -146,6 +146,19 @@ fn exports_series_used_by_etcd_alerts() {
 }
 
 #[test]
+fn quota_gauge_is_absent_without_a_quota() {
+    let text = Metrics::default().render(&Scrape {
+        node: 7,
+        version: "0.5.0",
+        etcd_version: "3.4.23",
+        quota: None,
+        gauges: Vec::new(),
+        ranges: Vec::new(),
+    });
+    assert!(!text.contains("quota_backend_bytes"), "{text}");
+}
+
+#[test]
 fn exports_build_traffic_and_process_metrics() {
     let metrics = Metrics::default();
     metrics.calls.received_bytes.inc_by(1);
