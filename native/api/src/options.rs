@@ -101,12 +101,17 @@ pub struct NodeInfo {
     pub confirmed_for: Span,
 }
 
+/// The value of `--etcd-version` is malformed.
+#[derive(Debug, thiserror::Error)]
+#[error("expected three numbers, such as 3.5.24")]
+struct InvalidVersion;
+
 /// Parses `MAJOR.MINOR.PATCH`. Clients such as Patroni fail on any other form.
-fn version(text: &str) -> Result<String, &'static str> {
+fn version(text: &str) -> Result<String, InvalidVersion> {
     let numbers: Result<Vec<u16>, _> = text.split('.').map(str::parse).collect();
     match numbers.as_deref() {
         Ok([major, minor, patch]) => Ok(format!("{major}.{minor}.{patch}")),
-        _ => Err("expected three numbers, such as 3.5.24"),
+        _ => Err(InvalidVersion),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Builds DNS records from services.
 
-use super::service::{Directory, ServiceRecord};
+use super::service::{Directory, RecordError, ServiceRecord};
 use hickory_proto::op::{Query, ResponseCode};
 use hickory_proto::rr::rdata::{CNAME, MX, SOA, SRV, TXT};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
@@ -225,12 +225,12 @@ fn soa(name: &Name) -> Record {
 }
 
 /// Checks that a service yields a record, and that its host is usable.
-pub fn check_target(service: &ServiceRecord) -> Result<(), &'static str> {
+pub fn check_target(service: &ServiceRecord) -> Result<(), RecordError> {
     match service.host.as_str() {
-        "" if text(service).is_none() => Err("no host and no text"),
+        "" if text(service).is_none() => Err(RecordError::Empty),
         "" => Ok(()),
         _ if address(service).is_some() || host_name(service).is_some() => Ok(()),
-        _ => Err("the host is not an IP address or a name"),
+        _ => Err(RecordError::InvalidHost),
     }
 }
 

@@ -42,23 +42,41 @@ pub struct ServiceRecord {
     pub lease: i64,
 }
 
+/// Why a stored value is not a usable service record. The messages never quote the value, because
+/// users without permission to read it see them.
+#[derive(Debug, thiserror::Error)]
+pub enum RecordError {
+    #[error("larger than 4 KiB")]
+    TooLarge,
+    #[error("not a JSON object")]
+    NotAnObject,
+    #[error("the key is not UTF-8")]
+    InvalidKey,
+    #[error("a field has the wrong type or is out of range")]
+    InvalidField,
+    #[error("no host and no text")]
+    Empty,
+    #[error("the host is not an IP address or a name")]
+    InvalidHost,
+}
+
 impl ServiceRecord {
-    /// The error never quotes the value, because users without permission to read it see the error.
-    pub fn read(item: &KeyValue) -> Result<ServiceRecord, &'static str> {
+    /// Parses a key's JSON value.
+    pub fn read(item: &KeyValue) -> Result<ServiceRecord, RecordError> {
         if item.value.len() > RECORD_BYTES {
-            return Err("larger than 4 KiB");
+            return Err(RecordError::TooLarge);
         }
         // The format is defined by Go's JSON decoder, which ignores nulls and the case of field
         // names.
         let fields: Map<String, Value> =
-            serde_json::from_slice(&item.value).or(Err("not a JSON object"))?;
+            serde_json::from_slice(&item.value).or(Err(RecordError::NotAnObject))?;
         let fields = fields.into_iter().filter(|(_, value)| !value.is_null());
         let fields = fields.map(|(name, value)| (name.to_lowercase(), value));
         let service = serde_json::from_value(fields.collect());
         Ok(ServiceRecord {
-            key: String::from_utf8(item.key.to_vec()).or(Err("the key is not UTF-8"))?,
+            key: String::from_utf8(item.key.to_vec()).or(Err(RecordError::InvalidKey))?,
             lease: item.lease,
-            ..service.or(Err("a field has the wrong type or is out of range"))?
+            ..service.or(Err(RecordError::InvalidField))?
         })
     }
 
