@@ -19,7 +19,7 @@ use crate::service::group::{RequestKind, stale_settings, too_old};
 use bytes::Bytes;
 use connection::{PendingForward, Queued, Recipient};
 use prost::Message;
-use raftwerk_channels::call::{Envelope, Lane};
+use raftwerk_channels::call::{Envelope, TrafficClass};
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_core::Refusal;
 use raftwerk_kv::{CommandResult, LEASE_LOG_VERSION};
@@ -50,7 +50,7 @@ pub struct Forwarder {
     /// The term of `main` in which they were opened. An election suggests that some are dead.
     term: u64,
     /// The limits on requests in progress bound these queues.
-    connections: BTreeMap<(u64, Lane), mpsc::UnboundedSender<Queued>>,
+    connections: BTreeMap<(u64, TrafficClass), mpsc::UnboundedSender<Queued>>,
     /// The envelope for the node's own writes.
     default_envelope: Arc<Envelope>,
 }
@@ -86,7 +86,7 @@ impl Forwarder {
         let Some(envelope) = waiter.envelope.upgrade() else {
             return waiter.not_sent("the request was cancelled");
         };
-        let mut lane = envelope.next_lane();
+        let mut traffic_class = envelope.next_traffic_class();
         let mut message = envelope.message_for(group);
         let supports = |level| level <= MIN_PEER_LEVEL || self.peers.levels.of(node) >= Some(level);
         if message.settings.is_some() && !supports(SETTINGS_CHECK_LEVEL) {
@@ -98,7 +98,7 @@ impl Forwarder {
                 return waiter.fail(AttemptOutcome::Unready, &too_old(node));
             }
             if command.len() > BUDGET_SMALL {
-                lane = Lane::LargeWrites;
+                traffic_class = TrafficClass::LargeWrites;
             }
             // A write that this node has fully authorized has no head, and travels in `command`.
             let field = if message.head.is_empty() {
@@ -115,7 +115,7 @@ impl Forwarder {
                 &crate::service::group::rejection_error(Refusal::TooLarge),
             );
         }
-        self.send(node, lane, (message, waiter));
+        self.send(node, traffic_class, (message, waiter));
     }
 
     /// Sends a request that concerns one node instead of a group. It has no retries and no timeout.
@@ -131,7 +131,11 @@ impl Forwarder {
             envelope: Arc::downgrade(&envelope),
             recipient: Recipient::Task(reply),
         };
-        self.send(node, envelope.lane, (envelope.message_for(MAIN), waiter));
+        self.send(
+            node,
+            envelope.traffic_class,
+            (envelope.message_for(MAIN), waiter),
+        );
         async move {
             // Dropping the envelope would cancel the request.
             let _envelope = envelope;
@@ -147,12 +151,12 @@ impl Forwarder {
         self.connections.retain(|(peer, _), _| *peer != node);
     }
 
-    fn send(&mut self, node: u64, lane: Lane, mut queued: Queued) {
+    fn send(&mut self, node: u64, traffic_class: TrafficClass, mut queued: Queued) {
         let term = self.inbox.progress().term();
         if std::mem::replace(&mut self.term, term) != term {
             self.connections.clear();
         }
-        if let Some(queue) = self.connections.get(&(node, lane)) {
+        if let Some(queue) = self.connections.get(&(node, traffic_class)) {
             let Err(closed) = queue.send(queued) else {
                 return;
             };
@@ -163,10 +167,13 @@ impl Forwarder {
         let client = self.peers.client.clone();
         let url = self.peers.address(node);
         tokio::spawn(background::serve(connection::run(
-            client, url, lane, receiver,
+            client,
+            url,
+            traffic_class,
+            receiver,
         )));
         self.connections.retain(|_, queue| !queue.is_closed());
-        self.connections.insert((node, lane), queue);
+        self.connections.insert((node, traffic_class), queue);
     }
 }
 

@@ -36,8 +36,8 @@ pub struct PendingCall {
 }
 
 impl PendingCall {
-    /// Moves a read of keys to [`Lane::LargeReads`]. Returns whether it should be resent.
-    pub fn use_large_lane(&self) -> bool {
+    /// Moves a read of keys to [`TrafficClass::LargeReads`]. Returns whether it should be resent.
+    pub fn switch_to_large_reads(&self) -> bool {
         matches!(self.query, ReadQuery::Range(_))
             && self
                 .envelope
@@ -92,12 +92,12 @@ pub type ForwardResult = Result<Box<ForwardedResponse>, Box<(AttemptOutcome, Pro
 #[derive(Default)]
 pub struct Envelope {
     /// The connection to use.
-    pub lane: Lane,
+    pub traffic_class: TrafficClass,
     /// The message, without its ID, group, head and command.
     pub message: ForwardedRequest,
     /// Most requests are served locally, so the head is encoded only when it is sent.
     pub head: Option<Box<dyn EncodeHead>>,
-    /// The peer has reported that the response needs [`Lane::LargeReads`].
+    /// The peer has reported that the response needs [`TrafficClass::LargeReads`].
     pub is_large: AtomicBool,
 }
 
@@ -110,11 +110,11 @@ pub trait EncodeHead: Send + Sync {
 impl Envelope {
     /// The connection for the next attempt.
     #[must_use]
-    pub fn next_lane(&self) -> Lane {
+    pub fn next_traffic_class(&self) -> TrafficClass {
         if self.is_large.load(Relaxed) {
-            Lane::LargeReads
+            TrafficClass::LargeReads
         } else {
-            self.lane
+            self.traffic_class
         }
     }
 
@@ -132,9 +132,10 @@ impl Envelope {
     }
 }
 
-/// One of the connections to a peer. They are separate to avoid head-of-line blocking.
+/// The size class of a forwarded request. Each class has its own connection to a peer, to avoid
+/// head-of-line blocking.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Lane {
+pub enum TrafficClass {
     /// Small requests with small responses.
     #[default]
     Small,

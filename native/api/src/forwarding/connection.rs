@@ -7,7 +7,7 @@ use crate::limits::{
 use crate::service::group::{RequestKind, stale_settings};
 use futures_util::StreamExt;
 use hyper_util::rt::TokioIo;
-use raftwerk_channels::call::{Envelope, ForwardResult, Lane};
+use raftwerk_channels::call::{Envelope, ForwardResult, TrafficClass};
 use raftwerk_channels::inbox::{Inbox, PriorityEvent};
 use raftwerk_net::budget::OUTBOUND;
 use raftwerk_net::client::{Client, Limits};
@@ -107,7 +107,7 @@ impl PendingForward {
 pub(super) async fn run(
     client: Client,
     url: Option<PeerUrl>,
-    lane: Lane,
+    traffic_class: TrafficClass,
     mut queue: mpsc::UnboundedReceiver<Queued>,
 ) {
     let limits = Limits {
@@ -123,7 +123,7 @@ pub(super) async fn run(
         {
             Err(err) => err.to_string(),
             Ok(socket) => {
-                exchange(TokioIo::new(socket), &mut queue, lane, LINGER).await;
+                exchange(TokioIo::new(socket), &mut queue, traffic_class, LINGER).await;
                 CLOSED.to_string()
             }
         },
@@ -139,7 +139,7 @@ pub(super) async fn run(
 async fn exchange(
     socket: impl AsyncRead + AsyncWrite,
     queue: &mut mpsc::UnboundedReceiver<Queued>,
-    lane: Lane,
+    traffic_class: TrafficClass,
     linger: Duration,
 ) {
     let (reader, mut writer) = tokio::io::split(socket);
@@ -189,7 +189,7 @@ async fn exchange(
             }
             throttled = waiters().take(reply.id);
             // Stop reading until there is memory for this response, which throttles the peer.
-            if lane == Lane::LargeReads
+            if traffic_class == TrafficClass::LargeReads
                 && let Some(waiter) = &throttled
             {
                 let mut memory = pin!(OUTBOUND.wait(reply.result.len()));
@@ -233,7 +233,7 @@ mod tests {
             recipient: Recipient::Task(oneshot::channel().0),
         };
         queue.send((ForwardedRequest::default(), waiter)).unwrap();
-        let mut connection = pin!(exchange(local, &mut queued, Lane::Small, linger));
+        let mut connection = pin!(exchange(local, &mut queued, TrafficClass::Small, linger));
         assert!(timeout(100 * linger, &mut connection).await.is_err());
         drop(envelope);
         connection.await;
@@ -265,7 +265,9 @@ mod tests {
                 queue.send((ForwardedRequest::default(), waiter)).unwrap();
                 result
             });
-            tokio::spawn(async move { exchange(local, &mut queued, Lane::Small, LINGER).await });
+            tokio::spawn(
+                async move { exchange(local, &mut queued, TrafficClass::Small, LINGER).await },
+            );
             assert_eq!(
                 messages::<ForwardedRequest>(&mut remote, 9)
                     .take(2)

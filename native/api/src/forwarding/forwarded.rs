@@ -18,7 +18,7 @@ use crate::service::groups::GroupRouter;
 use futures_util::{StreamExt, stream};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
-use raftwerk_channels::call::Lane;
+use raftwerk_channels::call::TrafficClass;
 use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{CommandResult, KeyValue, Lease, OperationResult, Range, RangeResult, Request};
@@ -127,7 +127,7 @@ async fn execute(
     decode(&request.command)?;
     let command = request.command[..].into();
     drop(request);
-    written(&group.propose(origin, command, Lane::Small).await?)
+    written(&group.propose(origin, command, TrafficClass::Small).await?)
 }
 
 /// Returns a lease's TTL. Only release d4c2f89d sets `renew`, after checking permissions itself.
@@ -307,7 +307,7 @@ async fn write(
 ) -> Result<ForwardedResponse, ApiError> {
     let command = decode(request)?.command;
     group.check_command(origin.caller, &command)?;
-    let write = group.write_command(origin, &command, request.into(), Lane::Small);
+    let write = group.write_command(origin, &command, request.into(), TrafficClass::Small);
     let mut applied = write.await?;
     if paged {
         let max_bytes =

@@ -5,7 +5,7 @@ use crate::console::browse::{Browse, Versions};
 use crate::http::backup::pins::BackupStep;
 use crate::monitor::comparison::DigestRequest;
 use bytes::Bytes;
-use raftwerk_channels::call::{EncodeHead, Lane};
+use raftwerk_channels::call::{EncodeHead, TrafficClass};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::Range;
 use raftwerk_node::access::{Caller, LeaseTicket};
@@ -81,7 +81,7 @@ impl EncodeHead for ForwardedHead<ForwardedOperation> {
 
 impl ForwardedOperation {
     /// The connection that carries it, unless its request is large.
-    pub fn lane(&self) -> Lane {
+    pub fn traffic_class(&self) -> TrafficClass {
         use ForwardedOperation::*;
         match self {
             Write { paged: false }
@@ -90,8 +90,8 @@ impl ForwardedOperation {
             | LeaseToChange(_)
             | StaleLease(_)
             | Change(_)
-            | Transfer(_) => Lane::Small,
-            Write { paged: true } => Lane::PagedWrites,
+            | Transfer(_) => TrafficClass::Small,
+            Write { paged: true } => TrafficClass::PagedWrites,
             Range { .. }
             | Lease(_)
             | LeasesAfter(_)
@@ -101,7 +101,7 @@ impl ForwardedOperation {
             | Middle(_)
             | Usage(_)
             | Digest(_)
-            | CompactionSteps(_) => Lane::LargeReads,
+            | CompactionSteps(_) => TrafficClass::LargeReads,
         }
     }
 }
@@ -120,7 +120,7 @@ mod tests {
             };
             for operation in [read, ForwardedOperation::Write { paged: large }] {
                 assert_eq!(
-                    operation.lane() != ForwardedOperation::KeepAlive(7).lane(),
+                    operation.traffic_class() != ForwardedOperation::KeepAlive(7).traffic_class(),
                     large
                 );
             }

@@ -10,7 +10,7 @@ use crate::{HttpCall, HttpResult, json};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
-use raftwerk_channels::call::Lane;
+use raftwerk_channels::call::TrafficClass;
 use raftwerk_kv::{COMPACTION_STEP, Command, CommandResult as Stored, Store, StoreError};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::{Alarm, Settings};
@@ -61,7 +61,7 @@ async fn compact_to(
 ) -> Result<(), ApiError> {
     let command = raftwerk_kv::Request::from(Command::Compact { revision }).encode();
     match group
-        .write(origin, command.into(), Lane::Small)
+        .write(origin, command.into(), TrafficClass::Small)
         .await?
         .result
     {

@@ -13,7 +13,7 @@
 use super::group::{GroupHandle, RequestContext, Served, pre_write_error};
 use super::groups::{GroupRouter, old_map};
 use crate::http::leases::random_id;
-use raftwerk_channels::call::Lane;
+use raftwerk_channels::call::TrafficClass;
 use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_core::{Payload, ReadPath};
 use raftwerk_kv::{Command, CommandResult, Lease, LeaseStep, Request, SharedLease};
@@ -416,7 +416,7 @@ impl GroupRouter {
         let entry = shared_entry(LeaseStep::Revoke, lease);
         let write = self
             .main
-            .write_command(origin, &command, entry, Lane::Small);
+            .write_command(origin, &command, entry, TrafficClass::Small);
         log_result(write.await)
     }
 
@@ -550,7 +550,7 @@ async fn write(
     command: &Command,
 ) -> Result<(bool, Revoked), ApiError> {
     let entry = Request::from(command.clone()).encode().into();
-    outcome(&Box::pin(group.write_command(origin, command, entry, Lane::Small)).await?)
+    outcome(&Box::pin(group.write_command(origin, command, entry, TrafficClass::Small)).await?)
 }
 
 /// The error once a copy has been deleted. It must not tell the client that nothing was done.

@@ -3,7 +3,7 @@
 use super::{Confirmation, Context, Operation};
 use crate::service::group::{GroupHandle, RequestContext};
 use crate::service::groups::wrong_range;
-use raftwerk_channels::call::Lane;
+use raftwerk_channels::call::TrafficClass;
 use raftwerk_kv::{
     Command, CommandResult, Detail, IMPORT_VERSION, Keys, Request, SessionTag, Store, StoreError,
     keys_of,
@@ -70,13 +70,15 @@ impl Write {
             ticket: ticket.as_deref(),
             ..cx.origin
         };
-        let lane = match response_bytes {
-            _ if self.paged => Lane::PagedWrites,
-            ..=BUDGET_SMALL => Lane::Small,
-            _ => Lane::LargeWrites,
+        let traffic_class = match response_bytes {
+            _ if self.paged => TrafficClass::PagedWrites,
+            ..=BUDGET_SMALL => TrafficClass::Small,
+            _ => TrafficClass::LargeWrites,
         };
         let entry = self.request.encode_with(self.detail).into();
-        group.write_command(origin, command, entry, lane).await
+        group
+            .write_command(origin, command, entry, traffic_class)
+            .await
     }
 
     pub(super) fn authorize(&self, cx: &Context<'_>) -> Result<(), ApiError> {

@@ -85,7 +85,7 @@ impl EventLoop {
                 Some(ReplyChannel::Call(pending))
                     // The peer rejected a large response on the connection for small messages.
                     if failure.1.error_kind() == ErrorKind::AnswerTooLarge
-                        && pending.use_large_lane() =>
+                        && pending.switch_to_large_reads() =>
                 {
                     AttemptResult::Resend
                 }

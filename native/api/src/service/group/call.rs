@@ -114,7 +114,7 @@ impl GroupHandle {
 
     /// The wire form of an operation that the receiver authorizes.
     pub fn envelope(&self, origin: RequestContext, operation: ForwardedOperation) -> Envelope {
-        let lane = operation.lane();
+        let traffic_class = operation.traffic_class();
         let settings = &self.node.local_settings;
         let current = settings.may_require_auth().then(|| settings.get());
         let refreshed = current
@@ -128,7 +128,7 @@ impl GroupHandle {
             operation,
         };
         Envelope {
-            lane,
+            traffic_class,
             is_large: false.into(),
             head: Some(Box::new(head)),
             message: ForwardedRequest {

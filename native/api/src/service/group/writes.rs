@@ -3,7 +3,7 @@
 use super::permissions::guarded_leases;
 use super::{GroupHandle, RequestContext, rejection_error};
 use crate::forwarding::{ForwardedOperation, applied_write};
-use raftwerk_channels::call::{Completion, Envelope, Lane};
+use raftwerk_channels::call::{Completion, Envelope, TrafficClass};
 use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_core::{Payload, Refusal};
 use raftwerk_kv::{Command, CommandResult, Request, StoreError};
@@ -15,16 +15,16 @@ use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::timeout;
 
 impl GroupHandle {
-    /// Writes an entry unless an alarm forbids it. On [`Lane::PagedWrites`], a remote leader returns only
+    /// Writes an entry unless an alarm forbids it. On [`TrafficClass::PagedWrites`], a remote leader returns only
     /// the first page of the keys that it reads.
     pub async fn write(
         &self,
         origin: RequestContext<'_>,
         entry: Payload,
-        lane: Lane,
+        traffic_class: TrafficClass,
     ) -> Result<AppliedWrite, ApiError> {
         self.check_alarms(&entry).await?;
-        unless_moved(origin, self.propose(origin, entry, lane).await?)
+        unless_moved(origin, self.propose(origin, entry, traffic_class).await?)
     }
 
     /// Writes the entry of a client's command, if the caller may write the keys of its leases.
@@ -33,14 +33,14 @@ impl GroupHandle {
         origin: RequestContext<'_>,
         command: &Command,
         entry: Payload,
-        lane: Lane,
+        traffic_class: TrafficClass,
     ) -> Result<AppliedWrite, ApiError> {
         let leases = &guarded_leases(command);
         if leases.is_empty() || (origin.ticket.is_none() && self.node.is_root(origin.caller)) {
-            return self.write(origin, entry, lane).await;
+            return self.write(origin, entry, traffic_class).await;
         }
         let origin = RequestContext { leases, ..origin };
-        Box::pin(self.guarded(origin, || self.write(origin, entry.clone(), lane))).await
+        Box::pin(self.guarded(origin, || self.write(origin, entry.clone(), traffic_class))).await
     }
 
     /// Writes an entry regardless of alarms.
@@ -49,7 +49,10 @@ impl GroupHandle {
         origin: RequestContext<'_>,
         entry: Payload,
     ) -> Result<AppliedWrite, ApiError> {
-        unless_moved(origin, self.propose(origin, entry, Lane::Small).await?)
+        unless_moved(
+            origin,
+            self.propose(origin, entry, TrafficClass::Small).await?,
+        )
     }
 
     /// Executes a valid command of this node, and waits until this node has applied it, too.
@@ -70,14 +73,14 @@ impl GroupHandle {
         &self,
         origin: RequestContext<'_>,
         entry: Payload,
-        lane: Lane,
+        traffic_class: TrafficClass,
     ) -> Result<AppliedWrite, ApiError> {
         let attempt = |auth_epoch: Option<u64>| {
             let origin = RequestContext {
                 auth_epoch,
                 ..origin
             };
-            self.propose_once(origin, entry.clone(), lane)
+            self.propose_once(origin, entry.clone(), traffic_class)
         };
         self.with_anonymous_check(origin.caller, attempt).await
     }
@@ -86,7 +89,7 @@ impl GroupHandle {
         &self,
         origin: RequestContext<'_>,
         entry: Payload,
-        lane: Lane,
+        traffic_class: TrafficClass,
     ) -> Result<AppliedWrite, ApiError> {
         let mut memory = Reservation::default();
         if entry.len() > BUDGET_SMALL && !origin.forwarded {
@@ -100,7 +103,7 @@ impl GroupHandle {
         }
         let result = {
             let call = self.prepare(origin, raftwerk_node::Request::Write(entry));
-            let envelope = (!origin.forwarded).then(|| self.write_envelope(origin, lane));
+            let envelope = (!origin.forwarded).then(|| self.write_envelope(origin, traffic_class));
             self.call(origin, call, ReadQuery::Barrier, envelope, memory)
         };
         // Revision 1 in a recovered group means that its keys have not been restored yet.
@@ -122,16 +125,16 @@ impl GroupHandle {
         }
     }
 
-    fn write_envelope(&self, origin: RequestContext, lane: Lane) -> Envelope {
-        let paged = lane == Lane::PagedWrites;
+    fn write_envelope(&self, origin: RequestContext, traffic_class: TrafficClass) -> Envelope {
+        let paged = traffic_class == TrafficClass::PagedWrites;
         if paged || !self.has_checked(origin) {
             return Envelope {
-                lane,
+                traffic_class,
                 ..self.envelope(origin, ForwardedOperation::Write { paged })
             };
         }
         let mut envelope = Envelope {
-            lane,
+            traffic_class,
             ..Envelope::default()
         };
         envelope.message.anonymous = origin.caller.is_anonymous();
