@@ -259,11 +259,13 @@ impl EtcdCall {
         }
     }
 
-    /// A copy of the store, if it has these keys and the caller may read them.
+    /// A copy of the store, if it has these keys and the caller may read them. If `fresh`, the
+    /// read is linearizable.
     async fn scan(&self, keys: Vec<Keys>, fresh: bool) -> Result<Store, Status> {
         let scan = self.scan_of(keys, fresh).await;
         let store = self.submit(&scan).await.map_err(|error| match error {
-            // The probe counts this rejection as healthy.
+            // `etcdctl endpoint health` treats "permission denied" as healthy, so report that if
+            // its key belongs to another range.
             RequestError::Node(err)
                 if scan.is_probe
                     && matches!(err.kind(), ErrorKind::WrongRange | ErrorKind::OldMap) =>

@@ -88,6 +88,7 @@ impl Forwarder {
         };
         let mut traffic_class = envelope.next_traffic_class();
         let mut message = envelope.message_for(group);
+        // A feature level is the newest request format that a node's version can read.
         let supports = |level| level <= MIN_PEER_LEVEL || self.peers.levels.of(node) >= Some(level);
         if message.settings.is_some() && !supports(SETTINGS_CHECK_LEVEL) {
             return waiter.fail(AttemptOutcome::Rejected, &stale_settings());

@@ -56,6 +56,8 @@ impl GroupRouter {
         client: &dyn Requester,
         operation: &mut dyn AnyOperation,
     ) -> Result<Arc<GroupHandle>, ApiError> {
+        // Each iteration is one attempt. It is repeated if the range map or the users and roles
+        // that it relied on turn out to be outdated.
         let mut reauthenticated = None;
         let mut rerouting = None;
         let confirmation = operation.confirmation();
@@ -73,6 +75,7 @@ impl GroupRouter {
             if reauthenticated.is_some() || (confirmation == Confirmation::Never && is_main) {
                 origin.unconfirmed_settings = None;
             }
+            // Whether executing the operation also proves that the local permissions are current.
             let self_confirms = confirmation == Confirmation::ByRead
                 || (confirmation == Confirmation::ByCommit && is_main);
             let result = match origin.unconfirmed_settings {

@@ -60,10 +60,12 @@ impl Submission {
         (Submission { call, pending }, result)
     }
 
+    /// The size that the request counts toward the inbox's limit.
     pub(crate) fn bytes(&self) -> u64 {
+        const OVERHEAD_BYTES: u64 = 64;
         match &self.call.request {
-            raftwerk_node::Request::Write(command) => 64 + command.len() as u64,
-            _ => 64,
+            raftwerk_node::Request::Write(command) => OVERHEAD_BYTES + command.len() as u64,
+            _ => OVERHEAD_BYTES,
         }
     }
 }
@@ -101,7 +103,7 @@ pub struct Envelope {
     pub is_large: AtomicBool,
 }
 
-/// The head of a forwarded request, whose type belongs to the API.
+/// The head of a forwarded request: its caller and operation, whose types belong to the API crate.
 pub trait EncodeHead: Send + Sync {
     /// Encodes the head as JSON.
     fn encode(&self, is_large: bool) -> Bytes;

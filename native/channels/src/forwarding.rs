@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use prost::{Enumeration, Message};
 
-/// A request for a Raft group. The two most frequent kinds need no head: a write that the sender
-/// has already authorized, and a lease TTL lookup.
+/// A request for a Raft group. The two most frequent kinds need no `head` (a JSON operation): a
+/// write that the sender has already authorized, and a lease TTL lookup.
 #[derive(Clone, PartialEq, Message)]
 pub struct ForwardedRequest {
     /// The sequence number on this connection, starting at 1.
@@ -46,7 +46,7 @@ pub struct ForwardedRequest {
     pub settings: Option<u64>,
 }
 
-/// A step of d4c2f89d's stream protocol (`crate::older_versions`).
+/// A step of the stream protocol of an older release (d4c2f89d), used only during rolling upgrades.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 pub enum StreamStep {
     /// Requests the next chunk of the length-prefixed responses.
@@ -84,7 +84,7 @@ pub struct ForwardedResponse {
     /// The store revision when the request was executed.
     #[prost(uint64, tag = "7")]
     pub revision: u64,
-    /// The head was read. d4c2f89d rejects the reply to an operation without it.
+    /// The request's `head` was executed. An older release (d4c2f89d) requires this in the reply.
     #[prost(bool, tag = "8")]
     pub performed: bool,
     /// An upper bound on the age of a stale read.

@@ -250,7 +250,7 @@ impl Inbox {
         let is_small = request.bytes() <= raftwerk_net::limits::BUDGET_SMALL as u64;
         let mut waiting = Some(request);
         if is_small || self.queue_head.try_lock().is_ok() {
-            let _ = self.offer(&mut waiting);
+            let _ = self.enqueue_if_fits(&mut waiting);
         }
         waiting.map(Box::new)
     }
@@ -262,10 +262,10 @@ impl Inbox {
     pub async fn request_when_ready(&self, request: Submission) -> Result<(), Full> {
         let mut waiting = Some(request);
         let _head = self.queue_head.lock().await;
-        self.offer(&mut waiting)?;
+        self.enqueue_if_fits(&mut waiting)?;
         while waiting.is_some() {
             self.drained.notified().await;
-            self.offer(&mut waiting)?;
+            self.enqueue_if_fits(&mut waiting)?;
         }
         Ok(())
     }
@@ -276,12 +276,12 @@ impl Inbox {
     /// The queue is full or closed.
     pub fn request(&self, request: Submission) -> Result<(), Full> {
         let mut waiting = Some(request);
-        self.offer(&mut waiting)?;
+        self.enqueue_if_fits(&mut waiting)?;
         waiting.map_or(Ok(()), |_| Err(Full))
     }
 
     /// Moves the request into the queue if it fits. Fails only if the inbox is closed.
-    fn offer(&self, waiting: &mut Option<Submission>) -> Result<(), Full> {
+    fn enqueue_if_fits(&self, waiting: &mut Option<Submission>) -> Result<(), Full> {
         let bytes = waiting.as_ref().map_or(0, Submission::bytes);
         let mut queues = self.lock();
         if queues.closed {

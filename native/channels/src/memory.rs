@@ -135,6 +135,8 @@ mod tests {
     #[test]
     fn full_node_recovers_when_data_or_rss_shrinks() {
         let mut gauge = MemoryGauge::new(10_000);
+        // With this limit, the node is full at 8,000 bytes, recovers below 7,200, and is always
+        // full at 9,000.
         for (resident, data, is_full) in [
             (7_999, 5_000, false),
             (8_000, 5_000, true),

@@ -102,7 +102,8 @@ impl LocalSettings {
 
     /// Notes that a range is installing a snapshot, which omits any [`Settings::authentication_notice`].
     pub fn on_range_snapshot(&self) {
-        // The next confirmation may have been requested before the snapshot was taken.
+        // The next confirmation may have been requested before the snapshot was taken, so wait
+        // for two.
         self.confirmations_due.store(2, SeqCst);
         self.auth_epoch.fetch_add(1, SeqCst);
     }

@@ -182,6 +182,7 @@ async fn receive_frames(
             Ok(None | Some(Err(_) | Ok(Ws::Close(None)))) => return,
             Ok(Some(Ok(Ws::Binary(bytes)))) => match read_frame(&bytes, peer_hello) {
                 Ok(PeerFrame::Message(frame)) => receiver.deliver(peers, node, frame),
+                // A node that is excluded from its cluster ignores snapshots and leader reports.
                 Ok(_) if !peers.records.is_open() => {}
                 Ok(PeerFrame::Leaders(reports)) => peers.groups.deliver_reports(node, reports),
                 Ok(PeerFrame::Chunk(chunk)) => peers.groups.deliver_chunk(node, *chunk),
@@ -211,10 +212,10 @@ enum PeerFrame {
 
 /// Decodes a frame, and checks that it comes from the process that sent the handshake.
 fn read_frame(bytes: &[u8], peer_hello: &PeerHello) -> Result<PeerFrame, ProtocolError> {
+    // The checks below need each frame's group, or the highest group in a batch of reports.
     let (group, received) = match frame::decode(bytes) {
         Ok(Incoming::Message(frame)) => (frame.group, PeerFrame::Message(frame)),
         Ok(Incoming::Chunk(chunk)) => (chunk.group, PeerFrame::Chunk(chunk)),
-        // The checks below need each frame's group, or the highest group in a batch of reports.
         Ok(Incoming::ChunkAck(ack)) => (ack.group, PeerFrame::ChunkAck(ack)),
         Ok(Incoming::Leaders(mut reports)) => {
             reports.retain(|report| report.group != 0);
@@ -227,6 +228,8 @@ fn read_frame(bytes: &[u8], peer_hello: &PeerHello) -> Result<PeerFrame, Protoco
     if group as usize > MAX_GROUPS {
         return Err(ProtocolError::UnknownGroup(group));
     }
+    // In `main` (group 0), the sender is a node ID. Ranges use replica IDs, so only the boot ID,
+    // which identifies the process, can be checked there.
     if let PeerFrame::Message(frame) = &received
         && ((group == 0 && frame.message.from != peer_hello.node) || frame.boot != peer_hello.boot)
     {

@@ -364,6 +364,7 @@ async fn send_queued(peers: &Peers, link: &Link, socket: &mut Socket) -> Result<
             Err(error) => peers.links.dropped(&outgoing, &error.to_string()),
         }
     }
+    // Status reports of the ranges that this node leads, followed by the snapshot chunk.
     let leaders = link.queue().leaders.take();
     for bytes in leaders.into_iter().chain(bulk) {
         peers.metrics.peer_sent_bytes.inc_by(bytes.len() as u64);

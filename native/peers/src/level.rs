@@ -23,7 +23,8 @@ const LEVEL_HEADER: &str = "raftwerk-level";
 /// lagging node from accepting unauthenticated requests before it has caught up.
 const AUTH_HEADER: &str = "raftwerk-guarded";
 
-/// The level that a peer announces. The first release sends none.
+/// The feature level that a peer announces: the newest log entry format that it can read. The
+/// first release sends none.
 fn announced_level(headers: &HeaderMap) -> u8 {
     let announced = headers
         .get(LEVEL_HEADER)
@@ -146,8 +147,8 @@ impl PeerLevels {
         lock(&self.known).check(node.0).is_err()
     }
 
-    /// Raises the directory's layout to the level of these entries, so that older versions cannot
-    /// open it. Must be called before the entries are acknowledged.
+    /// Raises the data directory's format version to the level of these entries, so that older
+    /// versions cannot open it. Must be called before the entries are acknowledged.
     ///
     /// # Errors
     /// The file cannot be written.

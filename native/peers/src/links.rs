@@ -152,12 +152,9 @@ impl Links {
         }
         let serial = outgoing.serial;
         let to = outgoing.message.to.0;
-        let why = reason.to_string();
-        self.observer.push_now(ReportKind::Dropped {
-            serial,
-            to,
-            reason: why,
-        });
+        let reason = reason.to_string();
+        self.observer
+            .push_now(ReportKind::Dropped { serial, to, reason });
     }
 
     pub(crate) fn on_connected(&self, link: &Link) {

@@ -132,6 +132,8 @@ mod tests {
         })
     }
 
+    /// A backlog of AppendEntries must not delay an election, and a heartbeat (`append(0)`) must
+    /// not overtake earlier entries.
     #[test]
     fn c8_votes_overtake_appends_and_each_kind_stays_ordered() {
         let mut queue = Queue::default();

@@ -127,6 +127,7 @@ pub fn local_address(seeds: &[Seed]) -> Option<IpAddr> {
         let socket = UdpSocket::bind(any_port(seed.address)).ok()?;
         socket.connect(seed.address).ok()?;
         let local = socket.local_addr().ok()?.ip();
+        // The smallest tuple wins, and `false` sorts before `true`.
         Some((local.is_loopback(), local != seed.address.ip(), local))
     };
     seeds

@@ -50,6 +50,7 @@ pub struct SnapshotTransfers {
 
 /// A running transfer. Dropping it aborts the transfer without a report.
 struct RunningTransfer {
+    /// The leader's replication session with the peer. Acknowledgments of other sessions are ignored.
     lane: Lane,
     acks: Sender<ChunkAck>,
     task: JoinHandle<()>,
@@ -68,6 +69,7 @@ struct Transfer {
     member: NodeId,
     /// The node that hosts that member.
     to: u64,
+    /// The leader's replication session with that member.
     lane: Lane,
     meta: SnapshotMeta,
 }
@@ -233,6 +235,7 @@ impl SnapshotTransfers {
                 window.on_timeout();
                 continue;
             };
+            // The peer has stored and verified the whole snapshot.
             if ack.staged {
                 return Ok(());
             }

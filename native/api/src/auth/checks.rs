@@ -1,4 +1,5 @@
-//! Authenticates HTTP requests, and decides who may use each route. Routes not listed in [`need`] require root.
+//! Authenticates HTTP requests, and decides who may use each route.
+//! Routes not listed in [`required_access`] require root.
 //!
 //! Settings must be current. Single-key requests and transactions confirm that as they execute
 //! (`service`), and other requests first read `main` ([`settings_path`]). Only stale reads, and diagnostics
@@ -36,7 +37,7 @@ pub(crate) enum RequiredAccess {
 }
 
 /// The access that a route requires.
-fn need(path: &str, remote: Option<&Remote>) -> RequiredAccess {
+fn required_access(path: &str, remote: Option<&Remote>) -> RequiredAccess {
     let Some(route) = path.strip_prefix("/v1/") else {
         // The web UI holds no secret, but a browser prompts for a password only here, not for its
         // WebSocket.
@@ -48,9 +49,9 @@ fn need(path: &str, remote: Option<&Remote>) -> RequiredAccess {
         };
     };
     match route.split_once('/').unwrap_or((route, "")) {
-        // `connection` keeps all but nodes away from `peer`.
+        // The listener already restricts `/v1/peer` to other nodes.
         ("tokens" | "openapi.json" | "peer", "") => RequiredAccess::Public,
-        // Nodes use these to find each other and to obtain IDs. The `figures` handler checks its
+        // Nodes use these to find each other and to obtain IDs. The statistics handler checks its
         // caller itself.
         ("cluster", "" | "figures" | "ids") if remote.is_some_and(|remote| remote.node_routes) => {
             RequiredAccess::Public
@@ -77,7 +78,8 @@ fn confirms_settings(request: &Parts) -> bool {
         && !query.contains('%')
 }
 
-/// How a request confirms the settings before it is admitted. `None`: it must work on an isolated node.
+/// The kind of read that brings the cluster settings (users and roles) up to date before a request
+/// is admitted. `None` if the request must also work on an isolated node.
 fn settings_path(request: &Parts) -> Option<ReadPath> {
     let has = |parameter| has_parameter(request, parameter);
     match request.uri.path() {
@@ -153,7 +155,7 @@ impl Users {
     ) -> Result<Request<Body>, ApiError> {
         let (mut request, body) = request.into_parts();
         let remote = request.extensions.get::<Arc<Remote>>().map(Arc::as_ref);
-        let need = need(request.uri.path(), remote);
+        let required_access = required_access(request.uri.path(), remote);
         if supervisor::is_from_supervisor(&request.headers) {
             request.extensions.insert(Caller::Supervisor);
         } else if confirms_settings(&request)
@@ -163,7 +165,7 @@ impl Users {
         {
             request.extensions.insert(caller);
             request.extensions.insert(Unconfirmed(revision));
-        } else if need != RequiredAccess::Public {
+        } else if required_access != RequiredAccess::Public {
             match settings_path(&request) {
                 Some(path) => self.main.read_settings(RequestContext::NODE, path).await?,
                 None => self.refresh_if_reachable(&request).await?,
@@ -178,7 +180,7 @@ impl Users {
                 request.extensions.insert(scope);
                 return Ok(Request::from_parts(request, body));
             }
-            let caller = self.identify(presented.clone(), need).await?;
+            let caller = self.identify(presented.clone(), required_access).await?;
             if let Ok(token) = Authenticator::relay_token(&settings.access, &caller, &presented) {
                 let token = HeaderValue::try_from(token).expect("a token is plain text");
                 request.headers.insert(header::AUTHORIZATION, token);
@@ -218,13 +220,13 @@ impl Users {
     pub(crate) async fn identify(
         &self,
         presented: Credentials,
-        need: RequiredAccess,
+        required_access: RequiredAccess,
     ) -> Result<Caller, AccessError> {
         let caller = self
             .logins
             .identify(&self.node.settings().access, presented)
             .await?;
-        if need == RequiredAccess::Root {
+        if required_access == RequiredAccess::Root {
             self.node
                 .authorize(&caller, |permissions| permissions.root())?;
         }

@@ -247,6 +247,7 @@ impl Authenticator {
             return Ok(caller);
         }
         let user = access.users.get(&name).cloned().unwrap_or_default();
+        // `since` is the revision at which the user's password was set.
         let attempt = (key, user.since);
         let rejected = || self.rejected.lock().unwrap_or_else(PoisonError::into_inner);
         if rejected().contains(&attempt) {

@@ -114,7 +114,8 @@ pub async fn change(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
             Change::RevokePermission(role, key, end)
         }
     };
-    groups.request(&call, &ChangeAccess(change)).await?.1?;
+    let (_, outcome) = groups.request(&call, &ChangeAccess(change)).await?;
+    outcome?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

@@ -109,6 +109,7 @@ impl Operation for Search {
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let keys = Keys::prefix(&self.listing.prefix);
+        // The names of the Raft groups that hold keys with this prefix.
         let names = cx.parts(&keys, false).await?;
         if names.len() < 2 {
             let group = cx.single(&keys)?;
@@ -125,6 +126,7 @@ impl Operation for Search {
             .buffered(MAX_CONCURRENT_RANGES);
         let mut merged = BrowsePage::default();
         while let Some(part) = parts.next().await {
+            // If the range map has changed, report that instead, so that the request is rerouted.
             if part.is_err() {
                 cx.check_parts(&keys, false, &names).await?;
             }

@@ -48,6 +48,7 @@ pub async fn observe(
         query.as_deref().unwrap_or(""),
         &["after", "boot", "node", "range"],
     )?;
+    // `boot` identifies a run of the process, and `after` is the last item received from it.
     let position = match (query.number("boot")?, query.number("after")?) {
         (Some(boot), Some(after)) => Position(Some((boot, after))),
         (None, None) => Position(None),
@@ -159,6 +160,7 @@ pub(crate) async fn opening(group: &GroupHandle, console: &Console) -> Vec<Repor
     if let Some(view) = group.query_event_loop(PriorityEvent::View).await {
         kinds.push(ReportKind::View(view));
     }
+    // The peers that fault injection has cut off, as replica IDs if the group is a range.
     let mut to = group.node.peers.links.cuts();
     if let Some(range) = group.node.settings().ranges.group(group.number()) {
         to = to

@@ -50,6 +50,7 @@ const SAMPLE_DELAY_MS: u64 = 300;
 static PERMITS: Semaphore = Semaphore::const_new(STATS_REQUESTS);
 
 /// `GET /v1/figures?seconds=`.
+/// Collects the statistics of every member, assesses their health, and merges them.
 pub async fn cluster_stats_handler(
     State(sampler): State<Arc<Sampler>>,
     request: Request<Body>,

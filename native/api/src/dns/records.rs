@@ -76,10 +76,8 @@ impl Lookup {
     ) -> Result<(), ResponseCode> {
         for _ in 0..MAX_CNAME_CHAIN {
             if !self.directory.has_domain(&name) {
-                // Outside our domains, the resolver follows the CNAME itself or tries its next
-                // server.
                 // Outside our domains, REFUSED applies only to the queried name, not to a CNAME
-                // target.
+                // target, which the resolver follows itself.
                 return match self.answers.is_empty() {
                     true => Err(ResponseCode::Refused),
                     false => Ok(()),
@@ -275,6 +273,8 @@ mod tests {
         Ok((lookup.answers.len(), lookup.is_truncated))
     }
 
+    /// A query parses at most 4,096 records and scans at most 16,384 keys. The `canary` key sorts
+    /// last, so a wildcard query finds it only if the scan is complete.
     #[test]
     fn search_limit_is_reported_as_truncation() {
         let mut store = Store::new();

@@ -65,7 +65,7 @@ mod tests {
         let budget = Budget::new(8 << 20);
         let huge = 3 << 20;
         let delivery = Delivery::new(budget.wait(huge).await, Instant::now() - 2 * SLOW_TIME);
-        let chunks = Box::new(std::iter::repeat(Bytes::from("piece")));
+        let chunks = Box::new(std::iter::repeat(Bytes::from("chunk")));
         let mut body = body_for(chunks, delivery).into_data_stream();
         assert!(body.next().await.unwrap().is_ok());
         let mut other = pin!(budget.wait(huge));

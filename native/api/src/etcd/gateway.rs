@@ -96,6 +96,7 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
     }
     let hangup = request.extensions().get::<Hangup>().cloned();
     let hangup = hangup.filter(|_| ENDED_BY_HANGUP.iter().any(|part| path.contains(part)));
+    // An HTTP/2 body of unknown length may keep delivering requests while responses are sent.
     let is_duplex = method.is_client_streaming()
         && request.version() == Version::HTTP_2
         && request.body().size_hint().exact().is_none();
@@ -140,6 +141,7 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
 /// Looks up a gateway path, and returns the method's gRPC path and descriptor.
 fn find(path: &str) -> Option<(&'static str, MethodDescriptor)> {
     let name = path.splitn(3, '/').nth(2).filter(|name| !name.is_empty())?;
+    // etcd also serves lease methods under `kv/lease/`.
     let legacy = name
         .strip_prefix("kv/")
         .filter(|rest| rest.starts_with("lease/"));

@@ -67,8 +67,7 @@ pub async fn txn(
     let may_be_stale = operations.map(|operation| {
         matches!(&operation.request, Some(Request::RequestRange(range)) if range.serializable)
     });
-    // A transaction with only comparisons is linearizable.
-    // Only a transaction whose operations are all serializable reads may be stale.
+    // A transaction may be stale only if it has operations, and all are serializable reads.
     let fresh = may_be_stale.min() != Some(true);
     let result = call.transact(transaction, fresh).await?;
     let response = background::run_if_large(move || txn_response(&call, result)).await?;
@@ -96,7 +95,8 @@ pub async fn compact(
             current
         }
         Ok(_) => return Err(UNEXPECTED_RESULT),
-        // etcd rejects a repeated request, but a job must not fail because automatic compaction was faster.
+        // etcd rejects a repeated request, but a client's first request must not fail just because
+        // automatic compaction was faster.
         Err(RequestError::Rejected(StoreError::Compacted { .. })) => {
             if !record_compaction(&call, revision).await? {
                 return Err(COMPACTED);

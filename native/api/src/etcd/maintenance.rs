@@ -71,6 +71,7 @@ pub fn alarm_type(alarm: Alarm) -> pb::AlarmType {
     }
 }
 
+/// Lists, raises or disarms alarms, which are stored in the replicated cluster settings.
 pub async fn alarm(call: EtcdCall, request: pb::AlarmRequest) -> Result<pb::AlarmResponse, Status> {
     let unknown = |error| InvalidArgument.with_message(error);
     let action = AlarmAction::try_from(request.action).map_err(unknown)?;

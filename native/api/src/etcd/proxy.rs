@@ -56,7 +56,7 @@ pub(super) async fn forward(
     })
 }
 
-/// Serves a call whose caller a d4c2f89d node has already identified.
+/// Serves a call whose caller a node of an older release (d4c2f89d) has already identified.
 pub(crate) fn call_as(
     etcd: Arc<Etcd>,
     caller: Caller,

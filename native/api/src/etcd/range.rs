@@ -41,6 +41,7 @@ impl EtcdCall {
         !self.head.range.is_empty() && self.head.range != MAIN
     }
 
+    /// How this call treats keys that belong to another range.
     pub(super) fn fence(&self) -> RangeCheck {
         if self.head.range.is_empty() {
             RangeCheck::Always

@@ -58,8 +58,9 @@ struct WatchStream {
     sleeping: FuturesUnordered<BoxFuture<'static, i64>>,
     /// A response that must immediately follow the previous one.
     queued_response: Option<WatchResponse>,
-    /// This watch is in the middle of a revision; clients expect nothing between its fragments.
-    unfinished: Option<i64>,
+    /// The watch whose events must be sent next. Usually it is in the middle of a revision, and
+    /// clients expect nothing between its fragments.
+    priority_watch: Option<i64>,
     /// The highest revision sent. Reporting less progress would move the client backwards.
     highest_revision: u64,
     progress_rounds: u8,
@@ -105,7 +106,7 @@ pub fn watch(
         due: VecDeque::new(),
         sleeping: FuturesUnordered::new(),
         queued_response: None,
-        unfinished: None,
+        priority_watch: None,
         highest_revision: 0,
         progress_rounds: 0,
         timer,
@@ -121,7 +122,7 @@ impl WatchStream {
     /// one.
     async fn next(&mut self) -> Result<WatchResponse, Status> {
         let mut response = self.queued_response.take();
-        if let Some(id) = self.unfinished.take_if(|_| response.is_none()) {
+        if let Some(id) = self.priority_watch.take_if(|_| response.is_none()) {
             response = self.events(id).await?;
         }
         loop {
@@ -204,6 +205,8 @@ impl WatchStream {
             && !self.call.credentials().survive_password_change(access)
     }
 
+    /// Handles a create, cancel or progress request. Returns the immediate response, if there is
+    /// one.
     async fn request(&mut self, request: WatchRequest) -> Result<Option<WatchResponse>, Status> {
         match request.request_union {
             Some(RequestUnion::CreateRequest(request)) => {
@@ -230,6 +233,7 @@ impl WatchStream {
 
     /// Creates a watch. Most failures cancel only this watch, not the stream.
     async fn create(&mut self, request: WatchCreateRequest) -> Result<WatchResponse, Status> {
+        // As in etcd, an empty key means the smallest possible key.
         let key: &[u8] = if request.key.is_empty() {
             &[0]
         } else {
@@ -284,7 +288,7 @@ impl WatchStream {
                 };
                 // Send the resumed watch's events first, so that a stream buffers those of only one
                 // watch.
-                self.unfinished = is_compacted.then_some(id);
+                self.priority_watch = is_compacted.then_some(id);
                 self.watches.insert(id, watch);
                 self.schedule(id);
             }
@@ -304,6 +308,7 @@ impl WatchStream {
         self.next_id - 1
     }
 
+    /// Queues a watch to be polled for events, unless it is already queued.
     fn schedule(&mut self, id: i64) {
         if let Some(watch) = self.watches.get_mut(&id).filter(|watch| !watch.is_due) {
             watch.is_due = true;
@@ -377,7 +382,7 @@ impl WatchStream {
             return Ok(Some(self.response_at(id, progress)));
         }
         if fragment {
-            self.unfinished = Some(id);
+            self.priority_watch = Some(id);
         } else if batch.is_full {
             self.schedule(id);
         }

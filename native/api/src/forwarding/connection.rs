@@ -63,6 +63,7 @@ impl PendingForward {
         self.finish(Err(Box::new((outcome, error.problem().clone()))));
     }
 
+    /// Completes the request with the peer's response, which may carry a JSON error.
     fn replied(self, reply: ForwardedResponse) {
         match reply
             .problem
@@ -146,7 +147,9 @@ async fn exchange(
     let waiters = Mutex::new(Pending::<PendingForward>::default());
     let waiters = || waiters.lock().unwrap_or_else(PoisonError::into_inner);
     let mut batch = Vec::new();
+    // The request whose response has arrived and is waiting for memory.
     let mut throttled = None;
+    // Whether a long-running request keeps an otherwise idle connection open.
     let is_needed = || waiters().callers().any(PendingForward::keeps_connection);
     let send = async {
         loop {

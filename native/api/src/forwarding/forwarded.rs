@@ -80,6 +80,7 @@ async fn reply(groups: &GroupRouter, request: ForwardedRequest) -> ForwardedResp
     }
 }
 
+/// Executes one forwarded request on the local replica of its group.
 async fn execute(
     groups: &GroupRouter,
     request: ForwardedRequest,
@@ -299,6 +300,7 @@ fn written(applied: &AppliedWrite) -> Result<ForwardedResponse, ApiError> {
     })
 }
 
+/// Authorizes and proposes a forwarded write. If `paged`, its reads return at most one page.
 async fn write(
     group: &GroupHandle,
     origin: RequestContext<'_>,
@@ -317,6 +319,8 @@ async fn write(
     written(&applied)
 }
 
+/// Reads a page of keys. Unless `large` is set, a large result is rejected, so that the sender
+/// repeats the read on its connection for large responses.
 async fn read(
     group: &GroupHandle,
     origin: RequestContext<'_>,
@@ -371,6 +375,7 @@ async fn lease(
     .await
 }
 
+/// Returns a lease's TTL and first page of keys, or an empty response if it does not exist.
 async fn lease_with_keys(
     group: &GroupHandle,
     origin: RequestContext<'_>,

@@ -58,6 +58,7 @@ pub enum ForwardedOperation {
     /// A step of the backup with this ID.
     Backup(u64, BackupStep),
     /// Finds the key in the middle of these, by size.
+    #[serde(rename = "Middle")]
     Middle(raftwerk_kv::Keys),
     /// Measures these intervals and the whole store.
     Usage(Vec<raftwerk_kv::Keys>),

@@ -42,6 +42,7 @@ pub async fn restore(
         groups.request(&call, &ranges::Recover(&map)).await?;
         return Ok(no_content(groups.node.id));
     }
+    // `find` reports the ID of an interrupted restore, so that the client can resume it.
     if query.text("do")? == Some("find") {
         let mut response = no_content(groups.node.id);
         groups.selected(&call).await?;
@@ -65,7 +66,7 @@ pub async fn restore(
         id,
         step,
         preamble,
-        hand_over: query.number("hand_over")?,
+        migration_id: query.number("hand_over")?,
     };
     let (_, done) = groups.request(&call, &import).await?;
     let mut response = no_content(done.node);
@@ -89,7 +90,7 @@ struct Import<'a> {
     step: ImportStep,
     preamble: Preamble,
     /// The key migration whose keys this restore includes.
-    hand_over: Option<u64>,
+    migration_id: Option<u64>,
 }
 
 impl Operation for Import<'_> {
@@ -118,7 +119,7 @@ impl Operation for Import<'_> {
                 ranges::prepare(groups, self.map, &preamble.header.ranges).await?
             }
             (Some(_), ImportStep::Begin) => {
-                ranges::prepare_range(groups, group, self.hand_over).await?;
+                ranges::prepare_range(groups, group, self.migration_id).await?;
             }
             (None, ImportStep::Finish { .. }) => {
                 if let Some(users) = users_of(preamble).map_err(bad_chunk)? {

@@ -291,7 +291,7 @@ fn operation(step: Step) -> Result<Operation, ApiError> {
 
 /// An upper bound for the keys and values in JSON.
 fn results_json_bound(answers: &[OperationResult]) -> usize {
-    let bound = |answer: &OperationResult| match answer {
+    let bound = |operation_result: &OperationResult| match operation_result {
         OperationResult::Range { found, .. } => json_bound(&found.items),
         OperationResult::Transaction { answers, .. } => results_json_bound(answers),
         OperationResult::Put { .. } | OperationResult::Deleted { .. } => 0,
@@ -301,7 +301,7 @@ fn results_json_bound(answers: &[OperationResult]) -> usize {
 
 /// The JSON results. `left` is the remaining response size for keys and values.
 fn results(answers: &[OperationResult], left: &mut usize) -> Vec<StepResult> {
-    let result = |answer: &OperationResult| match answer {
+    let result = |operation_result: &OperationResult| match operation_result {
         OperationResult::Put { .. } => StepResult::Put,
         OperationResult::Deleted { count, .. } => StepResult::Delete { deleted: *count },
         OperationResult::Range { found, .. } => {

@@ -223,6 +223,7 @@ impl Round<'_> {
             [only] => BTreeMap::from([(only.id, 0)]),
             members => self.collect(group, members).await,
         };
+        // The group's stored divergence record, and that record with the new digests applied.
         let recorded =
             |settings: &Settings| settings.diverged.get(&number).cloned().unwrap_or_default();
         let updated = |settings: &Settings| {
@@ -265,6 +266,7 @@ impl Round<'_> {
             (member.id, host)
         });
         let replicas = Vec::from_iter(located.filter(|(_, host)| {
+            // Older versions cannot compute a digest.
             let is_upgraded = node.peers.levels.of(*host) >= Some(COMPARISON_LEVEL);
             *host == node.id || (is_upgraded && node.peers.connection_state(*host).0)
         }));

@@ -57,9 +57,9 @@ pub fn compares_intervals(transaction: &Transaction) -> bool {
     }) > 0
 }
 
-/// The maximum response size. `is_copy` means that the response comes from another node.
-pub fn max_response_bytes(is_copy: bool) -> usize {
-    if is_copy {
+/// The maximum response size. `is_remote` means that the response comes from another node.
+pub fn max_response_bytes(is_remote: bool) -> usize {
+    if is_remote {
         FORWARDED_REPLY_BYTES / 2
     } else {
         i32::MAX as usize
@@ -122,7 +122,7 @@ pub fn reads(transaction: &Transaction) -> Vec<Range> {
 pub fn response_memory(
     reads: &[Range],
     store: &Store,
-    is_copy: bool,
+    is_remote: bool,
 ) -> Result<usize, TooExpensive> {
     let keys: usize = reads.iter().map(|range| store.keys_read(range)).sum();
     let everything = Range {
@@ -135,7 +135,7 @@ pub fn response_memory(
         return Err(TooExpensive(message.into()));
     }
     let mut bytes = KEY_BYTES * keys;
-    if is_copy {
+    if is_remote {
         let mut lengths = reads.iter().flat_map(|range| store.lengths_read(range));
         bytes += lengths.by_ref().take(COUNTED_KEYS).sum::<usize>();
         // The event loop shares this thread, so stop counting and assume the maximum.
@@ -206,6 +206,7 @@ mod tests {
         }
     }
 
+    /// A read that is sorted, filtered or at a past revision scans all keys despite its `limit`.
     #[test]
     fn limit_bounds_work_only_for_plain_reads() {
         let store = store();
@@ -303,7 +304,7 @@ mod tests {
             ..page.clone()
         };
         for (read, keys) in [(&all, 1_000), (&page, 10), (&sorted, 1_000)] {
-            let bytes = |is_copy| response_memory(std::slice::from_ref(read), &store, is_copy);
+            let bytes = |is_remote| response_memory(std::slice::from_ref(read), &store, is_remote);
             assert_eq!(bytes(false), Ok(keys * KEY_BYTES));
             assert_eq!(bytes(true), Ok(keys * (KEY_BYTES + 100)));
         }

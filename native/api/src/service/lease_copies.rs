@@ -79,7 +79,9 @@ impl GroupRouter {
         )))
     }
 
-    /// Reserves a shared lease in `group`, and checks the other groups. Returns the reservation's term.
+    /// Prepares attaching a key to a lease that has copies in several groups: reserves it in `group`,
+    /// and checks permissions in the others. The ticket orders this with concurrent revocations.
+    /// Returns the reservation's term.
     async fn prepare_attachment(
         &self,
         group: &GroupHandle,
@@ -167,7 +169,8 @@ impl GroupRouter {
         Box::pin(self.has_copies(group, id)).await
     }
 
-    /// Renews a shared lease. Returns false if it has ended or lost a copy.
+    /// Renews a shared lease, one that key migrations have copied to several groups. The lease log in
+    /// `main` decides whether it is alive. Returns false if it has ended or lost a copy.
     pub async fn renew_copies(
         &self,
         group: &GroupHandle,
@@ -229,6 +232,7 @@ impl GroupRouter {
                 return Ok(false);
             }
         }
+        // The lease has ended, so delete its remaining copies.
         Box::pin(self.revoke_copies(group, RequestContext::NODE.caller, id)).await?;
         Ok(false)
     }
@@ -259,7 +263,7 @@ impl GroupRouter {
             let (search, map) = self
                 .search(group, as_user(caller), ReadQuery::LeaseToChange(id), scope)
                 .await?;
-            // Sealed keys could not be deleted before the response.
+            // Migrating keys are read-only, so they could not be deleted before the response.
             if search.overlaps_migration(&map) {
                 return Err(old_map());
             }
@@ -276,7 +280,7 @@ impl GroupRouter {
         let lease = search.lease().ok_or_else(old_map)?;
         let entry = shared_entry(LeaseStep::Release, lease);
         group.check_alarms(&entry).await?;
-        // Log the revocation. For other users than root, a ticket orders it with concurrent
+        // Log the revocation. For users other than root, a ticket orders it with concurrent
         // attachments.
         let was_alive = if is_root {
             self.log(caller, LeaseStep::Revoke, lease).await?
@@ -462,6 +466,7 @@ impl GroupRouter {
             let group = self.numbered(&map, number);
             let read =
                 || Box::pin(group.read_checked(origin, Some(ReadPath::Leader), query.clone()));
+            // `None` skips an unavailable group, which only a search with a timeout may do.
             let found = match scope {
                 SearchScope::Within(_) if self.is_leaderless(&group) => None,
                 SearchScope::Within(limit) if number != first.number() => {

@@ -98,6 +98,7 @@ pub(super) trait AnyOperation: Send {
     fn execute<'a>(&'a mut self, cx: &'a Context<'a>) -> BoxFuture<'a, Result<usize, ApiError>>;
 }
 
+/// An operation, and the slot that receives its reply.
 struct WithReply<'a, O, R>(&'a O, Option<R>);
 
 impl<O: Operation> AnyOperation for WithReply<'_, O, O::Reply> {

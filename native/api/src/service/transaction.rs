@@ -53,7 +53,7 @@ pub struct LargeWrite<'a> {
     transaction: &'a Transaction,
     reads: Vec<Range>,
     /// The response comes from another node, so it does not share the store's values.
-    is_copy: bool,
+    is_remote: bool,
 }
 
 impl<'a> LargeWrite<'a> {
@@ -63,17 +63,17 @@ impl<'a> LargeWrite<'a> {
             return None;
         };
         let reads = cost::reads(transaction);
-        let is_copy = !group.is_leader();
+        let is_remote = !group.is_leader();
         let may_be_large = reads.len() > MAX_OPERATIONS
             || reads
                 .iter()
-                .any(|range| is_copy || !matches!(range.keys, Keys::One(_)))
+                .any(|range| is_remote || !matches!(range.keys, Keys::One(_)))
             || cost::compares_intervals(transaction);
         may_be_large.then_some(LargeWrite {
             write,
             transaction,
             reads,
-            is_copy,
+            is_remote,
         })
     }
 
@@ -81,8 +81,8 @@ impl<'a> LargeWrite<'a> {
     async fn measure(&self, cx: &Context<'_>) -> Result<Result<usize, TooExpensive>, ApiError> {
         let store = cx.group.copy(cx.origin, None).await?.result;
         let estimate = cost::check_work(self.transaction, &store)
-            .and_then(|()| cost::response_memory(&self.reads, &store, self.is_copy));
-        let limit = cost::max_response_bytes(self.is_copy);
+            .and_then(|()| cost::response_memory(&self.reads, &store, self.is_remote));
+        let limit = cost::max_response_bytes(self.is_remote);
         match estimate {
             Ok(bytes) if cost::may_exceed(self.transaction, &store, limit) => {
                 response::reserve(bytes).await?;

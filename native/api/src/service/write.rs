@@ -64,6 +64,8 @@ impl Write {
             return Err(error);
         }
         group.announce_authentication(cx.origin).await?;
+        // A lease may have copies in other groups. The ticket orders this write with revocations
+        // there.
         let ticket = cx.groups.check_copies(group, cx.origin.caller, command);
         let ticket = ticket.await?;
         let origin = RequestContext {
@@ -106,6 +108,8 @@ impl Write {
         }
     }
 
+    /// Uses up the write's session sequence number with a no-op.
+    ///
     /// After `wrong_range`, a client repeats its write in another group. This ensures that no other attempt
     /// was executed in the session's `group`, or will be if the keys move there later.
     async fn void_sequence(&self, group: &GroupHandle) -> Result<(), ApiError> {

@@ -110,10 +110,8 @@ async fn exchange(server: SocketAddr, query: &Message) -> io::Result<Message> {
         }
         Ok(response)
     };
-    let (socket, mut buffer) = (
-        UdpSocket::bind(any_port(server)).await?,
-        vec![0; UDP_BYTES.into()],
-    );
+    let socket = UdpSocket::bind(any_port(server)).await?;
+    let mut buffer = vec![0; UDP_BYTES.into()];
     socket.connect(server).await?;
     socket.send(&bytes).await?;
     let length = socket.recv(&mut buffer).await?;

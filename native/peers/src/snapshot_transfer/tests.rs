@@ -57,6 +57,7 @@ pub fn harness() -> Harness {
     Harness { peers, inbox, temp }
 }
 
+/// The replication session to which the test's transfers belong.
 fn lane() -> Lane {
     Lane {
         term: Term(3),
@@ -95,12 +96,14 @@ impl Harness {
         }
     }
 
-    fn acknowledge(&self, last: LogId, upto: u64, staged: bool) {
+    /// Acknowledges `received_bytes` bytes of the snapshot ending at `last`. `staged` means that it is
+    /// complete.
+    fn acknowledge(&self, last: LogId, received_bytes: u64, staged: bool) {
         let ack = ChunkAck {
             group: 0,
             lane: lane(),
             last,
-            received_bytes: upto,
+            received_bytes,
             staged,
         };
         self.peers.transfers.on_ack(2, ack);

@@ -68,26 +68,30 @@ impl Window {
         self.in_flight.push_back((self.next, now));
     }
 
-    /// Processes an acknowledgment of the first `upto` bytes.
-    pub fn on_ack(&mut self, upto: u64, now: Instant) -> Progress {
+    /// Processes an acknowledgment of the first `received_bytes` bytes.
+    pub fn on_ack(&mut self, received_bytes: u64, now: Instant) -> Progress {
         let Some(acked) = self.acked else {
-            self.resume_at(upto);
+            self.resume_at(received_bytes);
             return Progress::Forward;
         };
-        if upto == acked {
+        if received_bytes == acked {
             return Progress::Unchanged;
         }
-        match self.in_flight.iter().position(|(end, _)| *end == upto) {
-            Some(position) if upto > acked => {
+        match self
+            .in_flight
+            .iter()
+            .position(|(end, _)| *end == received_bytes)
+        {
+            Some(position) if received_bytes > acked => {
                 let rtt = now.saturating_duration_since(self.in_flight[position].1);
                 self.in_flight.drain(..=position);
-                self.acked = Some(upto);
+                self.acked = Some(received_bytes);
                 self.adapt(rtt);
             }
             // This matches no chunk in flight, so continue from the peer's offset.
-            _ => self.resume_at(upto),
+            _ => self.resume_at(received_bytes),
         }
-        if upto > acked {
+        if received_bytes > acked {
             Progress::Forward
         } else {
             Progress::Back
@@ -120,9 +124,9 @@ impl Window {
         self.in_flight.clear();
     }
 
-    fn resume_at(&mut self, upto: u64) {
-        self.acked = Some(upto);
-        self.next = upto;
+    fn resume_at(&mut self, received_bytes: u64) {
+        self.acked = Some(received_bytes);
+        self.next = received_bytes;
         self.in_flight.clear();
     }
 
@@ -161,10 +165,10 @@ mod tests {
                 acks.push_back((link_free_at + delay, offset + length as u64));
             }
             peak = peak.max(acks.len());
-            let (arrival, upto) = acks.pop_front().expect("a chunk should be in flight");
+            let (arrival, received_bytes) = acks.pop_front().expect("a chunk should be in flight");
             now = arrival;
-            window.on_ack(upto, now);
-            if upto == total {
+            window.on_ack(received_bytes, now);
+            if received_bytes == total {
                 return (now - start, peak);
             }
         }

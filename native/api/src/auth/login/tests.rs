@@ -16,6 +16,7 @@ fn enabled() -> Access {
     access
 }
 
+/// The numbers passed to `secrets::token` are the password's revision and the token's expiry.
 #[tokio::test]
 async fn token_is_invalidated_by_expiry_password_or_secret() {
     let mut access = enabled();

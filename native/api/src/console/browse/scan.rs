@@ -107,7 +107,7 @@ struct PageBuilder<'a> {
 impl PageBuilder<'_> {
     /// Visits the next name, and adds it if it matches. Returns false if the page is already
     /// complete.
-    fn offer(&mut self, name: &[u8], value: &[u8], entry: impl FnOnce() -> Entry) -> bool {
+    fn visit(&mut self, name: &[u8], value: &[u8], entry: impl FnOnce() -> Entry) -> bool {
         let (is_match, work) = self.listing.check_match(name, value);
         if self.work >= SEARCH_BYTES || is_match && self.page.items.len() == self.listing.limit {
             self.page.end_at(self.last.as_deref());
@@ -147,7 +147,7 @@ impl PageBuilder<'_> {
                         },
                         None => Entry::from_item(&item, PREVIEW_BYTES),
                     };
-                    if !self.offer(folder.unwrap_or(&item.key), &item.value, entry) {
+                    if !self.visit(folder.unwrap_or(&item.key), &item.value, entry) {
                         return;
                     }
                 }
@@ -177,7 +177,7 @@ impl PageBuilder<'_> {
                     None => Entry::named(key),
                 }
             };
-            if !self.offer(key, value, entry) {
+            if !self.visit(key, value, entry) {
                 return;
             }
         }

@@ -125,6 +125,8 @@ impl Batch {
         }
     }
 
+    /// Whether sampling includes an item of this class. Removes the item that it supersedes, if
+    /// any.
     fn admits(&mut self, class: Class) -> bool {
         match class {
             Class::Essential => true,

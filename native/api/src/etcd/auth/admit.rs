@@ -1,4 +1,5 @@
-//! Authenticates etcd calls by the rules in `crate::auth::checks`. Methods not listed in [`need`] require root.
+//! Authenticates etcd calls by the rules in `crate::auth::checks`.
+//! Methods not listed in [`required_access`] require root.
 
 use crate::auth::checks::RequiredAccess;
 use crate::etcd::EtcdCall;
@@ -12,7 +13,7 @@ fn service_and_method(call: &EtcdCall) -> (&str, &str) {
     names.split_once('/').unwrap_or_default()
 }
 
-fn need(call: &EtcdCall) -> RequiredAccess {
+fn required_access(call: &EtcdCall) -> RequiredAccess {
     match service_and_method(call) {
         // Clients call these before they log in.
         ("Health", _) | (_, "Authenticate" | "AuthStatus" | "MemberList" | "Status") => {
@@ -49,13 +50,13 @@ pub fn recognize(call: &mut EtcdCall) -> bool {
 
 /// Authenticates a call against up-to-date settings, and sets its caller.
 pub async fn admit(mut call: EtcdCall) -> Result<EtcdCall, Status> {
-    let need = need(&call);
-    if need == RequiredAccess::Public {
+    let required_access = required_access(&call);
+    if required_access == RequiredAccess::Public {
         return Ok(call);
     }
     // The forwarding node has already identified the caller, using settings no newer than ours.
     if !call.caller.is_anonymous() {
-        if need == RequiredAccess::Root {
+        if required_access == RequiredAccess::Root {
             call.group
                 .node
                 .authorize(&call.caller, |permissions| permissions.root())?;
@@ -66,7 +67,12 @@ pub async fn admit(mut call: EtcdCall) -> Result<EtcdCall, Status> {
         .barrier(call.origin())
         .await
         .map_err(|error| call.status(error))?;
-    match call.etcd.users.identify(call.credentials(), need).await {
+    match call
+        .etcd
+        .users
+        .identify(call.credentials(), required_access)
+        .await
+    {
         Ok(caller) => call.caller = caller,
         // Clients expect each watch to be rejected, not the stream.
         Err(_) if service_and_method(&call).0 == "Watch" => {}
@@ -78,6 +84,6 @@ pub async fn admit(mut call: EtcdCall) -> Result<EtcdCall, Status> {
 impl EtcdCall {
     /// Whether its method needs no authentication.
     pub(in crate::etcd) fn is_public(&self) -> bool {
-        need(self) == RequiredAccess::Public
+        required_access(self) == RequiredAccess::Public
     }
 }

@@ -240,10 +240,8 @@ mod tests {
             unconstrained(admit(&mut connection, &mut first, GATEWAY_BODY_BYTES)).now_or_never()
         };
         let frame = |bytes, kind, is_final| {
-            let (frame, mut sent) = (
-                Frame::message(vec![7; bytes], OpCode::Data(kind), is_final),
-                Vec::new(),
-            );
+            let frame = Frame::message(vec![7; bytes], OpCode::Data(kind), is_final);
+            let mut sent = Vec::new();
             frame.format(&mut sent).unwrap();
             sent
         };

@@ -57,6 +57,8 @@ pub async fn acquire(
     let name = Bytes::copy_from_slice(&request.name);
     let key = waiter.key().to_vec().into();
     let node = &call.group.node.handle;
+    // The node's lock state machine sends the reads and writes to execute, until it grants the
+    // lock.
     let (steps, mut next) = mpsc::unbounded_channel();
     let number = call.etcd.last_lock_call.fetch_add(1, Relaxed);
     node.send(NodeInput::WaitForLock {
@@ -115,7 +117,7 @@ async fn write(
     command: Command,
 ) -> Result<QueueGuard, Status> {
     let revision = match call.write(command).await {
-        Ok(answer) => revision_of(&answer),
+        Ok(result) => revision_of(&result),
         Err(RequestError::Node(error)) if is_timeout(error.kind()) => None,
         Err(error) => return Err(unknown(error)),
     };

@@ -12,6 +12,7 @@ use std::io::Cursor;
 /// The crypt(3) hash of the password `U*U`.
 const BCRYPT: &str = "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW";
 
+/// A backup with leases, overwritten and deleted keys, and users.
 fn backup() -> StoreBackup {
     let leased = Put {
         lease: Some(-5),

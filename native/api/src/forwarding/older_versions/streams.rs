@@ -101,6 +101,7 @@ pub fn replies(
     handlers: &impl Handlers,
     requests: impl Stream<Item = ForwardedRequest> + Unpin,
 ) -> impl Stream<Item = ForwardedResponse> {
+    // Yields one future per step, which resolves to that step's reply.
     let steps = stream::unfold(
         (Streams::default(), requests),
         move |(mut streams, mut requests)| async move {
@@ -222,7 +223,9 @@ async fn respond(opened: Opened, mut pulls: mpsc::Receiver<PendingStep<usize>>) 
         has_events,
     } = opened;
     let mut unsent = Unsent::default();
+    // The peer's outstanding request for a chunk: its size limit and reply channel.
     let mut pull = None;
+    // The final reply, once the handler has finished or failed.
     let mut last = None;
     loop {
         let has_capacity = last.is_none() && unsent.has_capacity(pull.is_some());

@@ -144,14 +144,13 @@ impl Coordinator {
             match next {
                 RoundStep::Round {
                     pause,
-                    pauses_writes: hold,
+                    pauses_writes,
                 } => {
-                    // `pause` is the delay before this round, and `hold` asks the leaders to pause
-                    // writes.
+                    // `pause` is the delay before this round.
                     if pause > Span(0) {
                         sleep(Duration::from_micros(pause.0)).await;
                     }
-                    pins = self.pin_all(groups, hold).await?;
+                    pins = self.pin_all(groups, pauses_writes).await?;
                     let revisions = pins.iter().map(|pin| pin.revision).collect();
                     next = rounds.after_round(clock::now(), revisions);
                 }

@@ -32,6 +32,7 @@ pub async fn serve(groups: &GroupRouter, call: &HttpCall) -> HttpResult {
     let query = call.parameters()?;
     let path = local_read_path(&query, "a backup")?;
     let uncommitted = query.strict_flag("uncommitted")?;
+    // `hand_over` is the released name of the parameter for a key migration's ID.
     let migration_id = query.number("hand_over")?;
     if (uncommitted || migration_id.is_some()) && path.is_some() {
         let message = "uncommitted and hand_over require read=stale; other read modes already \

@@ -94,7 +94,7 @@ struct Backup {
 /// The stages of one group's copy.
 enum Pinned {
     Store(Box<Store>),
-    Measured(Box<StoreBackup>),
+    Prepared(Box<StoreBackup>),
     Streaming(BoxStream<'static, Result<Bytes, Infallible>>),
 }
 
@@ -110,8 +110,8 @@ impl Pins {
     /// Pauses writes, unless they are already paused.
     fn pause(&self, id: u64) {
         let mut pause = self.pause.lock().unwrap_or_else(PoisonError::into_inner);
-        // The tuple is the backup that holds the pause, and the pause's expiry.
-        if pause.1 <= clock::now() {
+        let (_, expiry) = *pause;
+        if expiry <= clock::now() {
             *pause = (id, clock::now() + Span(MAX_WRITE_PAUSE.as_micros() as u64));
             self.node.send(NodeInput::PauseWrites(pause.1));
         }
@@ -192,14 +192,14 @@ pub async fn pin(
     group: &GroupHandle,
     origin: RequestContext<'_>,
     id: u64,
-    hold: bool,
+    pause_writes: bool,
 ) -> Result<Served<u64>, ApiError> {
     let pins = &group.node.pins;
-    if hold && group.is_leader() {
+    if pause_writes && group.is_leader() {
         pins.open(id)?;
         pins.pause(id);
     }
-    let operation = ForwardedOperation::Backup(id, BackupStep::Pin { pause_writes: hold });
+    let operation = ForwardedOperation::Backup(id, BackupStep::Pin { pause_writes });
     match group
         .locate(origin, BackupRounds::read_path(), &operation)
         .await?
@@ -223,8 +223,8 @@ pub async fn execute_step(
 ) -> Result<Bytes, ApiError> {
     let pins = &group.node.pins;
     match step {
-        BackupStep::Pin { pause_writes: hold } => {
-            return Ok(json(&pin(group, origin, id, hold).await?.result));
+        BackupStep::Pin { pause_writes } => {
+            return Ok(json(&pin(group, origin, id, pause_writes).await?.result));
         }
         BackupStep::Prepare {
             group,
@@ -245,19 +245,19 @@ pub async fn execute_step(
             });
             let store = store.await.map_err(|_| ApiError::stopping())?;
             let copy = copy_with(*head, store, Default::default()).await?;
-            let (length, BackupHeader { revision, keys, .. }) =
-                (copy.length(), &copy.preamble().header);
+            let length = copy.length();
+            let BackupHeader { revision, keys, .. } = &copy.preamble().header;
             let reply = json(&Size {
                 length,
                 revision: *revision,
                 keys: *keys,
             });
-            pins.put(id, group, Pinned::Measured(copy.into()))?;
+            pins.put(id, group, Pinned::Prepared(copy.into()))?;
             return Ok(reply);
         }
         BackupStep::Read(group) => {
             let mut chunks = match pins.take(id, group)? {
-                Some(Pinned::Measured(copy)) => stream((), move |to| copy.write(to)).boxed(),
+                Some(Pinned::Prepared(copy)) => stream((), move |to| copy.write(to)).boxed(),
                 Some(Pinned::Streaming(chunks)) => chunks,
                 _ => return Err(released_error()),
             };

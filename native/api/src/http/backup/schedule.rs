@@ -114,7 +114,8 @@ impl Backups {
             .join(format!("unrestored-{}", self.cluster))
     }
 
-    /// Whether the newest file holds data that this cluster does not continue.
+    /// Whether a new backup would hide a lost cluster's last one, by becoming the newest file in the
+    /// directory before that cluster's data has been restored.
     fn would_shadow(&self, revision: u64, is_restored: bool) -> bool {
         let newest = files_in(&self.schedule.dir)
             .filter(|file| file.is_complete)
@@ -170,7 +171,7 @@ impl Backups {
     }
 
     fn prune(&self, revision: u64) {
-        for old in self.surplus(revision) {
+        for old in self.expired_files(revision) {
             if let Err(err) = std::fs::remove_file(&old) {
                 warn!("cannot remove the old backup {}: {err}", old.display());
             }
@@ -179,16 +180,17 @@ impl Backups {
 
     /// The files to delete. Backups of a later revision are kept: the cluster has lost its data,
     /// and its new backups must not displace those needed to restore it.
-    fn surplus(&self, revision: u64) -> Vec<PathBuf> {
-        let mut surplus = Vec::from_iter(self.saved().filter(|file| file.revision <= revision));
+    fn expired_files(&self, revision: u64) -> Vec<PathBuf> {
+        let mut expired_files =
+            Vec::from_iter(self.saved().filter(|file| file.revision <= revision));
         // By revision first, since the clock may have been set back.
-        surplus.sort_by_key(|file| (file.revision, file.time));
-        surplus.truncate(surplus.len().saturating_sub(self.schedule.keep));
-        surplus.extend(
+        expired_files.sort_by_key(|file| (file.revision, file.time));
+        expired_files.truncate(expired_files.len().saturating_sub(self.schedule.keep));
+        expired_files.extend(
             self.files()
                 .filter(|file| !file.is_complete && self.is_abandoned(file)),
         );
-        surplus.into_iter().map(|file| file.path).collect()
+        expired_files.into_iter().map(|file| file.path).collect()
     }
 
     /// A writer locks its partial file, but not every network file system shares locks between hosts.
@@ -425,7 +427,7 @@ mod tests {
         locked.lock().unwrap();
         partial("d-node2-8-r2", SystemTime::now() + ABANDONED_AFTER);
         partial("monday", SystemTime::UNIX_EPOCH);
-        assert_eq!(backups.surplus(2), [abandoned]);
+        assert_eq!(backups.expired_files(2), [abandoned]);
     }
 
     #[test]

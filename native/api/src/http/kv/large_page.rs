@@ -115,6 +115,7 @@ mod tests {
     use super::*;
     use crate::http::kv::list::to_json_page;
 
+    /// The values are empty, escaped, split inside a character, binary, and too large for the page.
     #[test]
     fn chunks_match_serde_output() {
         let values = [

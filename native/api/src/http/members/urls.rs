@@ -109,6 +109,7 @@ async fn reserve(main: &GroupHandle, id: u64, url: &PeerUrl) -> Result<(), ApiEr
     loop {
         // Read before the barrier, so each of these IDs is then known to be a member or removed.
         let used = main.node.peers.roster.used_ids();
+        // The result of `claim` on the newest settings. The update may run it several times.
         let mut decision = Err(ApiError::no_leader());
         let mut update = |settings: &mut Settings| {
             decision = claim(&main.node, &used, settings, id, url);

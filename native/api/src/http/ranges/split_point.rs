@@ -15,8 +15,8 @@ pub async fn split_key(groups: &GroupRouter, name: &str, new: &str) -> Result<St
     let settings = groups.node.settings();
     let map = &settings.ranges;
     let source = settings.ranges.named(name);
-    // A retried request must get the same key.
-    // The range already exists if this split has been done, or is in progress.
+    // A retried request must get the same key. If this split is done or in progress, the new range
+    // already exists, and starts at that key.
     let is_result = |existing: &&KeyRange| {
         existing.name == new
             && (name == MAIN

@@ -28,7 +28,7 @@ use std::sync::Arc;
 use tokio::time::{Instant, sleep};
 
 /// The last revision that the client has received from each group, by group name.
-type Covered = BTreeMap<String, u64>;
+type Positions = BTreeMap<String, u64>;
 
 /// The watch of one group.
 struct GroupWatch {
@@ -49,7 +49,7 @@ struct Merged {
     /// The group whose event is being sent. The others wait until it is complete.
     sending: Option<GroupWatch>,
     has_ended: bool,
-    covered: Covered,
+    covered: Positions,
 }
 
 /// Opens the watches of these groups.
@@ -60,6 +60,7 @@ pub async fn open(
     mut names: Vec<String>,
 ) -> HttpResult {
     let query = call.parameters()?;
+    // A reconnecting client sends the revision that it has reached in each group.
     let resumed = call.headers.get(HEADER_LAST_EVENT).map(|id| {
         let reason = "the Last-Event-ID header must be an event ID, such as main:7,users:3";
         id.to_str()
@@ -69,7 +70,7 @@ pub async fn open(
     });
     let resumed = resumed.transpose()?;
     let follows = follows(&query)?;
-    for name in resumed.iter().flat_map(Covered::keys) {
+    for name in resumed.iter().flat_map(Positions::keys) {
         let found = groups.named(name.as_bytes(), false).await;
         let may_be_gone = groups.node.settings().ranges.migration_count > 0;
         found.map_err(|reason| match reason.kind() {
@@ -113,7 +114,7 @@ pub async fn open(
         parts: FuturesUnordered::new(),
         sending: None,
         has_ended: false,
-        covered: Covered::new(),
+        covered: Positions::new(),
     };
     let mut first = Bytes::new();
     for (start, part) in started_parts.into_iter().flatten() {
@@ -131,9 +132,9 @@ pub async fn open(
 }
 
 /// Parses an event ID. A bare number is a revision of `main`.
-fn parse(id: &str) -> Option<Covered> {
+fn parse(id: &str) -> Option<Positions> {
     if let Ok(revision) = id.parse() {
-        return Some(Covered::from([(MAIN.to_string(), revision)]));
+        return Some(Positions::from([(MAIN.to_string(), revision)]));
     }
     let pairs = id.split(',').map(|pair| {
         let (name, revision) = pair.split_once(':')?;

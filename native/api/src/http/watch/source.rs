@@ -101,6 +101,7 @@ impl Events {
                 return Err(unreadable("an event has an unknown format".to_string()));
             }
             if let Some(revision) = revision_in(&text) {
+                // An event ends after its data line and a blank line.
                 self.open_lines = 2;
                 return Ok(Some(Start {
                     revision,
@@ -170,6 +171,7 @@ mod tests {
     use super::*;
     use crate::http::watch::stream::end;
 
+    /// Parses a progress event, a comment, a change and an `end` event, for every chunk size.
     #[tokio::test]
     async fn remote_events_are_split_wherever_their_chunks_end() {
         let changes = "{\"did\":\"delete\",\"key\":\"[\\n\"}]}\n\n";

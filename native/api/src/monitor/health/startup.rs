@@ -122,6 +122,8 @@ mod tests {
         }]
     }
 
+    /// `reports(&[3])` is a range leader's report that replica 3 is behind. A missing report or an
+    /// outdated range map must not count as having caught up.
     #[test]
     fn early_status_does_not_make_lagging_node_ready() {
         let startup = Startup::default();

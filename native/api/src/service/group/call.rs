@@ -41,9 +41,11 @@ impl GroupHandle {
             ..
         } = call.request
         {
+            // The node rejects an anonymous change if authentication is enabled while it waits.
             call.auth_epoch = origin.auth_epoch;
         }
-        // A guarded request's other reads, such as those of the settings, use the local replica.
+        // The guard makes the leader check that the caller may write the keys of these leases. The
+        // request's other reads, such as those of the settings, use the local replica and need none.
         if !origin.leases.is_empty()
             && let Request::Write(_)
             | Request::Read {

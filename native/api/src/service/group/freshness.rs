@@ -25,6 +25,8 @@ impl GroupHandle {
         self.node.local_settings.may_require_auth() && *caller != Caller::Supervisor
     }
 
+    /// The read of `main` that must follow a read of this group to make the permissions current, if
+    /// one is needed.
     fn settings_read(
         &self,
         caller: &Caller,
@@ -159,6 +161,8 @@ impl GroupHandle {
         confirmed.unwrap_or_else(|_| Err(ApiError::no_leader()))
     }
 
+    /// The condition that the leader checks: the caller may write every key of the request's
+    /// leases.
     pub(super) fn lease_guard(&self, origin: RequestContext) -> LeaseGuard {
         LeaseGuard {
             caller: origin.caller.clone(),

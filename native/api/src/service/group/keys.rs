@@ -50,7 +50,7 @@ impl RequestContext<'_> {
 }
 
 impl GroupHandle {
-    /// Applies `fence` to a read or watch of `keys`.
+    /// Rejects a read or watch of `keys` that another range owns, with the error that `fence` selects.
     pub fn check_range(&self, fence: RangeCheck, keys: &Keys) -> Result<(), ApiError> {
         let check = || self.check_claims(|| vec![keys.clone()]);
         match fence {

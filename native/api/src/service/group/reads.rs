@@ -234,6 +234,7 @@ impl GroupHandle {
                 let message = "this node is installing a snapshot; try again shortly";
                 Err(ApiError::new(ErrorKind::Starting, message))
             }
+            // A range that was recreated after losing its quorum is empty until it is restored.
             _ if found.revision == 1 && self.was_recovered() => Err(self.awaiting_keys()),
             QueryResult::Undecided(StoreError::Sealed) => Err(old_map()),
             QueryResult::Undecided(err) => Err(crate::http::txn::rejected(err)),

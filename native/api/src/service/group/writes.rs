@@ -24,7 +24,7 @@ impl GroupHandle {
         traffic_class: TrafficClass,
     ) -> Result<AppliedWrite, ApiError> {
         self.check_alarms(&entry).await?;
-        unless_moved(origin, self.propose(origin, entry, traffic_class).await?)
+        reject_if_migrated(origin, self.propose(origin, entry, traffic_class).await?)
     }
 
     /// Writes the entry of a client's command, if the caller may write the keys of its leases.
@@ -49,7 +49,7 @@ impl GroupHandle {
         origin: RequestContext<'_>,
         entry: Payload,
     ) -> Result<AppliedWrite, ApiError> {
-        unless_moved(
+        reject_if_migrated(
             origin,
             self.propose(origin, entry, TrafficClass::Small).await?,
         )
@@ -85,6 +85,7 @@ impl GroupHandle {
         self.with_anonymous_check(origin.caller, attempt).await
     }
 
+    /// Makes one attempt. A client's large write first waits for its share of the write budget.
     async fn propose_once(
         &self,
         origin: RequestContext<'_>,
@@ -125,9 +126,10 @@ impl GroupHandle {
         }
     }
 
+    /// The wire form of a write. It carries the caller only if the leader has checks left to make.
     fn write_envelope(&self, origin: RequestContext, traffic_class: TrafficClass) -> Envelope {
         let paged = traffic_class == TrafficClass::PagedWrites;
-        if paged || !self.has_checked(origin) {
+        if paged || !self.is_fully_checked(origin) {
             return Envelope {
                 traffic_class,
                 ..self.envelope(origin, ForwardedOperation::Write { paged })
@@ -142,14 +144,18 @@ impl GroupHandle {
         envelope
     }
 
-    /// Only the leader can check the keys of a lease, and only a node with the store can check the quota.
-    fn has_checked(&self, origin: RequestContext) -> bool {
+    /// Whether this node has made all checks itself. Only the leader can check the keys of a lease,
+    /// and only a node with the store can check the quota.
+    fn is_fully_checked(&self, origin: RequestContext) -> bool {
         let needs_no_store = || self.node.quota_bytes.is_none() && self.node.is_root(origin.caller);
         origin.leases.is_empty() && (self.has_store() || needs_no_store())
     }
 }
 
-fn unless_moved(origin: RequestContext, applied: AppliedWrite) -> Result<AppliedWrite, ApiError> {
+fn reject_if_migrated(
+    origin: RequestContext,
+    applied: AppliedWrite,
+) -> Result<AppliedWrite, ApiError> {
     match applied.result {
         CommandResult::Rejected(err @ (StoreError::Sealed | StoreError::Moved)) => {
             Err(origin.missing_keys_error(err))

@@ -27,7 +27,7 @@ impl Handlers for Echo {
             produced.fetch_add(1_000, Relaxed);
             Ok(Outgoing::from(Bytes::from(vec![7; 1_000])))
         };
-        let error = StreamError::Status(Code::NotFound.with_static("why"));
+        let error = StreamError::Status(Code::NotFound.with_static("no such key"));
         Opened {
             source: match &request.head[..] {
                 b"fail" => echo.take(1).chain(stream::iter([Err(error)])).boxed(),
@@ -137,7 +137,11 @@ async fn error_follows_earlier_responses() {
     let last = Peer::of(&node).echo(1, "fail").await;
     assert_eq!(
         (last.more, last.grpc_code, last.problem),
-        (false, Some(Code::NotFound as u32), Some("why".into()))
+        (
+            false,
+            Some(Code::NotFound as u32),
+            Some("no such key".into())
+        )
     );
 }
 
