@@ -253,7 +253,7 @@ impl EtcdCall {
     async fn scan_of(&self, keys: Vec<Keys>, fresh: bool) -> Scan {
         Scan {
             path: self.group.local_path(fresh).await,
-            fence: self.fence(),
+            range_check: self.range_check(),
             is_probe: keys.first().is_some_and(|keys| self.is_probe(keys)),
             keys,
         }
@@ -292,7 +292,7 @@ impl EtcdCall {
         let get = Get {
             path: self.group.local_path(fresh).await,
             range,
-            fence: self.fence(),
+            range_check: self.range_check(),
         };
         let found = self.submit(&get).await?;
         Ok((found.revision, found.result.map_err(errors::rejected)?))
@@ -329,14 +329,14 @@ impl EtcdCall {
     ) -> Result<(u64, Result<Subscription, Compacted>), Status> {
         watch.keys.validate().map_err(errors::invalid)?;
         let path = self.group.local_path(false).await;
-        let fence = self.fence();
+        let range_check = self.range_check();
         let found = self
             .submit(&Subscribe {
                 path,
                 checks: Some(ReadPath::Follower),
                 watch,
                 from_now,
-                fence,
+                range_check,
             })
             .await?;
         Ok((found.revision, found.result))

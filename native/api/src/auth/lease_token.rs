@@ -67,7 +67,7 @@ impl LeaseToken {
             let get = Get {
                 path: Some(ReadPath::Leader),
                 range: Range::of(Keys::One([prefix, name.as_bytes()].concat().into())),
-                fence: RangeCheck::None,
+                range_check: RangeCheck::None,
             };
             let (_, found) = groups.request(call, &get).await?;
             let items = found.result.map_err(rejected)?.items;

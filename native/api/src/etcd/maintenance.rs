@@ -194,12 +194,12 @@ pub fn snapshot(
     _: pb::SnapshotRequest,
 ) -> impl Stream<Item = Result<pb::SnapshotResponse, Status>> {
     let start = move |permit: SemaphorePermit<'static>| async move {
-        let fence = if call.head.range.is_empty() {
+        let range_check = if call.head.range.is_empty() {
             RangeCheck::Always
         } else {
             RangeCheck::None
         };
-        let copy = call.submit(&backup::Export { fence }).await?;
+        let copy = call.submit(&backup::Export { range_check }).await?;
         let snapshot =
             background::run(move || Snapshot::from_backup(&copy, Snapshot::PAGE_SIZE)).await?;
         let length = snapshot.length();

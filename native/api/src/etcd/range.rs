@@ -42,7 +42,7 @@ impl EtcdCall {
     }
 
     /// How this call treats keys that belong to another range.
-    pub(super) fn fence(&self) -> RangeCheck {
+    pub(super) fn range_check(&self) -> RangeCheck {
         if self.head.range.is_empty() {
             RangeCheck::Always
         } else {

@@ -91,7 +91,7 @@ async fn with_uncommitted(
 
 /// Copies one group for an etcd snapshot. As in etcd, it works without a leader.
 pub struct Export {
-    pub fence: RangeCheck,
+    pub range_check: RangeCheck,
 }
 
 impl Operation for Export {
@@ -107,7 +107,7 @@ impl Operation for Export {
                 source_query(fresh),
             )
             .await?;
-        group.check_range(self.fence, &Keys::all())?;
+        group.check_range(self.range_check, &Keys::all())?;
         copy(group, source_from(found.result)?, Payload::default()).await
     }
 }

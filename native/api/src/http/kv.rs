@@ -50,7 +50,7 @@ pub async fn get(State(groups): State<Arc<GroupRouter>>, request: Request<Body>)
             &Get {
                 path,
                 range,
-                fence: RangeCheck::None,
+                range_check: RangeCheck::None,
             },
         )
         .await?;

@@ -137,7 +137,7 @@ async fn open(groups: &GroupRouter, call: &HttpCall) -> Result<Opened, ApiError>
     let follow = follows(&query)?;
     let mut watch = parse_watch(&query, after.unwrap_or(0))?;
     watch.keys = group.visible(origin, keys);
-    let fence = if call.names_range() {
+    let range_check = if call.names_range() {
         RangeCheck::None
     } else {
         RangeCheck::Reroute
@@ -147,7 +147,7 @@ async fn open(groups: &GroupRouter, call: &HttpCall) -> Result<Opened, ApiError>
         checks: path,
         watch,
         from_now: after.is_none(),
-        fence,
+        range_check,
     };
     let (subscription, found) = subscribe
         .execute(&Context {

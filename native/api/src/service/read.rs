@@ -18,7 +18,7 @@ use std::marker::PhantomData;
 pub struct Get {
     pub path: Option<ReadPath>,
     pub range: Range,
-    pub fence: RangeCheck,
+    pub range_check: RangeCheck,
 }
 
 impl Operation for Get {
@@ -43,7 +43,7 @@ impl Operation for Get {
         if found.result.as_ref().is_ok_and(|found| found.count == 0) {
             group.check_sibling_read(&self.range.keys).await?;
         }
-        group.check_range(self.fence, &self.range.keys)?;
+        group.check_range(self.range_check, &self.range.keys)?;
         Ok(found)
     }
 }
@@ -52,7 +52,7 @@ impl Operation for Get {
 pub struct Scan {
     pub path: Option<ReadPath>,
     pub keys: Vec<Keys>,
-    pub fence: RangeCheck,
+    pub range_check: RangeCheck,
     /// A health probe may read a key of a sibling range.
     pub is_probe: bool,
 }
@@ -82,7 +82,7 @@ impl Operation for Scan {
             store.check_keys(keys).map_err(crate::http::txn::rejected)?;
         }
         for keys in &self.keys {
-            group.check_range(self.fence, keys)?;
+            group.check_range(self.range_check, keys)?;
             if !self.is_probe {
                 group.check_sibling_read(keys).await?;
             }

@@ -25,7 +25,7 @@ pub struct Subscribe {
     pub checks: Option<ReadPath>,
     /// Skip all events up to the current revision.
     pub from_now: bool,
-    pub fence: RangeCheck,
+    pub range_check: RangeCheck,
 }
 
 impl Operation for Subscribe {
@@ -33,17 +33,17 @@ impl Operation for Subscribe {
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let group = cx.group;
-        let fence = self.fence;
+        let range_check = self.range_check;
         let keys = &self.watch.keys;
-        check(group, cx.origin.caller, fence, keys)?;
+        check(group, cx.origin.caller, range_check, keys)?;
         // These clients treat one group as the whole store, so it must hold every watched key.
-        if matches!(fence, RangeCheck::Always | RangeCheck::AfterMigration)
+        if matches!(range_check, RangeCheck::Always | RangeCheck::AfterMigration)
             && (group.range.is_some() || group.node.settings().ranges.migration_count > 0)
         {
             let scan = Scan {
                 path: self.path,
                 keys: vec![keys.clone()],
-                fence,
+                range_check,
                 is_probe: false,
             };
             scan.execute(cx).await?;
@@ -59,7 +59,7 @@ impl Operation for Subscribe {
                 group: Arc::clone(group),
                 caller: cx.origin.caller.clone(),
                 watcher,
-                fence,
+                range_check,
                 checks: self.checks,
                 unchecked: None,
             }),
@@ -78,13 +78,13 @@ impl Operation for Subscribe {
 fn check(
     group: &GroupHandle,
     caller: &Caller,
-    fence: RangeCheck,
+    range_check: RangeCheck,
     keys: &Keys,
 ) -> Result<(), ApiError> {
     group.node.authorize(caller, |permissions| {
         permissions.keys(PermissionType::Read, keys)
     })?;
-    group.check_range(fence, keys)
+    group.check_range(range_check, keys)
 }
 
 /// Why a watch has ended.
@@ -99,7 +99,7 @@ pub struct Subscription {
     group: Arc<GroupHandle>,
     caller: Caller,
     watcher: Watcher,
-    fence: RangeCheck,
+    range_check: RangeCheck,
     checks: Option<ReadPath>,
     /// An update that was read, and waits for its permission check.
     unchecked: Option<Update>,
@@ -212,7 +212,7 @@ impl Subscription {
     /// Whether a range has taken some of its keys, which produces no event.
     pub fn has_lost_keys(&self) -> bool {
         self.group
-            .check_range(self.fence, self.watcher.keys())
+            .check_range(self.range_check, self.watcher.keys())
             .is_err()
     }
 
@@ -222,7 +222,7 @@ impl Subscription {
         let caller = &self.caller;
         let confirmed = group.confirm_events(caller, self.checks, revision).await;
         confirmed
-            .and_then(|()| check(group, caller, self.fence, self.watcher.keys()))
+            .and_then(|()| check(group, caller, self.range_check, self.watcher.keys()))
             .map_err(WatchError::Rejected)
     }
 }

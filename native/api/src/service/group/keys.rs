@@ -50,10 +50,10 @@ impl RequestContext<'_> {
 }
 
 impl GroupHandle {
-    /// Rejects a read or watch of `keys` that another range owns, with the error that `fence` selects.
-    pub fn check_range(&self, fence: RangeCheck, keys: &Keys) -> Result<(), ApiError> {
+    /// Rejects a read or watch of `keys` that another range owns, with the error that `range_check` selects.
+    pub fn check_range(&self, range_check: RangeCheck, keys: &Keys) -> Result<(), ApiError> {
         let check = || self.check_claims(|| vec![keys.clone()]);
-        match fence {
+        match range_check {
             RangeCheck::None => Ok(()),
             RangeCheck::Reroute => check().map_err(|_| old_map()),
             RangeCheck::AfterMigration if self.node.settings().ranges.migration_count == 0 => {
