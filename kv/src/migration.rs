@@ -18,6 +18,9 @@
 //! the target drops its copy.
 //! ```
 //!
+//! This file has the steps and their state machine. `staging` moves the data, `chunks` reads it for
+//! the target, `checks` rejects requests for it, and `recovery` makes changes outside the log.
+//!
 //! # Example
 //!
 //! A source has the keys `a` and `m1`, both attached to lease 7, and `m..t` migrates. After `Seal`,
@@ -43,18 +46,20 @@
 //! `abort_keeps_keys_and_rejects_late_steps` (1, 3),
 //! `moved_write_stays_rejected_after_key_returns` (4) and `only_migrated_keys_lose_their_history`.
 
-use crate::command::{Command, Payload, keys_of};
-use crate::deletions::Deletion;
+mod checks;
+mod chunks;
+mod recovery;
+mod staging;
+
+pub use chunks::{ChunkCursor, MigrationChunk};
+
+use crate::command::Payload;
 use crate::import::Staged;
-use crate::leases::{Lease, Leases};
+use crate::leases::Lease;
 use crate::limits::MAX_FIRST_REVISION;
 use crate::range::Keys;
-use crate::record::Record;
 use crate::result::{CommandResult, KeyValue, StoreError};
 use crate::store::Store;
-
-/// The metadata overhead of a key in a chunk.
-const ITEM_BYTES: u64 = 48;
 
 /// One entry of a migration.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -105,29 +110,6 @@ pub enum MigrationStep {
     },
 }
 
-/// A chunk of the source's sealed data. Keys come first, then leases without keys, then an empty
-/// chunk.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct MigrationChunk {
-    /// The leases, in ascending order.
-    pub leases: Vec<Lease>,
-    /// The keys, in ascending order.
-    pub items: Vec<KeyValue>,
-    /// How many keys are sealed in all.
-    pub keys: u64,
-    /// An upper bound of the revisions at which clients have seen these keys.
-    pub revision: u64,
-}
-
-/// Where a [`MigrationChunk`] starts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ChunkCursor {
-    /// The number of keys already copied.
-    pub keys: u64,
-    /// The last lease without keys that was copied.
-    pub lease: Option<i64>,
-}
-
 /// A store's migration state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct MigrationState {
@@ -149,19 +131,6 @@ pub(crate) struct ActiveMigration {
     pub staged: Staged,
 }
 
-impl ActiveMigration {
-    /// A key that identifies the owner of the staged data. A target may have staged only leases.
-    fn first_key(&self) -> Option<&Payload> {
-        match self.staged.keys.first() {
-            Some(item) => Some(item.key()),
-            None if self.is_target && self.staged.leases.rows() > 0 => {
-                self.intervals.first().map(Keys::first)
-            }
-            None => None,
-        }
-    }
-}
-
 /// The revisions skipped by the last migration below request format 8. Only the keys in `parts`
 /// differ between `from` and `to`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -172,125 +141,6 @@ pub(crate) struct RevisionSkip {
 }
 
 impl Store {
-    /// Checks that the store serves these keys. Writes are checked when applied, but readers must
-    /// call this.
-    ///
-    /// # Errors
-    ///
-    /// [`StoreError::Sealed`] or [`StoreError::Moved`].
-    pub fn check_keys(&self, keys: &Keys) -> Result<(), StoreError> {
-        let Some(state) = self.migrations() else {
-            return Ok(());
-        };
-        match &state.open {
-            Some(open) if overlaps(&open.intervals, keys) => Err(StoreError::Sealed),
-            _ if overlaps(&state.moved_away, keys) => Err(StoreError::Moved),
-            _ => Ok(()),
-        }
-    }
-
-    /// Checks that the store can tell whether a lease exists. Readers must call this.
-    ///
-    /// # Errors
-    ///
-    /// [`StoreError::Sealed`] if the lease is only staged, so the migration may still add it.
-    pub fn check_lease(&self, id: i64) -> Result<(), StoreError> {
-        match self.migrating().and_then(|staged| staged.leases.get(id)) {
-            Some(_) if self.leases.get(id).is_none() => Err(StoreError::Sealed),
-            _ => Ok(()),
-        }
-    }
-
-    /// The chunk of sealed data that starts at `from`: at least one item, and as many as fit in
-    /// `bytes`. Returns `None` unless migration `id` is in progress on this replica.
-    pub fn migration_chunk(
-        &self,
-        id: u64,
-        from: ChunkCursor,
-        bytes: u64,
-    ) -> Option<MigrationChunk> {
-        let state = self.migrations().filter(|state| state.id == id)?;
-        let staged = &state.open.as_ref()?.staged;
-        let mut chunk = MigrationChunk {
-            keys: staged.keys.len() as u64,
-            revision: self.revision,
-            ..MigrationChunk::default()
-        };
-        let mut leases = Leases::new();
-        let mut size = 0;
-        let rest = from.keys.min(chunk.keys) as usize..staged.keys.len();
-        for item in staged.keys.rows(rest) {
-            let lease = staged.leases.get(item.header().lease);
-            size += item.bytes() + ITEM_BYTES + lease.as_ref().map_or(0, Lease::bytes);
-            if size > bytes && !chunk.items.is_empty() {
-                break;
-            }
-            if let Some(lease) = lease {
-                leases.insert(lease);
-            }
-            chunk.items.push(item.item());
-        }
-        // After the last key, send the leases that have no keys.
-        if from.keys >= chunk.keys {
-            let has_no_keys = |lease: &Lease| staged.leases.keys(lease.id).len() == 0;
-            for lease in staged.leases.after(from.lease).filter(has_no_keys) {
-                size += lease.bytes();
-                if size > bytes && leases.rows() > 0 {
-                    break;
-                }
-                leases.insert(lease);
-            }
-        }
-        chunk.leases = leases.iter().collect();
-        Some(chunk)
-    }
-
-    /// Clears the migration state of a copy that becomes a backup or a new cluster, bypassing the
-    /// log. Staged keys are kept if the store's group `owns` them.
-    pub fn clear_migrations(&mut self, owns: impl FnOnce(&[u8]) -> bool) {
-        let Some(imports) = &mut self.imports else {
-            return;
-        };
-        if let Some(open) = std::mem::take(&mut imports.migrations).open
-            && open.first_key().is_some_and(|key| owns(key))
-        {
-            self.skip_to(open.staged.max_revision + 1);
-            self.unstage(&open.staged);
-        }
-    }
-
-    /// Like [`MigrationStep::Recover`], but bypasses the log, for a store that seeds a new cluster.
-    /// If the store missed a migration, its stale copy of those keys is dropped.
-    pub fn recover_migrations(&mut self, id: u64, gone: Vec<Keys>) {
-        if id > 0 {
-            self.discard(&gone);
-            let state = &mut self.imports.get_or_insert_default().migrations;
-            state.id = id;
-            state.moved_away = gone;
-        }
-    }
-
-    /// Applies a missed [`MigrationStep::Seal`], bypassing the log.
-    pub fn seal_late(&mut self, id: u64, parts: Vec<Keys>, is_merge: bool, anchor: &Payload) {
-        self.skip_to(0);
-        let mut staged = self.stage(&parts);
-        self.stage_leases(&mut staged, &parts, is_merge, anchor);
-        let open = ActiveMigration {
-            is_target: false,
-            staged,
-            intervals: parts,
-        };
-        let state = &mut self.imports.get_or_insert_default().migrations;
-        state.id = id;
-        state.open = Some(open);
-    }
-
-    /// Removes keys outside the log.
-    pub fn discard(&mut self, parts: &[Keys]) {
-        self.skip_to(0);
-        self.stage(parts);
-    }
-
     /// The latest migration ID known to this store, or 0.
     pub fn last_migration_id(&self) -> u64 {
         self.migrations().map_or(0, |state| state.id)
@@ -306,19 +156,6 @@ impl Store {
         self.migrations().is_some_and(|state| state.received == id)
     }
 
-    /// Sets leases and adds keys outside the log, for a store that becomes a new cluster. The keys must be new,
-    /// their leases must exist, and the store must have skipped past their revisions.
-    pub fn adopt(&mut self, leases: Vec<Lease>, items: Vec<KeyValue>) {
-        let mut staged = Staged::new();
-        leases
-            .into_iter()
-            .for_each(|lease| self.leases.insert(lease));
-        for item in items {
-            staged.insert(Record::from_item(&item, 0));
-        }
-        self.unstage(&staged);
-    }
-
     /// Like [`Store::key_of_lease`], for staged keys.
     pub fn staged_key_of_lease(&self, id: i64, from: &[u8]) -> Option<&Payload> {
         self.migrating()?.leases.key_from(id, from)
@@ -332,44 +169,6 @@ impl Store {
     /// The data staged by the migration in progress.
     pub(crate) fn migrating(&self) -> Option<&Staged> {
         Some(&self.migrations()?.open.as_ref()?.staged)
-    }
-
-    /// Rejects a command that touches sealed or moved data.
-    pub(crate) fn check_command(&self, command: &Command) -> Result<(), StoreError> {
-        // A migration shared the lease after this revocation was decided. Its sender has to retry
-        // through the lease log, or the other copy would survive.
-        let is_shared =
-            |id: &i64| self.shared_lease(*id).is_some() || self.check_lease(*id).is_err();
-        if let Command::RevokeLeases { leases } = command
-            && self.lease_log.is_some()
-            && leases.iter().any(is_shared)
-        {
-            return Err(StoreError::Sealed);
-        }
-        match self.migrations() {
-            // The source is being retired, so the new lease would be lost.
-            Some(MigrationState {
-                open: Some(open), ..
-            }) if matches!(command, Command::GrantLease { .. })
-                && !open.is_target
-                && open.intervals == [Keys::all()] =>
-            {
-                Err(StoreError::Sealed)
-            }
-            Some(state) if state.open.is_some() || !state.moved_away.is_empty() => keys_of(command)
-                .iter()
-                .try_for_each(|keys| self.check_keys(keys)),
-            _ => Ok(()),
-        }
-    }
-
-    /// The position of a watch that has read up to `after`, advanced over revisions that a
-    /// migration of other keys skipped.
-    pub(crate) fn position_after_skip(&self, keys: &Keys, after: u64) -> u64 {
-        match self.migrations().map(|state| &state.skip) {
-            Some(skip) if after >= skip.from && !overlaps(&skip.parts, keys) => after.max(skip.to),
-            _ => after,
-        }
     }
 
     pub(crate) fn migrate(
@@ -509,94 +308,4 @@ impl Store {
             intervals: if is_merge { vec![Keys::all()] } else { parts },
         })
     }
-
-    /// Moves keys to the staging area. This produces no events, so the caller must skip a revision.
-    fn stage(&mut self, parts: &[Keys]) -> Staged {
-        let mut staged = Staged::new();
-        for part in parts {
-            let first = self.keys.rank(|key| part.begins_after(key));
-            for _ in 0..self.items(part).len() {
-                let item = self.keys.remove_at(first);
-                self.bytes -= item.bytes();
-                self.leases.reattach(item.key(), item.header().lease, 0);
-                staged.insert(item);
-            }
-        }
-        staged
-    }
-
-    /// Stages a copy of each lease that the target needs, and anchors both copies to each other.
-    fn stage_leases(
-        &mut self,
-        staged: &mut Staged,
-        parts: &[Keys],
-        is_merge: bool,
-        anchor: &Payload,
-    ) {
-        for mut lease in self.leases.clone().iter() {
-            let is_anchored = lease.is_anchored_in(parts);
-            if !is_merge && !is_anchored && staged.leases.keys(lease.id).len() == 0 {
-                continue;
-            }
-            if let Some(part) = parts.first() {
-                // The running digest is unique to this store and entry, so it can identify the
-                // lease.
-                lease.anchor(self.digest, anchor);
-                if !is_anchored {
-                    lease.anchor(self.digest, part.first());
-                }
-            }
-            self.leases.insert(lease.clone());
-            staged.leases.insert(lease);
-        }
-    }
-
-    /// Moves staged keys and leases into the store.
-    fn unstage(&mut self, staged: &Staged) {
-        for mut lease in staged.leases.iter() {
-            // Merge the anchors: each copy may know of copies that the other does not.
-            if let Some(local) = self.leases.get(lease.id).and_then(|local| local.copies) {
-                local
-                    .anchors
-                    .iter()
-                    .for_each(|key| lease.anchor(local.mark, key));
-            }
-            self.leases.insert(lease);
-        }
-        for item in staged.keys.iter() {
-            self.leases.reattach(item.key(), 0, item.header().lease);
-            self.keys.insert(item.clone());
-        }
-        self.bytes += staged.bytes;
-    }
-
-    /// Skips to `revision` or later, which ends the history of the keys in `parts`.
-    fn skip_for(&mut self, skip: &mut RevisionSkip, parts: &[Keys], revision: u64) {
-        if self.migrated.is_some() {
-            return self.skip_migrated(parts, revision);
-        }
-        let from = self.revision;
-        self.summarize_deletions(from);
-        let summary = self
-            .imports
-            .as_mut()
-            .and_then(|imports| imports.deletions.take());
-        self.skip_to(revision);
-        // Watches of other keys can still resume.
-        if let Some(mut summary) = summary {
-            // The keys moved in the skipped revisions. Nothing changes at the new one.
-            let moved = Deletion::at_most(self.revision - 1);
-            parts.iter().for_each(|part| summary.record(part, moved));
-            self.imports.get_or_insert_default().deletions = Some(summary);
-        }
-        *skip = RevisionSkip {
-            from,
-            to: self.revision,
-            parts: parts.to_vec(),
-        };
-    }
-}
-
-fn overlaps(parts: &[Keys], keys: &Keys) -> bool {
-    parts.iter().any(|part| part.overlap(keys).is_some())
 }

@@ -1,0 +1,77 @@
+//! Reads the source's staged keys and leases in chunks, which the coordinator sends to the target.
+
+use crate::leases::{Lease, Leases};
+use crate::result::KeyValue;
+use crate::store::Store;
+
+/// The metadata overhead of a key in a chunk.
+const ITEM_BYTES: u64 = 48;
+
+/// A chunk of the source's sealed data. Keys come first, then leases without keys, then an empty
+/// chunk.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MigrationChunk {
+    /// The leases, in ascending order.
+    pub leases: Vec<Lease>,
+    /// The keys, in ascending order.
+    pub items: Vec<KeyValue>,
+    /// How many keys are sealed in all.
+    pub keys: u64,
+    /// An upper bound of the revisions at which clients have seen these keys.
+    pub revision: u64,
+}
+
+/// Where a [`MigrationChunk`] starts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ChunkCursor {
+    /// The number of keys already copied.
+    pub keys: u64,
+    /// The last lease without keys that was copied.
+    pub lease: Option<i64>,
+}
+
+impl Store {
+    /// The chunk of sealed data that starts at `from`: at least one item, and as many as fit in
+    /// `bytes`. Returns `None` unless migration `id` is in progress on this replica.
+    pub fn migration_chunk(
+        &self,
+        id: u64,
+        from: ChunkCursor,
+        bytes: u64,
+    ) -> Option<MigrationChunk> {
+        let state = self.migrations().filter(|state| state.id == id)?;
+        let staged = &state.open.as_ref()?.staged;
+        let mut chunk = MigrationChunk {
+            keys: staged.keys.len() as u64,
+            revision: self.revision,
+            ..MigrationChunk::default()
+        };
+        let mut leases = Leases::new();
+        let mut size = 0;
+        let rest = from.keys.min(chunk.keys) as usize..staged.keys.len();
+        for item in staged.keys.rows(rest) {
+            let lease = staged.leases.get(item.header().lease);
+            size += item.bytes() + ITEM_BYTES + lease.as_ref().map_or(0, Lease::bytes);
+            if size > bytes && !chunk.items.is_empty() {
+                break;
+            }
+            if let Some(lease) = lease {
+                leases.insert(lease);
+            }
+            chunk.items.push(item.item());
+        }
+        // After the last key, send the leases that have no keys.
+        if from.keys >= chunk.keys {
+            let has_no_keys = |lease: &Lease| staged.leases.keys(lease.id).len() == 0;
+            for lease in staged.leases.after(from.lease).filter(has_no_keys) {
+                size += lease.bytes();
+                if size > bytes && leases.rows() > 0 {
+                    break;
+                }
+                leases.insert(lease);
+            }
+        }
+        chunk.leases = leases.iter().collect();
+        Some(chunk)
+    }
+}
