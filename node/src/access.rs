@@ -70,7 +70,8 @@ impl fmt::Debug for Secret {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Password {
-    /// A password that was set in Raftwerk.
+    /// A password that bcrypt cannot hash (72 bytes or more, or with a NUL byte), or one that an
+    /// earlier release set.
     Pbkdf2 {
         /// The number of rounds.
         rounds: NonZeroU32,
@@ -79,7 +80,8 @@ pub enum Password {
         /// The derived key.
         hash: Secret,
     },
-    /// A bcrypt hash from an etcd backup, in text form. Restoring it needs feature level 6.
+    /// A bcrypt hash in text form, as in etcd: the default for a new password, and the format in an
+    /// etcd backup. It needs feature level 6.
     Bcrypt(String),
 }
 

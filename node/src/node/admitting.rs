@@ -40,7 +40,7 @@ impl<C: Caller> Node<C> {
             return;
         }
         if self.admission.on_handshake_accepted(node) {
-            let message = "joined the cluster: all initial members have connected";
+            let message = "joined the cluster: the required initial members have connected";
             self.outputs.push_back(Output::Info(message.to_string()));
         }
         self.outputs.push_back(Output::AdmissionChanged);
