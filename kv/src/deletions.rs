@@ -108,6 +108,8 @@ impl Deletions {
     fn coarsen(&mut self) {
         let entries = Vec::from_iter(self.intervals.iter());
         let mut kept = Vec::from_iter(1..entries.len());
+        // Rank each boundary by its size plus the prefix that its two neighbors share, and keep the
+        // lowest ranks that fit in half of the limit.
         kept.sort_by_cached_key(|at| {
             let next = entries.get(at + 1).map_or(&[][..], |(start, _)| &start[..]);
             let pairs = entries[at - 1].0.iter().zip(next);
@@ -184,6 +186,7 @@ impl Store {
         else {
             return;
         };
+        // The summary already covers the revisions up to the last compaction.
         let mut recorded = versions.compacted();
         let until = until.max(recorded);
         let summary = imports.deletions.get_or_insert_with(|| {

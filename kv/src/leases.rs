@@ -81,6 +81,7 @@ impl Lease {
     /// An upper bound of its length in an entry or a backup.
     pub fn bytes(&self) -> u64 {
         let anchors = self.anchors().iter().map(|key| key.len() as u64 + 4);
+        // Each anchor has a four-byte length, and the fixed fields take at most 40 bytes.
         anchors.sum::<u64>() + 40
     }
 
@@ -125,6 +126,11 @@ impl LeaseRow {
         }
     }
 
+    /// Whether this is the lease's own row, and not that of an attached key.
+    fn is_lease(&self) -> bool {
+        self.id.1.is_empty()
+    }
+
     fn lease(&self) -> Lease {
         Lease {
             id: self.id.0,
@@ -158,7 +164,7 @@ impl Leases {
     pub fn after(&self, id: Option<i64>) -> impl Iterator<Item = Lease> {
         let first = self.0.rank(|(lease, _)| Some(*lease) <= id);
         let rows = self.0.rows(first..self.0.len());
-        rows.filter(|row| row.id.1.is_empty()).map(LeaseRow::lease)
+        rows.filter(|row| row.is_lease()).map(LeaseRow::lease)
     }
 
     /// The number of leases plus attached keys.
@@ -217,7 +223,7 @@ impl Leases {
     pub fn is_consistent(&self) -> bool {
         let mut lease = None;
         self.0.iter().all(|row| {
-            if row.id.1.is_empty() {
+            if row.is_lease() {
                 lease = Some(row.id.0);
             }
             lease == Some(row.id.0)

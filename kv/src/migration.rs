@@ -117,6 +117,7 @@ pub(crate) struct MigrationState {
     pub id: u64,
     /// The ID of the last migration into this store.
     pub received: u64,
+    /// The migration in progress.
     pub open: Option<ActiveMigration>,
     /// The intervals that have migrated away.
     pub moved_away: Vec<Keys>,
@@ -243,17 +244,17 @@ impl Store {
                 state.open = Some(open);
             }
             (MigrationStep::Seal { .. } | MigrationStep::Receive { .. }, Some(_)) => {}
-            (MigrationStep::Recover { moved_away: gone }, _) => {
+            (MigrationStep::Recover { moved_away }, _) => {
                 // A later migration may have started and been aborted while this step was in
                 // flight.
                 if self.is_importing() && self.revision == 1 && id > 0 {
                     state.id = id.max(state.id);
-                    state.moved_away = gone;
+                    state.moved_away = moved_away;
                 }
             }
             (MigrationStep::Add { leases, items }, Some(open)) if open.is_target => {
                 // A local lease with the same ID must be a copy of the same lease: it has the same
-                // mark.
+                // mark, the number that a lease gets when it is first copied.
                 let conflicts = |lease: &Lease| {
                     let local = self.leases.get(lease.id);
                     local

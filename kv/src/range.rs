@@ -226,7 +226,7 @@ impl Range {
 mod tests {
     use super::*;
 
-    /// Case R6 in `tests/store/etcd.rs`'s numbering of etcd's corner cases.
+    /// As in etcd, a prefix covers exactly the keys that start with it, even if it ends in 0xff.
     #[test]
     fn r6_a_prefix_ends_below_its_successor() {
         for (prefix, inside, outside) in [

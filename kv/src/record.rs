@@ -225,8 +225,10 @@ mod tests {
         for command in [Command::OpenSession, Command::OpenSession, grant, put_all()] {
             apply(store, command, None);
         }
+        // Weak references show when the allocations of the superseded records are freed.
         let weak = |record: &Record| Arc::downgrade(record.key().parts().0);
         let mut superseded: Vec<_> = store.keys.iter().map(weak).collect();
+        // Sessions 1 and 2 cache results that name keys, which must not keep their values alive.
         let keys_only = Range {
             keys_only: true,
             ..Range::of(Keys::all())

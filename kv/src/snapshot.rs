@@ -151,6 +151,7 @@ impl Store {
             store.imports = Some(read_imports(&mut from, version)?);
         }
         // Every entry makes at most one revision.
+        // They are counted from the origin, to which the last restore or migration skipped.
         let first = store.origin().max(1);
         let revisions = first..=store.applied.saturating_add(first).min(MAX_REVISION);
         if !revisions.contains(&revision) {
@@ -232,10 +233,11 @@ fn write_imports(out: &mut impl Sink, imports: &Imports) {
     out.number(imports.id);
     out.number(imports.origin);
     let has_migrations = imports.migrations.id > 0;
+    let flag_if = |is_present: bool, flag: u8| if is_present { flag } else { 0 };
     out.byte(
-        u8::from(imports.staged.is_some())
-            | u8::from(has_migrations) << 1
-            | u8::from(imports.deletions.is_some()) << 2,
+        flag_if(imports.staged.is_some(), HAS_STAGED)
+            | flag_if(has_migrations, HAS_MIGRATIONS)
+            | flag_if(imports.deletions.is_some(), HAS_DELETIONS),
     );
     if let Some(staged) = &imports.staged {
         write_chunk(out, &mut staged.leases.iter(), &mut staged.items());

@@ -51,6 +51,7 @@ pub struct Store {
     pub(crate) sessions: Sessions,
     pub(crate) leases: Leases,
     pub(crate) history: HistoryState,
+    /// The host's opaque settings and their revision. `None` until the first request of format 5.
     pub(crate) settings: Option<(u64, Payload)>,
     /// `None` until the first request of format 6.
     pub(crate) imports: Option<Imports>,

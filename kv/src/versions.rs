@@ -126,7 +126,7 @@ pub(crate) struct PastVersion {
 
 impl PartialEq for PastVersion {
     fn eq(&self, other: &Self) -> bool {
-        let fields = |old: &Self| (old.id.0, old.has_bookmark, old.record());
+        let fields = |old: &Self| (old.end_revision(), old.has_bookmark, old.record());
         fields(self) == fields(other)
     }
 }
@@ -139,6 +139,11 @@ impl Row for PastVersion {
 }
 
 impl PastVersion {
+    /// The revision that replaced or removed this version.
+    fn end_revision(&self) -> u64 {
+        self.id.0
+    }
+
     pub fn record(&self) -> Record {
         Record::from_key(self.id.1.clone())
     }
@@ -246,7 +251,7 @@ impl Versions {
             last = next.number;
             changes += next.changes.len();
             freed += CHANGE_BYTES * next.changes.len() as u64;
-            while let Some(old) = replaced.next_if(|old| old.id.0 == last) {
+            while let Some(old) = replaced.next_if(|old| old.end_revision() == last) {
                 freed += old.bytes();
             }
         }
@@ -302,7 +307,7 @@ impl Versions {
         while self
             .replaced
             .first()
-            .is_some_and(|old| old.id.0 <= revision)
+            .is_some_and(|old| old.end_revision() <= revision)
         {
             let old = self.replaced.remove_at(0);
             self.release(old);
@@ -405,6 +410,7 @@ impl Versions {
             if old.mod_revision() <= revision {
                 return Some(old);
             }
+            // The previous version ended at the revision that wrote this one.
             id.0 = old.mod_revision();
         }
     }

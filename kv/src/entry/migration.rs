@@ -10,13 +10,13 @@ pub(super) fn write_step(out: &mut impl Sink, step: &MigrationStep) {
     match step {
         MigrationStep::Seal {
             parts,
-            retires_source: whole,
-            source_anchor: home,
+            retires_source,
+            source_anchor,
         } => {
             out.byte(0);
             write_parts(out, parts);
-            out.flag(*whole);
-            out.string(home);
+            out.flag(*retires_source);
+            out.string(source_anchor);
         }
         MigrationStep::Receive { parts } => {
             out.byte(1);
@@ -34,9 +34,9 @@ pub(super) fn write_step(out: &mut impl Sink, step: &MigrationStep) {
             out.byte(4);
             out.flag(*fence);
         }
-        MigrationStep::Recover { moved_away: gone } => {
+        MigrationStep::Recover { moved_away } => {
             out.byte(5);
-            write_parts(out, gone);
+            write_parts(out, moved_away);
         }
     }
 }

@@ -40,12 +40,12 @@ impl Store {
 
     /// Like [`Recover`](super::MigrationStep::Recover), but bypasses the log, for a store that seeds a new cluster.
     /// If the store missed a migration, its stale copy of those keys is dropped.
-    pub fn recover_migrations(&mut self, id: u64, gone: Vec<Keys>) {
+    pub fn recover_migrations(&mut self, id: u64, moved_away: Vec<Keys>) {
         if id > 0 {
-            self.discard(&gone);
+            self.discard(&moved_away);
             let state = &mut self.imports.get_or_insert_default().migrations;
             state.id = id;
-            state.moved_away = gone;
+            state.moved_away = moved_away;
         }
     }
 

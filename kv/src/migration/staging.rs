@@ -33,6 +33,8 @@ impl Store {
     ) {
         for mut lease in self.leases.clone().iter() {
             let is_anchored = lease.is_anchored_in(parts);
+            // A merge takes every lease. Otherwise a lease is copied if it has a staged key, or if
+            // one of its anchors (the keys by which its copies find each other) is leaving.
             if !is_merge && !is_anchored && staged.leases.keys(lease.id).len() == 0 {
                 continue;
             }

@@ -98,6 +98,7 @@ fn read_history(
         return Err(DecodeError::Inconsistent("revisions of the history"));
     }
     let mut history = History::new(compacted);
+    // Counts the puts that are still the current version of their key.
     let mut current_puts = 0;
     for before in base..revision {
         let mut change = read_change(from)?;

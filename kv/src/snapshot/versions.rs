@@ -171,6 +171,8 @@ impl Store {
                 let reason = "a key is newer than the compaction";
                 return Err(DecodeError::Inconsistent(reason));
             }
+            // A position is a put's index within its revision. Keys from before the last restore or
+            // migration (the origin) have none.
             let has_position = mod_revision > self.origin();
             if position > 0 && !has_position {
                 return Err(DecodeError::Inconsistent("position of a key"));

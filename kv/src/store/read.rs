@@ -202,6 +202,7 @@ impl Store {
         }
         // Keys with a later bookmark come from the history. All others are found from their current
         // version.
+        // A bookmark is a history index entry, which every deleted key has.
         let unindexed =
             current.filter_map(move |item| versions.get_without_bookmark(item, revision));
         Box::new(Merged {

@@ -30,13 +30,14 @@ impl Store {
             keys_only: range.keys_only,
             ..Range::of(range.keys.clone())
         };
+        // Only an unfiltered read in key order is known to return the first keys of its interval.
         let is_known = range.count_only || *range == first_keys;
         let max_keys = if is_known {
             self.keys_read(range)
         } else {
             usize::MAX
         };
-        let past = match (&range.keys, &self.history) {
+        let historical_bytes = match (&range.keys, &self.history) {
             _ if range.revision == 0 => None,
             (Keys::One(key), _) => self.get_at(key, range.revision).map(|item| item.bytes()),
             (_, HistoryState::Mvcc(versions)) => Some(versions.bytes()),
@@ -46,7 +47,7 @@ impl Store {
             .items(&range.keys)
             .take(max_keys)
             .map(|item| item.bytes());
-        present.chain(past).map(|bytes| bytes as usize)
+        present.chain(historical_bytes).map(|bytes| bytes as usize)
     }
 }
 
@@ -55,6 +56,8 @@ mod tests {
     use super::*;
     use crate::{Command, Request};
 
+    /// Forty keys are written (revisions 2 to 41), and twenty are then deleted. Current and
+    /// historical reads must not exceed their estimates.
     #[test]
     fn read_stays_within_its_estimate() {
         let mut store = Store::new();

@@ -69,6 +69,8 @@ mod tests {
     use crate::{Command, Operation, Put, Request, Store, Transaction};
 
     /// Members of different versions must compute the same hash.
+    /// After a revision skip, the puts of one transaction have equal sort keys. The weighted sum
+    /// pins their order.
     #[test]
     fn tied_records_keep_their_released_order() {
         let mut store = Store::new();

@@ -143,6 +143,7 @@ impl<T: Row> Slots<T> {
             self.slots.reserve_exact(4);
         }
         let key = slot.key().bytes();
+        // A key outside the shared prefix has no hint, so all hints have to be rebuilt.
         let prefixed_key = key.filter(|key| self.candidates(key).is_some());
         let key_hint = prefixed_key.map(|key| hint(key, self.prefix_len));
         self.slots.insert(index, slot);

@@ -182,6 +182,7 @@ proptest! {
     }
 }
 
+/// Ascending inserts fill every leaf. After most rows are removed, sparse leaves have been merged.
 #[test]
 fn ascending_rows_fill_nodes_and_removal_leaves_few() {
     fn leaves<R: Row>(node: &Node<R>) -> usize {

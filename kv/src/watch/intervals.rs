@@ -145,6 +145,8 @@ mod tests {
         }
     }
 
+    /// A lookup finds the right intervals with few comparisons, whether the 10,000 intervals are
+    /// disjoint, overlapping, unbounded or identical.
     #[test]
     fn lookup_compares_few_intervals() {
         let shapes: [fn(u64) -> Range<u64>; 4] = [

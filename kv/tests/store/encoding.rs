@@ -60,6 +60,7 @@ proptest! {
         prop_assert_eq!(Request::decode_with_detail(&bytes), Ok((request, detail)));
     }
 
+    /// No truncation or bit flip of a request goes unnoticed, with or without a valid checksum.
     #[test]
     fn corrupt_requests_are_detected(request in request(), detail in detail()) {
         let bytes = request.encode_with(detail);
@@ -116,6 +117,7 @@ proptest! {
         prop_assert_eq!(Store::decode(&longer), Err(DecodeError::Trailing));
     }
 
+    /// If a corrupt snapshot still decodes, the store must survive a put and a compaction.
     #[test]
     fn decoded_store_can_apply_entries(steps in steps(), program in program(20), without_mvcc: bool) {
         let store = if without_mvcc { run_steps(&steps).0.store } else { run(&program).0.store };
@@ -211,6 +213,7 @@ fn decode_fields(numbers: &[u64]) -> Result<Store, DecodeError> {
     Store::decode(&[1].into_iter().chain(numbers).collect::<Vec<u8>>())
 }
 
+/// Forged counts and revisions in a snapshot are rejected without overflow or a large allocation.
 #[test]
 fn invalid_counts_are_rejected() {
     // applied, time, revision, digest, keys, sessions, compacted, changes.

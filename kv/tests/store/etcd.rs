@@ -109,12 +109,14 @@ fn store_with_four_keys() -> Log {
     log
 }
 
+/// An empty store with MVCC history, which the first compaction request enables.
 fn empty() -> Log {
     let mut log = Log::default();
     log.submit(Command::Compact { revision: 0 });
     log
 }
 
+/// An empty store has no keys, and its revision is 1.
 #[test]
 fn r1_an_empty_store_is_at_revision_1() {
     let log = empty();
@@ -122,6 +124,8 @@ fn r1_an_empty_store_is_at_revision_1() {
     assert_eq!(log.store.revision(), 1);
 }
 
+/// A read covers one key, all keys from one on, or a half-open interval. `found` takes the expected
+/// keys, whether more exist, and the total count.
 #[test]
 fn r3_r4_r5_r7_intervals() {
     let log = store_with_four_keys();
@@ -135,6 +139,7 @@ fn r3_r4_r5_r7_intervals() {
     assert_eq!(between("d", "a"), found("", false, 0));
 }
 
+/// `limit`, `count_only` and `keys_only` shorten the result, but the count covers all keys.
 #[test]
 fn r8_r9_r11_r12_limit_count_only_keys_only() {
     let log = store_with_four_keys();
@@ -158,6 +163,7 @@ fn r8_r9_r11_r12_limit_count_only_keys_only() {
     assert_eq!(log.read(range).items, [item("b", "", [3, 3, 1])]);
 }
 
+/// A read sorts by any field before it applies the limit. Ties stay in ascending key order.
 #[test]
 fn r13_r14_r15_orders() {
     let mut log = store_with_four_keys();
@@ -188,6 +194,7 @@ fn r13_r14_r15_orders() {
     assert_eq!(sorted(Order::Value, true, 2), found("a c", true, 4));
 }
 
+/// Revision filters apply before the limit, while the count ignores them.
 #[test]
 fn r18_r19_filters_affect_limit_but_not_count() {
     let log = store_with_four_keys();
@@ -200,6 +207,7 @@ fn r18_r19_filters_affect_limit_but_not_count() {
     assert_eq!(log.found(range), found("b", true, 4));
 }
 
+/// A read at a past revision sees the keys as they were, unless that revision is compacted.
 #[test]
 fn r20_to_r25_historical_reads() {
     let mut log = store_with_four_keys();
@@ -229,6 +237,7 @@ fn r20_to_r25_historical_reads() {
     assert_eq!(log.found(then), found("a b c d", false, 4));
 }
 
+/// A put can return the previous value. The version counts puts, and restarts after a delete.
 #[test]
 fn p1_to_p5_versions_and_previous_keys() {
     let mut log = empty();
@@ -279,21 +288,22 @@ fn p6_p9_p10_p12_ignore_value_and_ignore_lease() {
         log.run_expecting_error(vec![keep(Some("1"), None)]),
         StoreError::NoSuchKey
     );
-    let x = |log: &Log| log.store.get(b"x").unwrap();
+    let current = |log: &Log| log.store.get(b"x").unwrap();
     let leased = |value, numbers| KeyValue {
         lease: 7,
         ..item("x", value, numbers)
     };
     log.run(vec![keep(Some("1"), Some(7))]);
     log.run(vec![keep(None, Some(7))]);
-    assert_eq!(x(&log), leased("1", [2, 3, 2]));
+    assert_eq!(current(&log), leased("1", [2, 3, 2]));
     log.run(vec![keep(Some("2"), None)]);
-    assert_eq!(x(&log), leased("2", [2, 4, 3]));
+    assert_eq!(current(&log), leased("2", [2, 4, 3]));
     log.put("x", "3");
-    assert_eq!(x(&log), item("x", "3", [2, 5, 4]));
+    assert_eq!(current(&log), item("x", "3", [2, 5, 4]));
     assert_eq!(log.store.keys_of_lease(7).count(), 0);
 }
 
+/// A put with an unknown lease rejects the whole transaction, including earlier operations.
 #[test]
 fn p11_t26_unknown_lease_aborts_transaction() {
     let mut log = empty();
@@ -304,6 +314,7 @@ fn p11_t26_unknown_lease_aborts_transaction() {
     assert_eq!(log.store.keys(), 0);
 }
 
+/// Keys sort as unsigned bytes, whether or not they are text.
 #[test]
 fn p15_keys_are_in_the_order_of_their_bytes() {
     let mut log = empty();
@@ -316,6 +327,7 @@ fn p15_keys_are_in_the_order_of_their_bytes() {
     assert_eq!(keys, [&b"\0"[..], b"a", b"\x80", b"\xff\xff"]);
 }
 
+/// A delete that finds nothing keeps the revision. One that removes several keys adds only one.
 #[test]
 fn d1_to_d4_t13_a_delete_makes_one_revision_or_none() {
     let mut log = store_with_four_keys();
@@ -351,6 +363,7 @@ fn d1_to_d4_t13_a_delete_makes_one_revision_or_none() {
     assert_eq!(revisions, [6, 6]);
 }
 
+/// All writes of a transaction share one revision, in either branch. An empty one adds none.
 #[test]
 fn t1_t2_t3_t30_one_revision_for_all_changes() {
     let mut log = empty();
@@ -382,6 +395,7 @@ fn t1_t2_t3_t30_one_revision_for_all_changes() {
     );
 }
 
+/// Validation and decoding both reject a branch that could put a key and also change it again.
 #[test]
 fn t4_t5_t7_t9_no_key_is_changed_twice() {
     let check = |success: Vec<Operation>, failure: Vec<Operation>| {
@@ -417,6 +431,7 @@ fn t4_t5_t7_t9_no_key_is_changed_twice() {
     assert_eq!(check(vec![child()], vec![child()]), Ok(()));
 }
 
+/// A key may be deleted twice, or put in both branches of a nested transaction.
 #[test]
 fn t6_t8_double_delete_and_exclusive_puts_are_allowed() {
     let mut log = store_with_four_keys();
@@ -437,6 +452,8 @@ fn t6_t8_double_delete_and_exclusive_puts_are_allowed() {
     assert_eq!(&*log.store.get(b"x").unwrap().value, b"2");
 }
 
+/// An operation sees the transaction's earlier writes, and reports the new revision from the first
+/// write on.
 #[test]
 fn t10_t11_t12_each_operation_sees_the_ones_before_it() {
     let mut log = store_with_four_keys();
@@ -464,6 +481,7 @@ fn t10_t11_t12_each_operation_sees_the_ones_before_it() {
     assert_eq!(revisions(&answers), [6, 7, 7]);
 }
 
+/// A nested comparison sees the state before the transaction, but a nested read sees its writes.
 #[test]
 fn t14_t15_nested_comparisons_see_initial_state() {
     let mut log = empty();
@@ -480,6 +498,7 @@ fn t14_t15_nested_comparisons_see_initial_state() {
     assert!(matches!(&answers[..], [OperationResult::Range { found, .. }] if found.count == 1));
 }
 
+/// A missing key compares as 0 in every numeric field, and fails every value comparison.
 #[test]
 fn t16_t17_a_missing_key_has_zeros_and_no_value() {
     let mut log = empty();
@@ -498,6 +517,7 @@ fn t16_t17_a_missing_key_has_zeros_and_no_value() {
     }
 }
 
+/// A comparison must hold for every key of its interval. An empty interval acts as a missing key.
 #[test]
 fn t20_t21_a_comparison_of_an_interval() {
     let mut log = store_with_four_keys();
@@ -550,6 +570,7 @@ fn t23_t24_operation_limits() {
     assert_eq!(check(vec![inner(100); 11], 0), too_many);
 }
 
+/// If a later operation fails, the put before it has no effect.
 #[test]
 fn t27_t28_t29_nothing_is_written_if_something_fails() {
     let mut log = store_with_four_keys();
@@ -584,6 +605,8 @@ fn t27_t28_t29_nothing_is_written_if_something_fails() {
     assert_eq!(found.items, [item("a", "1", [2, 2, 1])]);
 }
 
+/// A read-only transaction has the same result with and without the log. A put in any branch makes
+/// it a write.
 #[test]
 fn t32_a_transaction_that_only_reads_needs_no_log() {
     let mut log = store_with_four_keys();
@@ -604,6 +627,7 @@ fn t32_a_transaction_that_only_reads_needs_no_log() {
     assert!(!writing.is_read_only());
 }
 
+/// A transaction's events come in operation order, and the values that it replaced stay readable.
 #[test]
 fn w5_w13_w14_w15_event_order_and_previous_values() {
     let mut log = store_with_four_keys();
@@ -627,6 +651,7 @@ fn w5_w13_w14_w15_event_order_and_previous_values() {
     assert_eq!(log.read(before).items, [item("a", "1", [2, 2, 1])]);
 }
 
+/// A watch can start at the compaction revision, but no earlier.
 #[test]
 fn w7_w8_the_changes_of_the_compaction_revision_are_still_known() {
     let mut log = store_with_four_keys();
@@ -639,6 +664,7 @@ fn w7_w8_the_changes_of_the_compaction_revision_are_still_known() {
     assert_eq!(compacted_error.revision, 5);
 }
 
+/// Revoking a lease deletes its keys in key order, at one revision. Unknown leases are ignored.
 #[test]
 fn w27_l7_l8_a_lease_ends_with_its_keys_in_one_revision() {
     let mut log = empty();
@@ -663,6 +689,7 @@ fn w27_l7_l8_a_lease_ends_with_its_keys_in_one_revision() {
     assert_eq!(again, CommandResult::LeasesRevoked { count: 0, revision });
 }
 
+/// A grant takes any unused ID, or picks one if given 0. Its TTL must be in range.
 #[test]
 fn l2_to_l6_granting() {
     let mut log = empty();
@@ -682,6 +709,7 @@ fn l2_to_l6_granting() {
     }
 }
 
+/// A key is deleted only with the lease of its latest put.
 #[test]
 fn l21_a_key_that_moved_to_another_lease_survives() {
     let mut log = empty();
@@ -697,6 +725,7 @@ fn l21_a_key_that_moved_to_another_lease_survives() {
     assert_eq!(log.store.get(b"x"), None);
 }
 
+/// A compaction must be above the previous one and not in the future. It keeps the current keys.
 #[test]
 fn k1_k2_k4_k5_what_can_be_compacted() {
     let mut log = store_with_four_keys();
@@ -716,6 +745,7 @@ fn k1_k2_k4_k5_what_can_be_compacted() {
     assert_eq!(log.read(Range::of(Keys::all())), keys);
 }
 
+/// The revision survives a snapshot, even if every key is deleted and all history is compacted.
 #[test]
 fn k6_the_revision_never_goes_back() {
     let mut log = empty();

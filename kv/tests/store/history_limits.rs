@@ -7,6 +7,7 @@ use raftwerk_kv::{
 
 use crate::{Log, bytes};
 
+/// An empty store with MVCC history, which the first compaction request enables.
 fn log() -> Log {
     let mut log = Log::default();
     log.submit(Command::Compact { revision: 0 });
@@ -35,6 +36,7 @@ fn the_store_compacts_itself_after_many_changes() {
     assert_eq!(Store::decode(&log.store.encode()), Ok(log.store));
 }
 
+/// Overwritten values may fill the history's byte limit. One more compacts the oldest revision.
 #[test]
 fn replaced_values_are_bounded_and_current_ones_do_not_count() {
     let mut log = log();

@@ -16,6 +16,7 @@ fn items() -> Vec<KeyValue> {
     vec![item("a", "1", [2, 30, 5]), lock]
 }
 
+/// The four steps that import [`items`] and their lease, and then skip to at least `revision`.
 fn steps(revision: u64) -> [ImportStep; 4] {
     let add = |leases: &[Lease], at: usize| ImportStep::Add {
         leases: leases.to_vec(),
@@ -45,6 +46,8 @@ impl Log {
     }
 }
 
+/// Until its last step, an import shows no keys and rejects writes. Repeating a step changes
+/// nothing.
 #[test]
 fn import_is_isolated_and_idempotent() {
     let mut log = Log::default();
@@ -98,6 +101,7 @@ fn an_interrupted_import_is_replaced_or_aborted() {
 
 #[test]
 fn only_a_watch_that_has_missed_nothing_continues_after_an_import() {
+    // The store skips to the requested revision, but at least past the newest imported key (40).
     for (requested, revision) in [(0, 41), (51, 51), (1_000, 1_000)] {
         let mut log = Log::default();
         for step in steps(requested) {
@@ -111,6 +115,8 @@ fn only_a_watch_that_has_missed_nothing_continues_after_an_import() {
     }
 }
 
+/// After a restore, clients may still renew leases of the lost cluster, so generated IDs start
+/// above the revision to which the store skipped.
 #[test]
 fn new_leases_do_not_get_the_ids_of_lost_ones() {
     let mut log = Log::default();
@@ -153,6 +159,8 @@ fn new_sessions_do_not_get_the_ids_of_lost_ones() {
 fn only_a_long_key_needs_the_new_formats() {
     let mut log = Log::default();
     let short = MAX_SHORT_KEY_BYTES;
+    // Each case has a key length, and the request and snapshot formats that it needs. Both formats
+    // are in the first byte of the encoding.
     for (length, request, snapshot) in [(short, 2, 1), (short + 1, 6, 4), (MAX_KEY_BYTES, 6, 4)] {
         let key = "k".repeat(length);
         log.put(&key, "v");

@@ -32,6 +32,8 @@ fn an_ended_lease_is_never_renewed() {
     }
 }
 
+/// Two renewals make records 1 and 2. `seen` is the last record that the expiry's proposer had
+/// read.
 #[test]
 fn an_expiry_that_has_missed_a_renewal_fails() {
     let mut log = Log::default();
@@ -40,6 +42,7 @@ fn an_expiry_that_has_missed_a_renewal_fails() {
     assert!(log.update(Expire { seen: 2 }, [7]));
 }
 
+/// The log overflows and drops lease 1's renewal, which the expiry's proposer has not seen.
 #[test]
 fn a_truncated_renewal_still_prevents_an_expiry() {
     let mut log = Log::default();

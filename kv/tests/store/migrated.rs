@@ -51,6 +51,7 @@ impl Log {
     }
 }
 
+/// The source's first migration step: it stops serving these keys.
 fn seal(keys: Keys) -> MigrationStep {
     MigrationStep::Seal {
         parts: vec![keys],
@@ -221,6 +222,8 @@ proptest! {
     }
 }
 
+/// A migration in request format 7 compacts every key, and one in format 8 only those that it
+/// moves.
 #[test]
 fn older_entries_still_compact_the_whole_store() {
     let mut log = Log::default();
@@ -247,6 +250,8 @@ fn a_migration_frees_the_history_of_its_keys() {
     assert_eq!((log.store.bytes(), log.store.history_bytes()), (0, 0));
 }
 
+/// A watch is midway through a transaction's events when earlier keys of that transaction migrate
+/// away. It must still deliver exactly the remaining events.
 #[test]
 fn fragmented_watch_survives_migration_of_other_keys() {
     let mut log = Log::default();
@@ -274,6 +279,8 @@ fn idle_watch_of_migrated_keys_is_cancelled() {
     assert!(watch.read(&log.store, 0).is_err());
 }
 
+/// The store remembers a limited number of migrated intervals, and repeating one (number 7) takes
+/// no extra slot. One more interval compacts all keys up to the oldest migration.
 #[test]
 fn too_many_migrated_intervals_compact_the_oldest_history() {
     let mut log = Log::default();

@@ -6,10 +6,12 @@ use raftwerk_kv::{
     MigrationStep, Operation, Put, Request, SharedLease, Store, StoreError, Transaction, Watch,
 };
 
+/// The interval that migrates: `m..t`.
 fn parts() -> Vec<Keys> {
     vec![Keys::Between(bytes("m"), bytes("t"))]
 }
 
+/// The source's first step: it stops serving `m..t`, and stages those keys for copying.
 fn seal() -> MigrationStep {
     MigrationStep::Seal {
         parts: parts(),
@@ -123,6 +125,7 @@ fn migrate(id: u64, from: &mut Log, to: &mut Log, seal: &MigrationStep) -> Resul
     from.step(id, &MigrationStep::Drop { fence: true })
 }
 
+/// `m..t` migrates to a second store and is merged back. Lease 7 has a key on each side meanwhile.
 #[test]
 fn round_trip_preserves_revisions_and_leases() {
     let mut first_store = source();
@@ -139,6 +142,7 @@ fn round_trip_preserves_revisions_and_leases() {
         CommandResult::Rejected(StoreError::Moved)
     );
     assert!(
+        // The target's generated lease IDs must not collide with the source's.
         matches!(second_store.grant(0), CommandResult::LeaseGranted { lease, .. } if lease > 1 << 32)
     );
 
@@ -152,6 +156,8 @@ fn round_trip_preserves_revisions_and_leases() {
     assert_eq!(first_store.store.keys(), 3);
 }
 
+/// While keys are staged, both stores reject writes to them. An abort, which activates the source's
+/// copy and drops the target's, restores the original state.
 #[test]
 fn abort_keeps_keys_and_rejects_late_steps() {
     let mut first_store = source();
@@ -200,6 +206,8 @@ fn abort_keeps_keys_and_rejects_late_steps() {
     ));
 }
 
+/// A merge must not leave keys behind, and a target must have neither keys in the interval nor an
+/// unrelated lease with the same ID.
 #[test]
 fn key_loss_and_lease_collision_are_rejected() {
     assert_eq!(
@@ -213,6 +221,8 @@ fn key_loss_and_lease_collision_are_rejected() {
     assert_eq!(result, Err(StoreError::LeaseExists));
 }
 
+/// Lease 7 has a migrating key, so both stores get a copy, with one anchor key in each store by
+/// which the copies find each other. Lease 8 has no keys and stays unshared.
 #[test]
 fn only_attached_leases_are_copied() {
     let mut first_store = source();
@@ -238,6 +248,8 @@ fn a_lease_follows_its_anchor_when_its_keys_are_gone() {
     assert_eq!(third_store.store.lease(7), first_store.store.lease(7));
 }
 
+/// A merge also moves leases without keys. Meanwhile the source grants none, and the target cannot
+/// tell yet whether they exist.
 #[test]
 fn retiring_store_migrates_all_leases() {
     let mut first_store = Log::default();
@@ -276,6 +288,8 @@ fn a_target_that_has_staged_only_leases_keeps_them_in_a_recovery() {
     assert!(second_store.store.lease(3).is_some());
 }
 
+/// The first store revokes its copy of lease 7 and grants a new lease 7. The second store's copy of
+/// the old lease must not be merged into it.
 #[test]
 fn reused_lease_id_is_not_a_copy() {
     let mut first_store = source();
@@ -309,6 +323,8 @@ fn merged_copies_keep_all_anchors() {
     );
 }
 
+/// A retry gets its cached result even while the key is sealed for a migration. A `Sealed`
+/// rejection is not cached, so that write succeeds after the abort.
 #[test]
 fn session_caches_results_but_not_sealed_errors() {
     let mut log = source();
@@ -326,6 +342,8 @@ fn session_caches_results_but_not_sealed_errors() {
     assert!(matches!(log.submit(write(2)), CommandResult::Put { .. }));
 }
 
+/// The client repeats a rejected write at the key's new store. A delayed duplicate must not execute
+/// again once the key has migrated back.
 #[test]
 fn moved_write_stays_rejected_after_key_returns() {
     let mut first_store = source();
@@ -386,6 +404,7 @@ fn recovery_restores_the_fence() {
     let revision = 99;
     import(&mut log, ImportStep::Finish { keys, revision });
 
+    // Once the import has finished, `Recover` has no effect.
     let gone = Vec::new();
     log.step(4, &MigrationStep::Recover { moved_away: gone })
         .unwrap();
@@ -411,6 +430,8 @@ fn recovery_restores_the_fence_after_a_later_abort() {
     assert_eq!(log.store.last_finished_migration_id(), 4);
 }
 
+/// Before request format 7, a plain revocation ends one copy of a shared lease. From then on it is
+/// rejected, and only a `Release` that names the exact lease deletes the copy.
 #[test]
 fn from_format_7_on_a_shared_lease_is_only_released_by_its_mark() {
     let revoke = Command::RevokeLeases { leases: vec![7] };

@@ -27,6 +27,7 @@ fn assert_snapshot_changes_nothing(log: &Log, snapshot_at: usize) {
 }
 
 proptest! {
+    /// Every page of keys, the change history and the open sessions agree with the reference model.
     #[test]
     fn results_and_state_match_model(steps in steps(), limit in 0..7usize) {
         let (Log { store, .. }, model) = run_steps(&steps);
@@ -84,6 +85,7 @@ proptest! {
         prop_assert_eq!((log.store.revision(), log.store.range(b"", None, 99)), before);
     }
 
+    /// Replacing any one log entry with a different one changes the running digest.
     #[test]
     fn digest_covers_every_entry(
         steps in steps(),

@@ -88,6 +88,8 @@ proptest! {
             log.compact_and_reload(compacted);
             for after in 0..compacted - 1 {
                 let mut watch = Watch::new(keys.clone(), after);
+                // The watch must resume if no compacted revision after its first one changed its
+                // keys.
                 let is_idle = events(Watch::new(keys.clone(), after + 1), &full)
                     .first()
                     .is_none_or(|event| event.change.revision() > compacted);
@@ -95,6 +97,7 @@ proptest! {
                 watch.deletes = deletes;
                 watch.previous = previous;
                 let mut expected = events(watch.clone(), &full);
+                // The events of the first revision are rebuilt, so they lack previous values.
                 for event in expected.iter_mut().filter(|event| event.change.revision() == after + 1) {
                     event.previous = None;
                 }
@@ -142,6 +145,8 @@ fn a_full_summary_keeps_every_deletion_and_spares_other_prefixes() {
     assert!((1..20_000).contains(&cancelled));
 }
 
+/// `resumes(prefix, after)` tells whether a watch that has read up to the compacted revision
+/// `after` can continue. It can only if its keys provably have not changed since.
 #[test]
 fn no_watch_resumes_across_a_restore_or_a_migration_of_its_keys() {
     let mut log = new_log();
@@ -162,6 +167,7 @@ fn no_watch_resumes_across_a_restore_or_a_migration_of_its_keys() {
     );
     let migrated = log.compact_past_current();
     assert!(log.resumes("moved", migrated - 1) && !log.resumes("moved", migrated - 2));
+    // A restore skips to revision 100, and nothing is known about earlier changes.
     log.store.skip_to(100);
     log.compact_past_current();
     assert!(log.resumes("idle", 99) && !log.resumes("idle", 98));
@@ -191,6 +197,8 @@ fn a_large_first_revision_is_rebuilt_in_fragments() {
     assert_eq!(resumed.read(&log.store, 1_000), Ok(None));
 }
 
+/// One revocation deletes more keys than the store records individually. Watches of other prefixes
+/// can still resume after the compaction.
 #[test]
 fn a_mass_deletion_spares_other_prefixes() {
     let mut log = new_log();

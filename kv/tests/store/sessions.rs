@@ -180,6 +180,8 @@ fn retry(log: &mut Log, session: u64) -> CommandResult {
     log.submit(Request::tagged(session, 1, Command::delete("x")))
 }
 
+/// Each session caches the 1 MiB value that its put replaced. Two more than fit evict the two
+/// oldest results, whose retries are then stale.
 #[test]
 fn total_cached_values_are_bounded() {
     let fit = MAX_SESSION_CACHE_BYTES / MAX_VALUE_BYTES as u64;

@@ -29,6 +29,8 @@ fn settings_change_by_comparison_and_leave_the_revision_alone() {
 #[test]
 fn only_a_long_value_needs_the_new_formats() {
     let mut log = Log::default();
+    // Each case has a value length, and the request and snapshot formats that it needs. Both
+    // formats are in the first byte of the encoding.
     for (length, request, snapshot) in [(MAX_VALUE_BYTES, 2, 1), (MAX_VALUE_BYTES + 1, 5, 3)] {
         log.put("key", &"v".repeat(length));
         assert_eq!(log.store.get(b"key").unwrap().value.len(), length);

@@ -56,6 +56,8 @@ impl Reader {
                 watchers.wait(self.id, &self.watch);
                 self.asleep = true;
             }
+            // An update exceeds `limit` by at most its last event, and is a fragment only if it is
+            // full.
             Ok(Some(update)) => {
                 let (_, before_last) = update.events.split_last().expect("an event");
                 assert!(before_last.iter().map(Event::bytes).sum::<usize>() <= limit);
@@ -183,6 +185,8 @@ proptest! {
     }
 }
 
+/// Watch 1 is woken but does not read, so the compaction overtakes it. Watch 2's key has not
+/// changed, so it advances with the store. Each row has a command and the watch that it wakes.
 #[test]
 fn compaction_cancels_slow_but_not_idle_watch() {
     let mut log = run(&[]).0;
