@@ -86,7 +86,7 @@ impl BackupRounds {
         self.last = revisions;
         // Start holding writes after the first mismatch. If a hold has expired without agreement,
         // let writes run for twice its duration before the next one.
-        let (pause, hold) = match self.hold {
+        let (pause, starts_hold) = match self.hold {
             None => (Span(0), true),
             Some((since, true)) if now.since(since) > self.max_write_pause => {
                 (Span(2 * self.max_write_pause.0), true)
@@ -96,7 +96,7 @@ impl BackupRounds {
                 (Span(0), false)
             }
         };
-        if hold {
+        if starts_hold {
             self.hold = Some((now + pause, false));
         }
         if now + pause >= self.deadline {
@@ -104,7 +104,7 @@ impl BackupRounds {
         }
         RoundStep::Round {
             pause,
-            pauses_writes: hold,
+            pauses_writes: starts_hold,
         }
     }
 
@@ -125,6 +125,8 @@ fn bounds(range: &KeyRange) -> (&str, &str, &str) {
 mod tests {
     use super::*;
 
+    /// Writes may be held for 10 µs, and the deadline is at 60. Each round sees its own time as the
+    /// revision, so only two rounds at the same time agree.
     #[test]
     fn expired_write_pause_backs_off_until_deadline() {
         let mut rounds = BackupRounds::new(RangeMap::default(), Span(10), Time(60));

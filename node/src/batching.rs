@@ -85,6 +85,7 @@ impl<W> Batcher<W> {
             self.flush_at = None;
             self.expected = 0;
             if !self.writes.is_empty() {
+                // Writes that are flushed during a round count as part of it.
                 self.in_flight.get_or_insert((now, 0)).1 += self.writes.len();
             }
             self.urgent = false;

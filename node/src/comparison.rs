@@ -126,6 +126,7 @@ mod tests {
     fn only_a_majority_of_voters_decides() {
         // Each case has the voter count, each member's digest, and the wrong and undecided members.
         for (voters, digests, replicas, undecided) in [
+            // A digest of 0 means that the member did not respond.
             (3, &[7, 7, 7][..], &[][..], &[][..]),
             (3, &[7, 0, 0], &[], &[]),
             (3, &[8, 7, 7], &[1], &[]),
@@ -164,6 +165,8 @@ mod tests {
         }
     }
 
+    /// Each row has one comparison's digests by member (0 for no response), and the members that
+    /// are reported as wrong afterwards.
     #[test]
     fn a_replica_stays_reported_until_it_agrees_or_leaves() {
         let mut state = Divergence::default();

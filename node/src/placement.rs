@@ -74,9 +74,9 @@ impl Placement {
 
     /// Restores a replica or its tombstone from the WAL. Call this before the first map.
     pub fn restore(&mut self, group: u32, replica: Replica) {
-        let hosted = group_entry(&mut self.local_replicas, group);
-        hosted.id = replica.id;
-        hosted.is_live = !replica.destroyed;
+        let local = group_entry(&mut self.local_replicas, group);
+        local.id = replica.id;
+        local.is_live = !replica.destroyed;
     }
 
     /// When to call [`advance`](Self::advance) next. A cluster without ranges needs no timer.

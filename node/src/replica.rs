@@ -182,6 +182,7 @@ impl<C> Replica<C> {
             Input::Persisted(seq) => self.raft.persisted(now, seq),
             Input::PersistFailed(seq) => self.raft.persist_failed(now, seq),
             Input::DiskFull | Input::LogBlocksCleanup => self.snapshot_if_it_frees_space(),
+            // The core stops voting and leading for good.
             Input::DataLost => self.raft.forgot(now),
             Input::SnapshotTaken(meta) => {
                 self.snapshots.in_progress = false;
@@ -194,6 +195,8 @@ impl<C> Replica<C> {
         }
     }
 
+    /// Fires the core's due timers. A range's heartbeat fires early, to coincide with other
+    /// groups'.
     fn expire(&mut self, now: Time) {
         let is_heartbeat_due = now >= self.aligned_heartbeat();
         if is_heartbeat_due {
@@ -271,6 +274,7 @@ impl<C> Replica<C> {
                 self.applicable = meta.last.index;
                 self.snapshots.installing = Some(meta.last);
             }
+            // A ticket is the number under which the core accepted a request.
             Output::Settled { ticket, outcome } => self.on_settled(*ticket, *outcome),
             Output::ReadAt {
                 ticket,
@@ -319,6 +323,7 @@ impl<C> Replica<C> {
         self.last_ticket > last_ticket
     }
 
+    /// Replies to a read or write whose log index has been applied.
     fn serve_one(&mut self, now: Time, caller: C, state: RequestState, host: &mut impl Host) {
         match state {
             RequestState::Confirmed {

@@ -110,6 +110,7 @@ impl Compactor {
             0
         };
         let changes = COMPACTION_STEP.saturating_mul(self.steps_behind.max(1));
+        // Compact by age if any revision has expired, and otherwise just enough to fit in memory.
         let (until, bytes, cause) = if self.expired > oldest.max(1) {
             (self.expired, u64::MAX, CompactionCause::Time)
         } else if bytes > history_limit {

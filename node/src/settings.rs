@@ -220,6 +220,8 @@ pub fn hides_keys(map: &RangeMap, next: &RangeMap, store: &Store) -> bool {
 mod tests {
     use super::*;
 
+    /// The three actions are for a member that is connected, disconnected, and removed. A member
+    /// without a name has not started yet.
     #[test]
     fn only_started_voter_is_promoted() {
         let entry = |name: &str, promote| Member {

@@ -50,6 +50,7 @@ impl SnapshotSchedule {
         let members = view.membership().map(|membership| membership.members.all());
         let members = members.unwrap_or_default();
         let position = members.iter().position(|member| *member == view.id());
+        // Each member waits for its own slice of the log, by its position in the membership.
         let at = position
             .filter(|_| members.len() > 1)
             .map_or(at_least.0, |position| {

@@ -77,6 +77,7 @@ impl Unapplied {
                     .is_none_or(|settings| settings.admit(bytes, store))
                 && let CommandResult::Compared { .. } = store.apply(entry.id.index.0, 0, bytes)
             {
+                // The entry may have replaced the settings, which decide what `main` admits next.
                 settings = is_main.then(|| Settings::of(store));
             }
         }

@@ -91,6 +91,8 @@ pub fn enabling_revision(entry: &[u8]) -> Option<u64> {
 mod tests {
     use super::*;
 
+    /// Authentication is enabled at settings revision 5, but this node has applied only 4. It must
+    /// read `main` first if a range's log told it so, or if a snapshot may have hidden that notice.
     #[test]
     fn a_notice_or_a_snapshot_makes_a_lagging_node_read_main() {
         let mut settings = Settings {

@@ -22,6 +22,7 @@ pub struct BootstrapPlan {
     /// The cluster ID, which is random for each proposal.
     pub cluster: String,
     /// The tokens of the initial members, in node ID order. Node 1 is the proposer.
+    #[serde(rename = "founders")]
     pub founders: Vec<u64>,
 }
 
@@ -49,6 +50,7 @@ pub struct UnassignedNode {
 }
 
 impl UnassignedNode {
+    /// Its plan, if it is the proposer, which every plan lists first.
     fn proposal(&self) -> Option<&BootstrapPlan> {
         self.plan
             .as_ref()
@@ -63,8 +65,11 @@ pub enum BootstrapStep {
     Wait(String),
     /// Propose these initial members.
     Propose(Vec<u64>),
+    /// Persist another node's plan.
     Accept(BootstrapPlan),
+    /// Withdraw this node's proposal, or forget one that its proposer has withdrawn.
     DropPlan,
+    /// Every node has accepted this node's plan, so start the cluster.
     Bootstrap(BootstrapPlan),
 }
 
@@ -116,6 +121,7 @@ pub fn step(
             other.url
         ));
     }
+    // A token is the random number that identifies a node until it has an ID.
     let tokens: BTreeSet<u64> = others
         .iter()
         .chain([local])
@@ -191,9 +197,12 @@ mod tests {
                     None => {
                         match step(&nodes[node_index], responses, unreachable) {
                             BootstrapStep::Wait(_) => {}
-                            BootstrapStep::Propose(founders) => {
+                            BootstrapStep::Propose(tokens) => {
                                 let cluster = time.to_string();
-                                nodes[node_index].plan = Some(BootstrapPlan { cluster, founders });
+                                nodes[node_index].plan = Some(BootstrapPlan {
+                                    cluster,
+                                    founders: tokens,
+                                });
                             }
                             BootstrapStep::Accept(plan) => nodes[node_index].plan = Some(plan),
                             BootstrapStep::DropPlan => nodes[node_index].plan = None,

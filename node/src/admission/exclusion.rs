@@ -47,17 +47,17 @@ impl fmt::Display for Exclusion {
         match self {
             Exclusion::Removed => f.write_str(REMOVED),
             Exclusion::EmptyDisk {
-                reporters: by,
-                marker_file: note,
+                reporters,
+                marker_file,
             } => write!(
                 f,
                 "this node cannot rejoin the cluster: its data directory was empty when it \
                  started, but {} met it with other data. If --data was wrong, restart with \
                  the correct directory. If the data is lost, remove this node from the cluster, \
                  and start a new one with an id that was never used, an empty --data and --join. \
-                 Only if that cluster is no longer needed: stop its nodes, delete {note} and \
-                 restart this node",
-                nodes(by)
+                 Only if that cluster is no longer needed: stop its nodes, delete {marker_file} \
+                 and restart this node",
+                nodes(reporters)
             ),
             Exclusion::Waiting(pending) => write!(
                 f,

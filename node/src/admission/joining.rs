@@ -33,6 +33,7 @@ pub struct Assignment {
     /// Its cluster, in hexadecimal.
     pub cluster: String,
     /// The cluster's initial members.
+    #[serde(rename = "founders")]
     pub founders: Vec<u64>,
     /// The URLs of other members.
     pub urls: Vec<(u64, String)>,
@@ -110,23 +111,27 @@ impl Discovery {
 
     /// Decides what to do after a round. `random_cluster_id` is used if this node proposes a new cluster.
     #[must_use]
-    pub fn decide(&self, survey: &DiscoveryRound, random_cluster_id: ClusterId) -> JoinDecision {
-        if survey.members.is_empty() {
-            self.bootstrap(survey, random_cluster_id)
+    pub fn decide(&self, round: &DiscoveryRound, random_cluster_id: ClusterId) -> JoinDecision {
+        if round.members.is_empty() {
+            self.bootstrap(round, random_cluster_id)
         } else {
-            self.join(&survey.members)
+            self.join(&round.members)
         }
     }
 
-    fn bootstrap(&self, survey: &DiscoveryRound, random_cluster_id: ClusterId) -> JoinDecision {
-        let mut others = survey.unassigned.clone();
+    /// No cluster was discovered, so takes the next step toward bootstrapping one.
+    fn bootstrap(&self, round: &DiscoveryRound, random_cluster_id: ClusterId) -> JoinDecision {
+        let mut others = round.unassigned.clone();
         others.retain(|other| other.token != self.record.token);
-        match bootstrap::step(&self.published_state(), &others, &survey.unreachable) {
+        match bootstrap::step(&self.published_state(), &others, &round.unreachable) {
             BootstrapStep::Wait(reason) => JoinDecision::Wait(reason),
-            BootstrapStep::Propose(founders) => {
+            BootstrapStep::Propose(tokens) => {
                 let cluster = random_cluster_id.to_string();
                 JoinDecision::Plan(
-                    Some(BootstrapPlan { cluster, founders }),
+                    Some(BootstrapPlan {
+                        cluster,
+                        founders: tokens,
+                    }),
                     bootstrap::PROPOSED,
                 )
             }
@@ -135,6 +140,8 @@ impl Discovery {
                 JoinDecision::Plan(None, "restarting bootstrap: the nodes have changed")
             }
             BootstrapStep::Bootstrap(plan) => {
+                // Only the proposer gets here. It becomes node 1, and a node's position in the plan
+                // is its ID.
                 let url = |other: UnassignedNode| Some((plan.id_of(other.token)?, other.url));
                 JoinDecision::Start(Assignment {
                     id: 1,
@@ -319,6 +326,8 @@ mod tests {
         }
     }
 
+    /// With `--expect 1`, a node that finds nobody proposes a cluster of its own. Once it has found
+    /// a cluster it must join that one, even if it has to wait for a leader.
     #[test]
     fn a_node_that_could_bootstrap_waits_for_a_cluster_without_a_leader() {
         let discovery = Discovery {
@@ -327,14 +336,14 @@ mod tests {
             expect: Some(1),
             cluster: None,
         };
-        let decide = |survey: &DiscoveryRound| discovery.decide(survey, ClusterId(1));
-        let mut survey = DiscoveryRound::default();
-        assert!(matches!(decide(&survey), JoinDecision::Plan(Some(_), _)));
-        survey.members.push(Status::default());
+        let decide = |round: &DiscoveryRound| discovery.decide(round, ClusterId(1));
+        let mut round = DiscoveryRound::default();
+        assert!(matches!(decide(&round), JoinDecision::Plan(Some(_), _)));
+        round.members.push(Status::default());
         assert!(
-            matches!(decide(&survey), JoinDecision::Wait(reason) if reason.contains("no leader"))
+            matches!(decide(&round), JoinDecision::Wait(reason) if reason.contains("no leader"))
         );
-        survey.members[0].leader = Some(1);
-        assert!(matches!(decide(&survey), JoinDecision::RequestId(members) if members == [0]));
+        round.members[0].leader = Some(1);
+        assert!(matches!(decide(&round), JoinDecision::RequestId(members) if members == [0]));
     }
 }

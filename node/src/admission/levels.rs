@@ -153,12 +153,13 @@ impl Levels {
         store_format: u8,
     ) -> Result<Payload, u64> {
         for format in [MIGRATED_VERSION, LEASE_LOG_VERSION, IMPORT_VERSION] {
-            // A leader that is removing itself is not among the members.
+            let request_may_enable = format < LEASE_LOG_VERSION
+                || Request::is_migration(&request)
+                || (format == LEASE_LOG_VERSION && Request::is_compaction(&request));
+            // The local level is checked too: a leader that is removing itself is not a member.
             if format > store_format
                 && format <= self.local
-                && (format < LEASE_LOG_VERSION
-                    || Request::is_migration(&request)
-                    || (format == LEASE_LOG_VERSION && Request::is_compaction(&request)))
+                && request_may_enable
                 && self.all_support(format, members)
                 && let Some(upgraded) = Request::upgrade_format(&request, format)
             {
@@ -189,6 +190,7 @@ mod tests {
     use raftwerk_core::NodeId;
     use raftwerk_kv::{Command, Detail, Transaction};
 
+    /// Node 1 at feature level 6, with no known peers. Level N can read request formats up to N.
     fn levels() -> Levels {
         Levels::new(1, 6, BTreeMap::new(), FIRST_LEVEL)
     }
@@ -201,25 +203,35 @@ mod tests {
         store_format: u8,
     ) -> Result<u8, u64> {
         let members = Members::of_voters((1..=last_member).map(NodeId));
-        let proposed_format = levels.negotiate_format(request.into(), &members, store_format);
-        proposed_format.map(|proposed_format| Request::version_of(&proposed_format))
+        let entry = levels.negotiate_format(request.into(), &members, store_format);
+        entry.map(|entry| Request::version_of(&entry))
     }
 
-    fn with_detail() -> Vec<u8> {
+    fn format_3_request() -> Vec<u8> {
         Request::tagged(9, 1, Command::put("x", "1")).encode_with(Detail::Revisions)
     }
 
-    /// The oldest peer decides. One that never connected may run the first release.
+    /// A request of format 3 is rejected with `Err(2)`, naming node 2, until that node reports level
+    /// 3. A peer that never connected may run the first release, which has level 2.
     #[test]
     fn nothing_above_the_lowest_level_is_proposed() {
         let mut levels = levels();
-        assert_eq!(proposed_format(&mut levels, with_detail(), 2, 6), Err(2));
+        assert_eq!(
+            proposed_format(&mut levels, format_3_request(), 2, 6),
+            Err(2)
+        );
         assert_eq!(levels.of(2), None, "never connected");
         assert!(levels.record_peer(2, 2) && !levels.record_peer(2, 2));
-        assert_eq!(proposed_format(&mut levels, with_detail(), 2, 6), Err(2));
+        assert_eq!(
+            proposed_format(&mut levels, format_3_request(), 2, 6),
+            Err(2)
+        );
         assert_eq!(levels.check(2), Ok(()), "the log holds nothing newer");
         levels.record_peer(2, 3);
-        assert_eq!(proposed_format(&mut levels, with_detail(), 2, 6), Ok(3));
+        assert_eq!(
+            proposed_format(&mut levels, format_3_request(), 2, 6),
+            Ok(3)
+        );
     }
 
     /// The first write after the last upgrade also raises the format of the store.
@@ -254,6 +266,8 @@ mod tests {
         }
     }
 
+    /// The store is at format 6. A plain put stays in its oldest format, a compaction may enable
+    /// format 7, and a key migration may enable 7 or 8, as far as node 2's level allows.
     #[test]
     fn migrations_and_compactions_use_newer_formats() {
         let mut levels = Levels::new(1, 8, BTreeMap::new(), FIRST_LEVEL);
@@ -281,7 +295,10 @@ mod tests {
     fn older_nodes_are_refused_once_the_log_holds_newer_entries() {
         let mut levels = levels();
         levels.record_peer(2, 2);
-        assert_eq!(proposed_format(&mut levels, with_detail(), 1, 6), Ok(3));
+        assert_eq!(
+            proposed_format(&mut levels, format_3_request(), 1, 6),
+            Ok(3)
+        );
         let node = 2;
         let level = 2;
         let needed = 3;

@@ -46,7 +46,7 @@ pub struct Admission {
     /// The start time, if the node started with a blank log.
     blank_since: Option<Time>,
     /// A Raft message has shown that the cluster has held an election.
-    started: bool,
+    has_seen_election: bool,
     removed: bool,
 }
 
@@ -69,7 +69,7 @@ impl Admission {
         self.blank_since = start.is_blank.then_some(now);
     }
 
-    /// Whether it accepts Raft messages.
+    /// Whether the node is *open*, which means that it accepts Raft messages.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.unconfirmed_by.is_empty() && self.reporters.is_empty()
@@ -79,7 +79,7 @@ impl Admission {
     /// the first sign that the cluster has started.
     pub fn on_message_dropped(&mut self, term: Term) -> bool {
         // Term 0 means that there has been no election yet.
-        term.0 > 0 && !std::mem::replace(&mut self.started, true)
+        term.0 > 0 && !std::mem::replace(&mut self.has_seen_election, true)
     }
 
     /// Sets the removal flag. A removed node still serves its own status.
@@ -134,7 +134,7 @@ impl Admission {
     /// Whether a peer's disk ID may change. Nothing can be lost before the first election, so a
     /// failed first start can be repeated on one node.
     fn tolerates_disk_change(&self) -> bool {
-        !self.started && !self.unconfirmed_by.is_empty()
+        !self.has_seen_election && !self.unconfirmed_by.is_empty()
     }
 
     /// Installs the table from [`Self::check_peer`], once it is durable.
@@ -156,11 +156,16 @@ impl Admission {
     /// Handles a peer's report that this node had a different disk. Returns true if the report is
     /// new and trusted. The core then stops ([`Input::DataLost`](crate::Input::DataLost)), and the
     /// driver persists [`Self::data_loss_reporters`].
-    pub fn on_data_loss_reported(&mut self, now: Time, by: u64, reporter_is_leader: bool) -> bool {
+    pub fn on_data_loss_reported(
+        &mut self,
+        now: Time,
+        reporter: u64,
+        reporter_is_leader: bool,
+    ) -> bool {
         let is_new = self
             .blank_since
             .is_some_and(|since| now.since(since) < NEW_NODE_PERIOD);
-        (reporter_is_leader || is_new) && self.reporters.insert(by)
+        (reporter_is_leader || is_new) && self.reporters.insert(reporter)
     }
 
     /// The peers that reported that this node lost its data.
@@ -181,18 +186,17 @@ impl Admission {
         self.is_open() && !self.removed
     }
 
-    /// Why the node is excluded, if it is. `note` returns the path of the data loss marker file.
-    pub fn exclusion(&self, note: impl FnOnce() -> String) -> Option<Exclusion> {
+    /// Why the node is excluded, if it is. `marker_path` locates the data loss marker file.
+    pub fn exclusion(&self, marker_path: impl FnOnce() -> String) -> Option<Exclusion> {
         if self.is_participating() {
             None
         } else if self.removed {
             Some(Exclusion::Removed)
         } else if self.has_lost_data() {
-            let by = self.data_loss_reporters();
-            let note = note();
+            let reporters = self.data_loss_reporters();
             Some(Exclusion::EmptyDisk {
-                reporters: by,
-                marker_file: note,
+                reporters,
+                marker_file: marker_path(),
             })
         } else {
             Some(Exclusion::Waiting(
@@ -207,12 +211,14 @@ mod tests {
     use super::*;
     use raftwerk_core::{ClusterId, NodeId};
 
-    fn hello(node: u64, disk: u64) -> PeerHello {
+    /// The handshake message of `node`. A disk ID is a random number that identifies a data
+    /// directory, so a new one means that the node lost its data.
+    fn hello(node: u64, disk_id: u64) -> PeerHello {
         PeerHello {
             cluster: ClusterId(1),
             node: NodeId(node),
             boot: 1,
-            disk,
+            disk: disk_id,
             to: NodeId(0),
             initial_members_checksum: 0,
             url: String::new(),
@@ -220,9 +226,9 @@ mod tests {
     }
 
     /// Starts `admission` at time 0, waiting for handshakes from `confirmers`.
-    fn started(mut admission: Admission, confirmers: &[u64], is_blank: bool) -> Admission {
+    fn started(mut admission: Admission, required_peers: &[u64], is_blank: bool) -> Admission {
         let start = StartState {
-            required_peers: confirmers.to_vec(),
+            required_peers: required_peers.to_vec(),
             is_new: is_blank,
             is_blank,
         };
@@ -238,25 +244,32 @@ mod tests {
         Ok(())
     }
 
+    /// A new node ignores Raft until initial members 1 and 3 have both accepted its handshake. Node
+    /// 4 is not an initial member, so it does not count.
     #[test]
     fn new_node_waits_for_all_initial_members() {
         let mut admission = started(Admission::default(), &[1, 3], true);
+        let unused_marker_path = String::new;
         assert!(!admission.on_handshake_accepted(3) && !admission.on_handshake_accepted(4));
         assert_eq!(
-            admission.exclusion(String::new),
+            admission.exclusion(unused_marker_path),
             Some(Exclusion::Waiting(vec![1]))
         );
         assert!(admission.on_handshake_accepted(1) && admission.is_open());
         assert!(!admission.on_handshake_accepted(1), "reported only once");
     }
 
+    /// Before any election, a peer that returns with a new disk ID cannot have forgotten a vote.
     #[test]
     fn disk_may_change_only_before_first_election() {
         let mut admission = started(Admission::default(), &[1, 3], true);
-        for disk in [5, 6] {
+        for disk_id in [5, 6] {
+            // The node still drops Raft messages, but their term shows whether an election was
+            // held.
             admission.on_message_dropped(Term(0));
-            assert_eq!(handshake(&mut admission, &hello(1, disk)), Ok(()));
+            assert_eq!(handshake(&mut admission, &hello(1, disk_id)), Ok(()));
         }
+        // The first election has begun, so peer 1 must keep its latest disk ID, 6.
         admission.on_message_dropped(Term(1));
         assert_eq!(handshake(&mut admission, &hello(1, 6)), Ok(()));
         assert_eq!(
@@ -270,18 +283,20 @@ mod tests {
     fn disk_change_is_reported_before_member_mismatch() {
         let mut admission = Admission::default();
         assert_eq!(handshake(&mut admission, &hello(1, 5)), Ok(()));
-        for (disk, expected) in [
+        for (disk_id, expected) in [
             (5, HandshakeError::InitialMembersMismatch(1, 2)),
             (6, HandshakeError::DiskChanged(1)),
         ] {
+            // Peer 1 now lists other initial members: our checksum is 0.
             let theirs = PeerHello {
                 initial_members_checksum: 9,
-                ..hello(1, disk)
+                ..hello(1, disk_id)
             };
             assert_eq!(handshake(&mut admission, &theirs), Err(expected));
         }
     }
 
+    /// The table of known peers is full, and one more connects. Peer 1 is needed, so peer 2 goes.
     #[test]
     fn full_table_evicts_lowest_unneeded_peer() {
         let max = MAX_KNOWN_PEERS as u64;
@@ -298,6 +313,8 @@ mod tests {
         );
     }
 
+    /// Peer 3, which does not lead, reports that it knew this node with another disk ID. Neither a
+    /// later handshake nor a restart lets the node take part in Raft again.
     #[test]
     fn node_that_lost_data_stays_excluded() {
         let mut admission = started(Admission::default(), &[1], true);
@@ -317,7 +334,8 @@ mod tests {
         );
     }
 
-    /// Node 4 may be left over from an earlier cluster.
+    /// A node with a log, or one that has run for a while, trusts node 4's data loss report only if
+    /// node 4 leads (the last argument). Otherwise it may be left over from an earlier cluster.
     #[test]
     fn only_leader_can_exclude_established_node() {
         for (is_blank, now) in [(false, Time(0)), (true, Time(0) + NEW_NODE_PERIOD)] {

@@ -15,7 +15,7 @@ pub struct PeerSet {
     leave_at: Option<Time>,
     /// Whether the leader was still contacting removed nodes at the last update; `None`: the members
     /// have changed since.
-    removal_notices: Option<bool>,
+    was_notifying_removed: Option<bool>,
 }
 
 impl PeerSet {
@@ -25,7 +25,7 @@ impl PeerSet {
         PeerSet {
             is_removed,
             leave_at: None,
-            removal_notices: None,
+            was_notifying_removed: None,
         }
     }
 
@@ -45,8 +45,9 @@ impl PeerSet {
                 committed,
             } => {
                 if *committed {
-                    self.removal_notices = None;
+                    self.was_notifying_removed = None;
                 }
+                // The node is a member again, so its removal entry was lost in a leader change.
                 (self.is_removed && membership.members.contains(view.id())).then(|| {
                     self.is_removed = false;
                     self.leave_at = None;
@@ -63,15 +64,17 @@ impl PeerSet {
         if self.leave_at.take_if(|at| now >= *at).is_some() {
             return Some(BTreeSet::new());
         }
-        let removal_notices = view.sends_removal_notices();
+        let is_notifying_removed = view.sends_removal_notices();
         let membership = view.membership()?;
-        if self.removal_notices == Some(removal_notices)
+        // Keep the current peers if nothing changed, the membership is uncommitted, or it lacks
+        // this node.
+        if self.was_notifying_removed == Some(is_notifying_removed)
             || membership.index() > view.commit()
             || !membership.members.contains(view.id())
         {
             return None;
         }
-        self.removal_notices = Some(removal_notices);
+        self.was_notifying_removed = Some(is_notifying_removed);
         let members = membership.members.all().into_iter();
         let peers = view.peers().into_iter().map(|peer| peer.id);
         Some(members.chain(peers).map(|node| node.0).collect())

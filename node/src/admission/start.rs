@@ -5,7 +5,7 @@ use raftwerk_core::{Condition, Durable, HardState, Members, NodeId, Raft, Term};
 /// The log of a new node. Initial members all start with the same membership entry. A joining node
 /// starts with only a term, which distinguishes a new log from a deleted one.
 #[must_use]
-pub fn initial_log(joins: bool, founders: &[u64]) -> Durable {
+pub fn initial_log(joins: bool, initial_members: &[u64]) -> Durable {
     if joins {
         let term = Term(1);
         let vote = None;
@@ -14,7 +14,9 @@ pub fn initial_log(joins: bool, founders: &[u64]) -> Durable {
             ..Durable::default()
         };
     }
-    Durable::bootstrap(&Members::of_voters(founders.iter().copied().map(NodeId)))
+    Durable::bootstrap(&Members::of_voters(
+        initial_members.iter().copied().map(NodeId),
+    ))
 }
 
 /// What the log says about whether a starting node may have lost its data.
@@ -31,15 +33,16 @@ pub struct StartState {
 impl StartState {
     /// Inspects the log of node `me`.
     #[must_use]
-    pub fn of(me: u64, founders: &[u64], log: &Durable) -> StartState {
+    pub fn of(me: u64, initial_members: &[u64], log: &Durable) -> StartState {
         let is_new = log.hard_state == HardState::default() && log.snapshot.is_none();
         let is_empty = log.snapshot.is_none() && log.entries.is_empty();
+        // A suspect log lost entries to corruption, so being empty does not make it blank.
         let is_suspect = matches!(log.condition, Condition::Suspect(_));
-        let founders = founders.iter().copied();
+        let initial_members = initial_members.iter().copied();
         StartState {
             is_new,
             is_blank: is_new || (is_empty && !is_suspect),
-            required_peers: founders.filter(|id| is_new && *id != me).collect(),
+            required_peers: initial_members.filter(|id| is_new && *id != me).collect(),
         }
     }
 }

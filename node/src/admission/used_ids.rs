@@ -41,6 +41,7 @@ impl UsedIds {
                 _ => merged.push([first, last]),
             }
         }
+        // Over the limit, the lowest remaining range grows down to cover the dropped ones.
         let excess = merged.len().saturating_sub(MAX_RANGES);
         if let Some([first, _]) = merged.first().copied() {
             merged.drain(..excess);
@@ -56,6 +57,7 @@ impl UsedIds {
     #[must_use]
     pub(crate) fn next_free(mut self, known: impl Iterator<Item = u64>, last_reserved: u64) -> u64 {
         self.add(known.map(|id| [id, id]).chain([[0, last_reserved]]));
+        // The first range now starts at 0, so the ID after its end is the lowest free one.
         self.0[0][1].saturating_add(1)
     }
 }

@@ -74,6 +74,8 @@ fn run(
     }
 }
 
+/// Node 1 forwards to a known leader, and otherwise tries its own replica. It follows that
+/// replica's leader hint at once, but pauses before following a second one. Times are in ms.
 #[test]
 fn request_follows_known_leader_or_hint() {
     let local = RetryStep::Local { until: ms(5_000) };
@@ -196,6 +198,8 @@ fn each_retry_window_ends() {
     }
 }
 
+/// A read at the local replica is retried at once after a quorum timeout, and waits if there is no
+/// leader. If it finally times out, the client gets the earlier, more specific error.
 #[test]
 fn local_read_waits_for_any_leader() {
     let local = RetryStep::Local { until: ms(4_500) };

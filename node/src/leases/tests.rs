@@ -64,6 +64,8 @@ impl Member {
     }
 }
 
+/// The lease was granted at second 0 for ten seconds and never renewed, so elections at seconds 3
+/// and 9 do not extend it.
 #[test]
 fn new_leader_keeps_deadlines() {
     let mut member = Member::new();
@@ -189,6 +191,7 @@ fn snapshot_resets_leader_deadlines() {
     assert_eq!(member.deadlines.pop_expired(at(15)), [7]);
 }
 
+/// An expiry reports how far the leader has read the lease log (`seen`). An import resets that.
 #[test]
 fn an_import_rereads_the_lease_log() {
     let mut member = Member::new();

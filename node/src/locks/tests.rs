@@ -79,6 +79,7 @@ fn is_granted(waiter: &Waiter) -> bool {
     matches!(waiter.step(), WaiterStep::Granted { .. })
 }
 
+/// Lease 1 holds the lock, and two calls with lease 2 share one key in the queue.
 #[test]
 fn key_is_removed_when_last_call_cancels() {
     let mut queue = Queue::new();
@@ -98,6 +99,7 @@ fn call_requeues_after_later_call_removes_key() {
     assert_eq!(queue.leases(), [1, 3, 2]);
 }
 
+/// Either of lease 2's calls gets the lock. Cancelling both afterwards must not release it.
 #[test]
 fn late_cleanup_keeps_granted_lock() {
     for granted in [0, 1] {
@@ -112,6 +114,7 @@ fn late_cleanup_keeps_granted_lock() {
     }
 }
 
+/// The holder repeats its lock call. Cancelling that call must not delete the key.
 #[test]
 fn cancelled_retry_keeps_held_lock() {
     let mut queue = Queue::new();

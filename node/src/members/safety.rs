@@ -32,10 +32,10 @@ pub fn check_change(
     }
     let responds = |node: NodeId| {
         let mut peers = leader.peers.iter();
-        let heard = peers.any(|peer| {
+        let has_responded = peers.any(|peer| {
             peer.id == node.0 && !peer.suspect && peer.last_contact.is_some_and(|at| at >= since)
         });
-        heard || node.0 == leader.id
+        has_responded || node.0 == leader.id
     };
     let mut new_voters = next.voters.iter().filter(|node| !current.is_voter(**node));
     if let Some(unresponsive) = new_voters.find(|node| !responds(**node)) {
@@ -124,6 +124,7 @@ fn describe_change(leader: &NodeView, change: &ChangeView) -> String {
 
 /// What a change is waiting for: new voters that are catching up, or the commit.
 fn describe_wait(leader: &NodeView, change: &ChangeView) -> String {
+    // `goal` is the log index that a new voter must reach in its current catch-up round.
     let behind = |(id, _, goal): &(u64, u64, u64)| {
         let peer = leader.peers.iter().find(|peer| peer.id == *id);
         let missing = goal.saturating_sub(peer.map_or(0, |peer| peer.matched));
@@ -159,8 +160,8 @@ mod tests {
     use raftwerk_core::trace::Pace;
     use raftwerk_wire::view::PeerView;
 
-    /// The view of leader 1. `heard` lists each peer with the time of its last response.
-    fn leader(voters: &[u64], learners: &[u64], heard: &[(u64, u64)]) -> NodeView {
+    /// The view of leader 1. `last_responses` lists each peer with the time of its last response.
+    fn leader(voters: &[u64], learners: &[u64], last_responses: &[(u64, u64)]) -> NodeView {
         let peer = |(id, at): &(u64, u64)| PeerView {
             id: *id,
             pace: Pace::Probe,
@@ -178,7 +179,7 @@ mod tests {
             clock: 9_000_000,
             voters: voters.to_vec(),
             learners: learners.to_vec(),
-            peers: heard.iter().map(peer).collect(),
+            peers: last_responses.iter().map(peer).collect(),
             ..NodeView::default()
         }
     }
@@ -251,6 +252,7 @@ mod tests {
         assert_eq!(pending(&view), None);
         view.change = Some(ChangeView {
             voters: vec![1, 2, 4],
+            // Node 4 is in its first catch-up round, and must reach index 70.
             rounds: vec![(4, 1, 70)],
             ..ChangeView::default()
         });

@@ -33,6 +33,8 @@ pub fn best_replica_node(
         .replicas
         .iter()
         .filter(|replica| is_reachable(replica.node));
+    // Prefer a replica that is not being added, then one that is not being removed, then the
+    // leader.
     let best = reachable.min_by_key(|replica| {
         (
             replica.arriving,
@@ -154,11 +156,11 @@ impl<C: Caller> Node<C> {
             .timers
             .first()
             .copied()
-            .filter(|timer| timer.0 <= now)
+            .filter(|(due, _)| *due <= now)
         {
             self.time_out(id);
         }
-        while let Some((_, id)) = self.calls.throttle.next().filter(|timer| timer.0 <= now) {
+        while let Some((_, id)) = self.calls.throttle.next().filter(|(due, _)| *due <= now) {
             let open = self.calls.remove(id).expect("a throttled call is open");
             self.resume_call(now, open, StepResult::BackoffElapsed, env);
         }

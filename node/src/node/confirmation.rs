@@ -68,6 +68,7 @@ impl<C: Caller> Node<C> {
     }
 
     pub(super) fn on_confirmation_result(&mut self, now: Time, is_confirmed: bool) {
+        // Group 0 is `main`, and the others are ranges.
         let has_replicas = self.groups[1..].iter().any(|group| group.replica.is_some());
         let confirmation = &mut self.confirmation;
         let interval = MAX_RENEW_INTERVAL.min(Span(confirmation.lifetime.0 / 4));

@@ -29,8 +29,7 @@ pub enum ReplicaOutput<C> {
     /// Perform `Write`, `Send`, `Stream`, `Discard` and `Install`. The others are notifications.
     Raft(raftwerk_core::Output),
     /// The core has no more output. The driver may [apply](ReplicaWork::Apply) now. Reads are
-    /// served next, so
-    /// it must read the clock again: the leader lease may have expired during a pause.
+    /// served next, so it must read the clock again: the leader lease may have expired during a pause.
     Drained,
     /// Deliver a reply. There is no caller if the node consumed the reply or will retry the request.
     Reply(Option<C>, Reply),

@@ -14,6 +14,7 @@ const EXPIRY_INTERVAL: Span = Span::millis(100);
 impl<C: Caller> Node<C> {
     /// Applies the lease log to a group's shared leases, and asks `main` to end the overdue ones.
     pub(super) fn advance_shared_leases(&mut self, now: Time, group: u32, host: &mut impl Host) {
+        // Shared leases are renewed through `main`, so none may expire while it has no leader.
         let main = self.group(MAIN);
         let replica = main
             .replica

@@ -166,6 +166,7 @@ impl<C: Caller> Node<C> {
         }
         due.dedup();
         for number in due {
+            // `sleep` reads the watches again, and wakes the call if one has a change.
             if let Some(watches) = self.stop_sleeping(number) {
                 self.sleep(number, watches);
             }

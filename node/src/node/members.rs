@@ -76,6 +76,7 @@ impl<C> PendingMemberChange<C> {
                 return None;
             }
             MembershipError::NoMajority { .. } => {
+                // A live voter responds within one CheckQuorum period.
                 Span(timer.due.saturating_sub(timer.set)).min(MAX_QUORUM_WAIT)
             }
             MembershipError::UnreachableVoter(_) | MembershipError::Pending(_) => MAX_WAIT,

@@ -98,6 +98,7 @@ impl<C: Caller> Node<C> {
             // The replica that responded may lag slightly.
             _ => {
                 rerouted.rerouting.attempts += 1;
+                // Linear backoff, starting with no delay.
                 Span(MIGRATION_RETRY_DELAY.0 * (rerouted.rerouting.attempts - 1) / MAX_ATTEMPTS)
             }
         };

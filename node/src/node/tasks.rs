@@ -139,7 +139,7 @@ impl<C: Caller> Node<C> {
         if let Some((_, caller)) = self
             .tasks
             .operators
-            .extract_if(.., |operator| operator.0 == job)
+            .extract_if(.., |(requested_job, _)| *requested_job == job)
             .next()
         {
             self.outputs

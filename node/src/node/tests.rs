@@ -226,7 +226,7 @@ impl Cluster {
         let id = self.nodes[node_index][group].raft().view().id();
         for (from, _, message) in messages
             .iter()
-            .filter(|sent| sent.1 == group && sent.2.to == id)
+            .filter(|(_, to_group, message)| *to_group == group && message.to == id)
         {
             if self.is_connected(*from, node_index) && self.isolated_group != Some(group) {
                 self.nodes[node_index].input(now, group, ReplicaInput::Message(message.clone()));
@@ -352,6 +352,7 @@ fn write_to_isolated_leader_fails_after_election() {
     assert!(cluster.now.since(started) < crate::forward::FORWARD_TIMEOUT);
 }
 
+/// A read that names replica 9 must not be served by the node's other replica of that group.
 #[test]
 fn pinned_read_rejects_other_replica() {
     let mut cluster = Cluster::new();

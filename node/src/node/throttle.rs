@@ -28,7 +28,8 @@ struct Queue {
 
 impl Queue {
     fn has_capacity(&self, class: Class, weight: usize) -> bool {
-        self.in_flight + weight <= if class == Class::Large { 3 * MIB } else { MIB }
+        let capacity = if class == Class::Large { 3 * MIB } else { MIB };
+        self.in_flight + weight <= capacity
     }
 }
 

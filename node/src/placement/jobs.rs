@@ -270,6 +270,8 @@ impl Placement {
         }
     }
 
+    /// After a membership change or leadership transfer in `main`: records its reason in the range
+    /// map if it succeeded, and otherwise continues with decisions about ranges.
     fn on_main_changed(&mut self, now: Time, decision: Decision, result: TaskOutcome) {
         let next = if result == TaskOutcome::Done {
             if self.is_disk_full && matches!(decision.action, Action::TransferLeadership(_)) {

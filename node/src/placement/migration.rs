@@ -115,7 +115,7 @@ impl Placement {
             }
             (MigrationStage::Receiving, TaskOutcome::Applied(CommandResult::Staged { keys })) => {
                 // A migration that creates no new range is a merge, which retires the whole source.
-                let whole = state.unrouted_range.is_none();
+                let is_merge = state.unrouted_range.is_none();
                 let parts = state.intervals();
                 let anchor = self.view.map.key_of(owner);
                 attempt.state.copied = keys;
@@ -124,7 +124,7 @@ impl Placement {
                     owner,
                     MigrationStep::Seal {
                         parts,
-                        retires_source: whole,
+                        retires_source: is_merge,
                         source_anchor: anchor,
                     },
                 )

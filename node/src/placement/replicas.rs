@@ -63,15 +63,15 @@ impl Placement {
     /// The next step toward the replicas that the map assigns to this node. Call again only after
     /// that step is done.
     pub fn next_replica_step(&mut self, now: Time) -> Option<(KeyRange, ReplicaStep)> {
-        for hosted in &mut self.local_replicas {
-            if hosted.is_running && hosted.campaign == Campaign::AfterStart {
-                hosted.campaign = Campaign::At(now + self.options.timing.round);
+        for local in &mut self.local_replicas {
+            if local.is_running && local.campaign == Campaign::AfterStart {
+                local.campaign = Campaign::At(now + self.options.timing.round);
             }
         }
         let (range, step) = self.retire().or_else(|| {
             self.view.map.groups().find_map(|range| {
-                let hosted = group_entry(&mut self.local_replicas, range.group);
-                reconcile(range, hosted, &self.options).map(|step| (range.clone(), step))
+                let local = group_entry(&mut self.local_replicas, range.group);
+                reconcile(range, local, &self.options).map(|step| (range.clone(), step))
             })
         })?;
         self.stop_reporting(range.group);
@@ -83,19 +83,19 @@ impl Placement {
         let map = &self.view.map;
         let is_gone = |group| map.is_retired(group);
         let mut all = (1..).zip(&mut self.local_replicas);
-        let (group, hosted) = all.find(|(group, hosted)| hosted.is_live && is_gone(*group))?;
+        let (group, local) = all.find(|(group, local)| local.is_live && is_gone(*group))?;
         let range = KeyRange {
             group,
             name: format!("number {group}"),
             ..KeyRange::default()
         };
-        Some((range, hosted.destroy()))
+        Some((range, local.destroy()))
     }
 
     pub(super) fn campaign(&mut self, now: Time) {
-        for (group, hosted) in (1..).zip(&mut self.local_replicas) {
-            if hosted.campaign_due().is_some_and(|due| due <= now) {
-                hosted.campaign = Campaign::None;
+        for (group, local) in (1..).zip(&mut self.local_replicas) {
+            if local.campaign_due().is_some_and(|due| due <= now) {
+                local.campaign = Campaign::None;
                 self.outputs.push(PlacementOutput::Campaign(group));
             }
         }
@@ -106,19 +106,19 @@ impl Placement {
 /// one.
 fn reconcile(
     range: &KeyRange,
-    hosted: &mut HostedReplica,
+    local: &mut HostedReplica,
     options: &PlacementConfig,
 ) -> Option<ReplicaStep> {
     let assigned = range.replica_on(options.id);
-    let has_retired = range.has_retired(hosted.id);
-    if hosted.is_live && has_retired {
-        return Some(hosted.destroy());
+    let has_retired = range.has_retired(local.id);
+    if local.is_live && has_retired {
+        return Some(local.destroy());
     }
     let id = assigned?.id;
     // Replica IDs only grow, so a higher ID has never existed on this node.
-    if id > hosted.id {
+    if id > local.id {
         let is_preferred_leader = id <= range.last_initial_replica && id == range.preferred;
-        *hosted = HostedReplica {
+        *local = HostedReplica {
             id,
             is_live: true,
             is_running: false,
@@ -130,8 +130,8 @@ fn reconcile(
         };
         return Some(ReplicaStep::Create(id));
     }
-    if hosted.is_live && hosted.id == id && !hosted.is_running {
-        hosted.is_running = true;
+    if local.is_live && local.id == id && !local.is_running {
+        local.is_running = true;
         return Some(ReplicaStep::Start(id));
     }
     None

@@ -111,6 +111,8 @@ fn request_gives_up_after_repeated_conflicts() {
     assert_eq!(harness.node.deadline(), Time::NEVER);
 }
 
+/// A leader with a full disk cannot write the range map, so it transfers leadership, but at most
+/// once per `dead_after` (ten seconds).
 #[test]
 fn full_disk_transfers_are_rate_limited() {
     let mut harness = Harness::new(vec![add("a", "a", "b")]);
@@ -134,6 +136,8 @@ fn full_disk_transfers_are_rate_limited() {
     assert!(harness.map.label(1).full);
 }
 
+/// A newer map arrives after the job has read the members, so it must read them again before
+/// deciding.
 #[test]
 fn stale_members_force_a_view_refresh() {
     let mut harness = Harness::new(vec![add("a", "a", "b")]);

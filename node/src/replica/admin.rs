@@ -103,6 +103,7 @@ impl<C> Replica<C> {
             AdminRequest::Reconfigure(target) => *target,
             AdminRequest::Change(change) => {
                 if let MemberChange::Demote { id } | MemberChange::Remove { id } = change {
+                    // Cancel a change that is still waiting for this node to catch up.
                     self.raft.call_off(now, ticket, NodeId(id));
                 }
                 let target = self.members_after(&change, host);
@@ -156,6 +157,7 @@ impl<C> Replica<C> {
         let limit = view.config().timing.election_min;
         let candidates = view.peers().into_iter().filter(|peer| {
             let alive = peer.heard.is_some_and(|heard| now.since(heard) < limit);
+            // A suspect peer is still recovering entries that it lost to corruption.
             let votes = members.voters.contains(&peer.id) && !peer.suspect;
             alive && votes && host.is_connected(peer.id)
         });

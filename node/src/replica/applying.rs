@@ -98,7 +98,7 @@ impl<C> Replica<C> {
     /// [`Settings::admit`], in the replica that keeps the settings.
     fn admits(&self, command: &Command) -> bool {
         let settings = self.settings.as_ref();
-        settings.is_none_or(|now| now.conflict(command, &self.store).is_none())
+        settings.is_none_or(|settings| settings.conflict(command, &self.store).is_none())
     }
 
     /// Publishes the store to watch readers, and wakes those with new events.

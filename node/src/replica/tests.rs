@@ -211,6 +211,8 @@ fn is_permitted(reply: &Option<Reply>) -> bool {
 
 const LEADER_LOST: Reply = Reply::Read(Err(ReadError::Rejected(Refusal::LeaderLost)));
 
+/// Neither a committed write nor a later read gets a reply until the write is applied. Their
+/// tickets (request numbers) continue after `last_ticket`.
 #[test]
 fn write_and_read_wait_for_apply() {
     let node = 5;
@@ -225,7 +227,11 @@ fn write_and_read_wait_for_apply() {
     harness.request(read(ReadSubject::Store));
     harness.sync();
     assert_eq!(harness.serve(), None);
-    let tickets: Vec<u64> = harness.replica.waiting().map(|waiter| waiter.0.0).collect();
+    let tickets: Vec<u64> = harness
+        .replica
+        .waiting()
+        .map(|(ticket, ..)| ticket.0)
+        .collect();
     assert_eq!(tickets, [41, 42]);
     let revision = 2;
     let previous = None;
@@ -240,6 +246,7 @@ fn write_and_read_wait_for_apply() {
     assert_eq!(harness.replica.waiting_count(), 0);
 }
 
+/// The entry before the put of `x` assigns `x..y` to another group, so `main` must skip the put.
 #[test]
 fn write_after_range_creation_is_rejected() {
     let mut harness = Harness::leading(ReplicaOptions::default());
@@ -332,6 +339,8 @@ fn range_heartbeats_are_aligned() {
     assert_eq!(harness.replica.aligned_heartbeat(), harness.now + interval);
 }
 
+/// A removed node disconnects after two election timeouts, unless a new leader's membership lists
+/// it again first. `observe` returns the removal flag to persist, and `update` the new peers.
 #[test]
 fn removed_node_leaves_unless_removal_is_lost() {
     let harness = Harness::leading(ReplicaOptions::default());
@@ -386,6 +395,8 @@ fn only_leader_validates_membership_change() {
     assert_eq!(harness.call(remove()), Some(Reply::Admin(impossible)));
 }
 
+/// With a full disk, a follower still redirects writes. A leader rejects them, but serves reads,
+/// and takes a snapshot to free space.
 #[test]
 fn full_disk_rejects_only_local_writes() {
     let mut harness = Harness::new(ReplicaOptions {
@@ -666,6 +677,8 @@ fn corrupt_entry_is_detected_on_retransmission() {
     assert_eq!(again, Some(LogId::new(1, 3)));
 }
 
+/// History is kept for 100 ms. The leader proposes no second compaction before the first is
+/// applied.
 #[test]
 fn only_a_leader_compacts_and_one_step_at_a_time() {
     let time = Some(Span::millis(100));

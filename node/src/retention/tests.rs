@@ -63,6 +63,8 @@ fn history_expires_shortly_after_retention_time() {
     assert_eq!(leader.store.oldest_revision(), 1_999);
 }
 
+/// A member that starts at second 9,000 treats all history as new. After the 600 s retention time,
+/// it compacts in two steps.
 #[test]
 fn restart_resets_age_and_compacts_in_steps() {
     let mut leader = Leader::new(Retention::default());
@@ -74,6 +76,8 @@ fn restart_resets_age_and_compacts_in_steps() {
     assert_eq!(results, expected);
 }
 
+/// Each put adds 1,000 bytes of history. The size stays just below the limit, and only every eighth
+/// put causes a compaction.
 #[test]
 fn memory_limit_compacts_little_more_than_needed() {
     let time = None;

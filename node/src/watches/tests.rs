@@ -96,6 +96,8 @@ fn caught_up_watch_survives_compaction() {
     assert_eq!(watches.uncompacted.expire(&store, true), []);
 }
 
+/// A reader keeps its copy of the store for a fixed number of written bytes, plus the size of what
+/// the compaction removed (1 MiB here).
 #[test]
 fn large_revision_extends_the_grace_period() {
     let mut watches = Watches::new(1);
@@ -155,6 +157,8 @@ fn stalled_reader_loses_its_store_copy() {
     }
 }
 
+/// Watch `n` covers the prefix `n/`. A write wakes only its own watch, and the others advance
+/// unwoken.
 #[test]
 fn a_write_wakes_one_of_ten_thousand() {
     let mut watches = Watches::new(10_000);

@@ -37,6 +37,8 @@ impl Cluster {
     }
 }
 
+/// A write that settings revision 0 authorized is rejected once revision 1 is committed, even
+/// before the leader has applied it.
 #[test]
 fn a_write_is_rejected_as_soon_as_newer_settings_are_committed() {
     let (mut cluster, leader) = Cluster::with_one_write();
@@ -75,6 +77,7 @@ fn a_new_leader_never_confirms_settings_that_its_predecessor_replaced() {
     assert_eq!(confirmed(&cluster), Some(1));
 }
 
+/// 200 simultaneous writes overload the leader, unless they may wait for capacity.
 #[test]
 fn burst_succeeds_only_with_queuing() {
     const BURST: usize = 200;
@@ -138,6 +141,7 @@ fn a_write_that_waits_through_an_election_honors_a_backup_pause() {
     assert!(cluster.now >= until);
 }
 
+/// Eight writes of 250 kB wait for a leader. Only 1 MiB of them may be in flight afterwards.
 #[test]
 fn large_writes_that_wait_through_an_election_are_throttled() {
     let (mut cluster, next) = before_election();
@@ -176,6 +180,8 @@ fn a_paused_write_times_out_without_effect_or_resumes_early() {
     ));
 }
 
+/// A restarted replica rejects stale reads until it has caught up. With `falls_back`, the node uses
+/// ReadIndex instead, which needs a reachable leader.
 #[test]
 fn a_stale_read_at_a_starting_replica_can_fall_back_to_read_index() {
     for (falls_back, isolated_node, succeeds) in [

@@ -162,6 +162,8 @@ impl Cluster {
     }
 }
 
+/// Bob may not write `secret`. From the moment that a put attaching it is in the log, and until it
+/// is deleted, he can neither use, renew nor revoke the lease.
 #[test]
 fn a_key_guards_its_lease_before_it_is_applied() {
     let mut cluster = Cluster::with_bob();
@@ -242,6 +244,8 @@ fn an_anonymous_write_is_checked_again_after_waiting_for_a_leader() {
     }
 }
 
+/// A change to a lease that several groups share is optimistic: reserve, check the other groups,
+/// then write. `accepts` takes an attempt ID, a user and one such step.
 #[test]
 fn another_users_check_cancels_a_reservation() {
     use TicketStep::{Attach, Check, Reserve, Revoke};

@@ -91,6 +91,8 @@ fn cleanup_survives_long_partition() {
     assert!(cluster.nodes[node_index].lock_caller(2).is_none());
 }
 
+/// Call 2 waits while the lock's keys migrate from `main` to range 1. When it gives up, its key
+/// must be deleted there. `nodes[0][1]` is the first node's replica of that range.
 #[test]
 fn cleanup_follows_migrated_key() {
     let mut cluster = Cluster::new();

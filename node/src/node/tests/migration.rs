@@ -3,6 +3,7 @@
 use super::*;
 use raftwerk_kv::{LeaseStep, Operation, Put, SharedLease, Transaction};
 
+/// Adds range `r` (group 1), which takes all keys from `m` on out of `main`.
 fn add() -> RangeChange {
     let name = "r".into();
     let from = "m".into();
@@ -81,6 +82,8 @@ fn empty_range_starts_above_main_revision() {
     assert!(matches!(result, CommandResult::Put { revision: 4.., .. }));
 }
 
+/// The migration leaves lease 7 (TTL 2 s) with one key in `main` and one in range 1. Renewals in
+/// `main` keep both keys, and both expire once the renewals stop.
 #[test]
 fn renewals_in_main_keep_all_copies_alive_until_they_stop() {
     let mut cluster = Cluster::with_lease(2);
@@ -171,6 +174,7 @@ fn a_rejection_from_before_the_upgrade_ends_no_renewed_lease() {
     assert!(replica.leases.shared_expiry(&store).is_some());
 }
 
+/// The lease ends after the source has sealed its keys, but before range 1 has received them.
 #[test]
 fn a_lease_that_ends_during_a_migration_does_not_come_back() {
     for end in [LeaseStep::Revoke, LeaseStep::Expire { seen: 0 }] {

@@ -55,6 +55,8 @@ impl MigrationAttempt {
 
     /// Reads through the log, because this node may have no replica of the group.
     fn find_key(&mut self, map: &RangeMap, group: u32, parts: &[Keys]) -> NextAction {
+        // The fence is the keys that have migrated away from the range. Reading them would be
+        // rejected.
         let Some(fence) = map.group(group).map(KeyRange::fenced_keys) else {
             return abort("main already has keys in that interval".into());
         };

@@ -28,6 +28,8 @@ impl Harness {
     }
 }
 
+/// While the store executes a command in the background, entries still commit. Lease 7 (TTL 10 s)
+/// expires only after the store has caught up.
 #[test]
 fn a_large_command_delays_expiry_but_not_commits() {
     let mut harness = Harness::with_lease();
@@ -45,6 +47,7 @@ fn a_large_command_delays_expiry_but_not_commits() {
     assert_eq!(harness.replica.store().lease(7), None);
 }
 
+/// Each second adds one write and applies only one entry, so the backlog never empties.
 #[test]
 fn a_lease_expires_although_the_store_never_catches_up() {
     let mut harness = Harness::with_backlog();
@@ -61,6 +64,8 @@ fn a_lease_expires_although_the_store_never_catches_up() {
     assert_eq!(harness.replica.store().lease(7), None);
 }
 
+/// Before a leadership transfer, the leader logs its leases' remaining TTLs. It knows them only
+/// once it has applied everything that was committed.
 #[test]
 fn a_transfer_waits_for_the_committed_entries() {
     let mut harness = Harness::with_backlog();
