@@ -171,6 +171,8 @@ fn check_request(bytes: &[u8]) -> bool {
         return false;
     };
     assert!(Request::is_intact(bytes));
+    // The first byte is the format version. A leader may have re-encoded the request in a newer
+    // format than it needs (4 or later), and format 1 is never written.
     let encoded = request.encode_with(detail);
     let upgraded = Request::upgrade_format(&encoded, bytes[0].max(4));
     assert!(

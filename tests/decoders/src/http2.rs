@@ -77,6 +77,7 @@ impl AsyncRead for ChunkedReader<'_> {
 pub fn connection(bytes: &[u8]) -> bool {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().build().expect("a runtime");
+    // The chunk size depends on the input, so that mutations also vary where reads end.
     let remaining = bytes.chunks(16 + bytes.len() % 199);
     let input = ChunkedReader {
         remaining,

@@ -132,6 +132,7 @@ impl MemoryDir {
         let (watermark, rest) = input.split_at(input.len().min(WATERMARK_BYTES));
         files.put(WATERMARK, watermark);
         let (length, rest) = rest.split_at(rest.len().min(4));
+        // The first WAL file's length, in little-endian order. A short input may cut it off.
         let length = length
             .iter()
             .rev()
@@ -219,6 +220,7 @@ fn open_and_reopen(input: &[u8], unpack: impl Fn(&[u8]) -> MemoryDir) -> bool {
         let all = wal.groups();
         all.map(|(group, state)| (group, state.clone())).collect()
     };
+    // Opening may allocate at most 400 times the input size.
     let opened = bounded(input, 400, |input| {
         let files = unpack(input);
         let opened = Wal::open(files.clone(), IDENTITY, SIZES);

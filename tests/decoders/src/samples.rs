@@ -35,6 +35,7 @@ use serde::Serialize;
 
 type Samples = Vec<(&'static str, Vec<u8>)>;
 
+/// A replication session between a leader and one peer. Replies echo it, so stale ones are ignored.
 const LANE: Lane = Lane {
     term: Term(7),
     membership: Index(1),
@@ -51,6 +52,7 @@ fn command(term: u64, index: u64, value: &str) -> Entry {
     entry(term, index, EntryBody::Command(request.encode().into()))
 }
 
+/// A joint-consensus membership that uses every field, with IDs of several encoded lengths.
 fn joint() -> Members {
     Members {
         outgoing: vec![NodeId(1), NodeId(2), NodeId(3)],

@@ -15,7 +15,7 @@ use raftwerk_net::guard::{Guard, is_local, same_origin};
 use std::net::Ipv4Addr;
 
 /// Parses `name: value` lines, skipping those that an HTTP server would have rejected.
-fn map(bytes: &[u8]) -> HeaderMap {
+fn parse_headers(bytes: &[u8]) -> HeaderMap {
     let mut headers = HeaderMap::new();
     for line in bytes.split(|byte| *byte == b'\n').take(32) {
         let mut parts = line.splitn(2, |byte| *byte == b':');
@@ -32,7 +32,7 @@ fn map(bytes: &[u8]) -> HeaderMap {
 
 /// Request headers: the origin check, sessions, `Accept-Encoding` and `If-None-Match`.
 pub fn header(bytes: &[u8]) -> bool {
-    let headers = map(bytes);
+    let headers = parse_headers(bytes);
     let text = |name| {
         let value = headers.get(name).map(|value| value.to_str().unwrap_or(""));
         value.unwrap_or("")
@@ -40,6 +40,7 @@ pub fn header(bytes: &[u8]) -> bool {
     let host = text(header::HOST);
     let origin = text(header::ORIGIN);
     let guard = Guard::new(Ipv4Addr::LOCALHOST.into(), []);
+    // Run every header parser within a memory limit of 64 times the input size.
     let found = bounded(bytes, 64, |_| {
         let tag = text(header::IF_NONE_MATCH);
         _ = (

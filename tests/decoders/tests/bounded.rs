@@ -73,6 +73,8 @@ fn is_obsolete(target: &Target, file: &str, bytes: &[u8]) -> bool {
     }
 }
 
+/// Every sample that an earlier version stored must still decode, and today's encoding of each
+/// sample must be stored.
 #[test]
 fn all_stored_samples_are_still_read() {
     let rewrite = std::env::var_os("RAFTWERK_REWRITE").is_some();
@@ -84,12 +86,12 @@ fn all_stored_samples_are_still_read() {
             let versions = files
                 .iter()
                 .filter(|(file, _)| file.rsplit_once('.').is_some_and(|(stem, _)| stem == name));
-            let newest = versions.clone().count();
-            let mut read = versions
+            let stored_versions = versions.clone().count();
+            let mut supported = versions
                 .clone()
                 .filter(|(file, stored)| !is_obsolete(target, file, stored));
-            let same = versions.clone().any(|(_, stored)| *stored == bytes);
-            if same || is_text(target) && read.next().is_some() {
+            let is_stored = versions.clone().any(|(_, stored)| *stored == bytes);
+            if is_stored || is_text(target) && supported.next().is_some() {
                 continue;
             }
             assert!(
@@ -99,7 +101,7 @@ fn all_stored_samples_are_still_read() {
                 target.name
             );
             fs::create_dir_all(samples_dir(target)).unwrap();
-            let file = samples_dir(target).join(format!("{name}.{}", newest + 1));
+            let file = samples_dir(target).join(format!("{name}.{}", stored_versions + 1));
             fs::write(file, bytes).unwrap();
         }
         for (name, bytes) in stored_samples(target) {

@@ -11,7 +11,7 @@ use raftwerk_wire::record::{self, Change, FileStart, Record, RecordKind, Replica
 use raftwerk_wire::snapshot::{SnapshotHeader, set_length_and_hash};
 use std::sync::OnceLock;
 
-/// WAL records.
+/// One WAL record of each kind, as (sample file name, bytes). The numbers are arbitrary.
 pub fn records() -> Samples {
     let record = |record: Record| {
         let mut out = Vec::new();
@@ -24,12 +24,13 @@ pub fn records() -> Samples {
         id: 4,
         destroyed: false,
     };
+    // A replica that found entries 2 to 9 corrupt in term 2, and has yet to get them back.
     let suspicion = Some(Suspicion {
         from: Index(2),
         to: Some(Index(9)),
         since: Term(2),
     });
-    let heads = vec![
+    let group_states = vec![
         record::GroupState::default(),
         record::GroupState {
             group,
@@ -38,12 +39,14 @@ pub fn records() -> Samples {
             ..record::GroupState::default()
         },
     ];
+    // The first record of a WAL file names its owner and repeats the state of every Raft group.
     let start = FileStart {
         identity: IDENTITY,
         replaces: false,
-        heads: heads.clone(),
+        heads: group_states.clone(),
     };
     record::push(&mut open, RecordKind::Open, 1, 0, &start);
+    // A Raft write: a new term and vote, a truncation from index 200, and new entries.
     let change = Change {
         hard_state: Some(HardState {
             term: Term(7),
@@ -65,6 +68,7 @@ pub fn records() -> Samples {
             }),
         ),
         ("change", record(Record::Change { group, change })),
+        // Entries rewritten from an older WAL file, so that the file can be deleted.
         (
             "copy",
             record(Record::Copy {
@@ -72,7 +76,15 @@ pub fn records() -> Samples {
                 entries: entries(),
             }),
         ),
-        ("seal", record(Record::Seal { from: 7, heads })),
+        // Ends the records of one fsync, and repeats the state of the groups changed since record
+        // 7.
+        (
+            "seal",
+            record(Record::Seal {
+                from: 7,
+                heads: group_states,
+            }),
+        ),
     ]
 }
 
@@ -93,15 +105,16 @@ pub fn intact_log() -> Vec<u8> {
     .clone()
 }
 
+/// The three directories of [`logs`], each packed into one fuzz input.
 fn build_logs() -> [Vec<u8>; 3] {
-    let write = |term: u64, cut: Option<u64>, append: Vec<Entry>| Write {
+    let write = |term: u64, truncate_from: Option<u64>, append: Vec<Entry>| Write {
         seq: WriteSeq(0),
         install: None,
         hard_state: Some(HardState {
             term: Term(term),
             vote: None,
         }),
-        cut_from: cut.map(Index),
+        cut_from: truncate_from.map(Index),
         append: append.into(),
         trim_to: None,
         must_sync: true,
@@ -126,9 +139,9 @@ fn build_logs() -> [Vec<u8>; 3] {
     [build(&[]), build(&few), build(&many)]
 }
 
-/// A suspect node's marker files: before and after its log was truncated.
+/// The marker file in which older versions recorded a corrupt log: before and after truncating it.
 pub fn notes() -> Samples {
-    let note = |to: Option<u64>, cut| SuspectRecord {
+    let note = |to: Option<u64>, is_truncated| SuspectRecord {
         suspicion: Suspicion {
             from: Index(2),
             to: to.map(Index),
@@ -138,7 +151,7 @@ pub fn notes() -> Samples {
             term: Term(3),
             vote: to.map(|_| NodeId(2)),
         },
-        is_truncated: cut,
+        is_truncated,
     };
     let bytes = |note: SuspectRecord| note.encode().to_vec();
     vec![

@@ -30,6 +30,8 @@ fn frames(frames: &[(u8, u8, u8, &[u8])]) -> Vec<u8> {
 /// Three connections: gRPC calls, plain HTTP requests, and control frames.
 #[must_use]
 pub fn connections() -> Samples {
+    // Each tuple is (type, flags, stream, payload). Flag 1 is END_STREAM, 4 END_HEADERS, 8 PADDED
+    // and 0x20 PRIORITY. Two calls interleave, and the second is reset in mid-message.
     let calls = frames(&[
         (4, 0, 0, b""),
         (1, 4, 1, CALL),
@@ -39,6 +41,7 @@ pub fn connections() -> Samples {
         (0, 1, 1, MESSAGE),
         (3, 0, 3, b"\0\0\0\x08"),
     ]);
+    // A GET split by CONTINUATION, then a padded PUT with a priority, a body and trailers.
     let requests = frames(&[
         (4, 0, 0, b""),
         (1, 1, 1, &GET[..7]),
@@ -47,6 +50,7 @@ pub fn connections() -> Samples {
         (0, 8, 3, b"\x02body\0\0"),
         (1, 5, 3, b"\0\x01a\x01b"),
     ]);
+    // A call whose response must wait for a 3-byte flow-control window to grow, then GOAWAY.
     let control = frames(&[
         (4, 0, 0, b"\0\x04\0\0\0\x03\0\x05\0\0\x40\0"),
         (1, 4, 1, CALL),

@@ -7,6 +7,7 @@ use raftwerk_wire::frame::{self, Chunk, ChunkAck, PeerHello};
 /// One Raft message of each kind.
 fn messages() -> Vec<(&'static str, Body)> {
     let lane = LANE;
+    // The leader's heartbeat round, which replies echo. `lane` is its replication session.
     let round = Round(900);
     let last = LogId::new(6, 199);
     let prev = LogId::new(6, 199);
@@ -24,6 +25,8 @@ fn messages() -> Vec<(&'static str, Body)> {
         probe: prev,
         hint: LogId::new(5, 100),
     };
+    // `Regaining` and `Lacking` are the success and the rejection of a follower that is recovering
+    // entries lost to disk corruption.
     let regaining = AppendResult::Regaining {
         durable: Index(120),
         received: Index(150),
@@ -40,6 +43,7 @@ fn messages() -> Vec<(&'static str, Body)> {
         commit: Index(198),
         standing: Standing(proof.map(Box::new)),
     };
+    // Evidence of recent leadership, from which a follower bounds the age of its stale reads.
     let proof = Proof {
         heard: AgeToken(u64::MAX),
         before: Span(3_000),

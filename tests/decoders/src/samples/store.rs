@@ -64,10 +64,9 @@ fn import(step: ImportStep) -> Command {
 /// The migration step in which the source stops serving the keys with the prefix `a`.
 fn seal() -> Command {
     let parts = vec![Keys::prefix(b"a")];
-    let whole = false;
     let step = MigrationStep::Seal {
         parts,
-        retires_source: whole,
+        retires_source: false,
         source_anchor: b"a"[..].into(),
     };
     Command::Migration { id: 3, step }
@@ -82,6 +81,7 @@ fn expire() -> Command {
     Command::SharedLeases { step, leases }
 }
 
+/// A store whose lease log, which tracks leases that several groups share, has two expiries.
 fn with_lease_log() -> Store {
     let mut store = sealed();
     store.apply(store.applied() + 1, 0, &Request::from(expire()).encode());
@@ -90,7 +90,7 @@ fn with_lease_log() -> Store {
 
 /// A store that has kept the history of its other keys through an aborted migration.
 fn migrated() -> Store {
-    let mut store = versions(Store::new());
+    let mut store = fill_with_history(Store::new());
     let step = MigrationStep::Activate { revision: 20 };
     let abort = Command::Migration { id: 3, step };
     for command in [seal(), abort, Command::put("a", "4")] {
@@ -102,13 +102,13 @@ fn migrated() -> Store {
 
 /// A store that is the source of a migration in progress.
 fn sealed() -> Store {
-    let mut store = versions(Store::new());
+    let mut store = fill_with_history(Store::new());
     store.apply(store.applied() + 1, 0, &Request::from(seal()).encode());
     store
 }
 
 fn import_chunk() -> ImportStep {
-    let store = versions(Store::new());
+    let store = fill_with_history(Store::new());
     ImportStep::Add {
         leases: store.leases().collect(),
         items: store.range(b"", None, 9).items,
@@ -189,7 +189,7 @@ pub fn stores() -> Samples {
             &request.encode(),
         );
     }
-    let keys = versions(Store::new()).keys() as u64;
+    let keys = fill_with_history(Store::new()).keys() as u64;
     let finish = ImportStep::Finish { keys, revision: 99 };
     vec![
         (
@@ -205,13 +205,13 @@ pub fn stores() -> Samples {
         ("migrated", migrated().encode()),
         ("empty", empty),
         ("full", store.encode()),
-        ("versions", versions(Store::new()).encode()),
-        ("settings", versions(with_settings()).encode()),
+        ("versions", fill_with_history(Store::new()).encode()),
+        ("settings", fill_with_history(with_settings()).encode()),
     ]
 }
 
 /// Fills a store with key versions, a lease and cached transaction results, and compacts it.
-fn versions(mut store: Store) -> Store {
+fn fill_with_history(mut store: Store) -> Store {
     let session = store.applied() + 2;
     let mut leased = Put::new("a", "1");
     leased.lease = Some(5);
@@ -284,7 +284,7 @@ pub fn etcd_snapshots() -> Samples {
 }
 
 fn whole_backup() -> StoreBackup {
-    let mut store = versions(Store::new());
+    let mut store = fill_with_history(Store::new());
     let puts = (0..6)
         .map(|position| Command::put([b'k', position], vec![position; 90 * usize::from(position)]));
     for command in puts.chain([Command::delete("b")]) {
