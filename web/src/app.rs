@@ -100,17 +100,24 @@ pub enum Msg {
     DismissHostNotice,
 }
 
+/// The root component.
 pub struct App {
+    /// The simulator and the live connection, which the frame loop also updates.
     shared: Rc<RefCell<Shared>>,
     callbacks: Callbacks,
+    /// The kind of server that serves the UI.
     host: Host,
     router: Router,
     prefs: Preferences,
+    /// Snapshots of the displayed cluster, for rendering.
     feed: Feed,
+    /// The state of the stage, which is the main drawing of nodes and messages.
     stage: StageState,
     panels: Panels,
+    /// The state of the live cluster's tabs.
     console: ConsoleState,
     replays: Replays,
+    /// Guards a real cluster against accidental changes.
     lock: Lock,
     overlays: Overlays,
 }
@@ -140,13 +147,15 @@ impl Component for App {
             lock: Lock::default(),
             overlays: Overlays::default(),
         };
-        app.overlays.host_notice = !host.has_live() && host != Host::Site;
+        // Without a cluster, `cargo xtask play` is still building one or has failed. Say which.
+        app.overlays.host_notice = !host.has_live() && host != Host::StaticSite;
         app.subscribe(ctx);
         app.open_url_state(ctx, UrlState::read(), url_state::was_playing());
         app
     }
 
     fn update(&mut self, ctx: &Context<Self>, msg: Msg) -> bool {
+        // Almost any message may change the state that the URL encodes.
         self.router.is_url_stale |= !matches!(msg, Msg::SyncUrl | Msg::LiveStatusChanged);
         match msg {
             Msg::Act(action) => self.perform(ctx, action),
@@ -175,7 +184,7 @@ impl Component for App {
             }
             Msg::SyncUrl => return self.sync_url(ctx),
             Msg::UrlChanged => self.open_url_state(ctx, UrlState::read(), url_state::was_playing()),
-            Msg::File(result) => self.open(ctx, result),
+            Msg::File(result) => self.open_file(ctx, result),
             Msg::Replay(request, at_end, replay) => self.on_replay(ctx, request, at_end, replay),
             Msg::Host(host) => {
                 self.host = host;
@@ -192,7 +201,7 @@ impl Component for App {
     }
 
     fn rendered(&mut self, _: &Context<Self>, _: bool) {
-        self.router.mark_document();
+        self.router.sync_document();
         self.panels.rendered();
     }
 }
@@ -214,10 +223,12 @@ impl App {
         .forget();
     }
 
+    /// What the displayed cluster supports.
     fn caps(&self) -> Capabilities {
         self.shared.borrow().cluster().capabilities()
     }
 
+    /// The faults that the user can inject.
     fn faults(&self) -> FaultSupport {
         let shared = self.shared.borrow();
         match &shared.live {
@@ -227,6 +238,7 @@ impl App {
         }
     }
 
+    /// Whether a live cluster is shown at an earlier time, and so is read-only.
     fn is_past(&self) -> bool {
         self.shared.borrow().cluster().is_past()
     }
@@ -239,6 +251,7 @@ impl App {
         self.shared.borrow().playback().is_running()
     }
 
+    /// Updates the cached views from the displayed cluster.
     fn refresh(&mut self) {
         self.refresh_ranges();
         self.refresh_console();

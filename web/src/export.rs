@@ -11,7 +11,7 @@ pub use logs::Colors;
 pub use menu::buttons;
 
 use crate::stage::display::DisplayOptions;
-use crate::text::t;
+use crate::text::{UserError, t};
 use raftwerk_wire::view::{ClusterView, EventView};
 
 /// The maximum number of exported events. The newest are kept.
@@ -45,8 +45,9 @@ pub fn save_image(
     view: &ClusterView,
     display: &DisplayOptions,
     caption: &str,
-) -> Result<(), String> {
-    let captured = image::capture(view, display, caption).ok_or(t!("export.no-picture"))?;
+) -> Result<(), UserError> {
+    let captured = image::capture(view, display, caption)
+        .ok_or_else(|| UserError::new(t!("export.no-picture")))?;
     match export {
         Export::Png => save::png("raftwerk.png", captured),
         _ => save::text("raftwerk.svg", "image/svg+xml", &captured.svg),
@@ -57,9 +58,9 @@ pub fn save_image(
 ///
 /// # Errors
 /// There are no events, or the browser blocked the download.
-pub fn save_events(export: Export, trace: &[EventView]) -> Result<(), String> {
+pub fn save_events(export: Export, trace: &[EventView]) -> Result<(), UserError> {
     if trace.is_empty() {
-        return Err(t!("export.no-events").to_string());
+        return Err(UserError::new(t!("export.no-events")));
     }
     match export {
         Export::Json => save::text("raftwerk.json", "application/json", &events::json(trace)),

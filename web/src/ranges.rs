@@ -72,7 +72,9 @@ pub struct Scene {
     view: Rc<RangesView>,
     /// Each node's ID and condition. The condition is only known in a simulation.
     nodes: Vec<(u64, NodeCondition)>,
+    /// The nodes that are partitioned from the rest.
     cut_off: Vec<u64>,
+    /// The writes that are being animated.
     writes: Vec<Write>,
     /// Milliseconds between animation steps, or 0 while paused.
     tick_ms: u32,
@@ -157,7 +159,7 @@ impl ReplicaRole {
     }
 }
 
-/// A range, or `main`.
+/// The Raft group that owns a key: a range, or `None` for the main group, which holds all other keys.
 type Owner<'a> = Option<&'a KeyRange>;
 
 fn owner_name(owner: Owner<'_>) -> &str {
@@ -210,6 +212,7 @@ impl Scene {
             Some(range) => {
                 let replica = range.replica_on(node)?;
                 let report = self.view.report(range.group);
+                // A replica that is arriving on a node is a learner until its group reports it as a voter.
                 let is_voter = report.is_some_and(|report| report.voters.contains(&replica.id));
                 (is_voter || !replica.arriving, replica.leaving)
             }
@@ -233,6 +236,7 @@ impl Scene {
     /// Whether a node is running and reachable, even if it has not joined yet.
     fn is_reachable(&self, node: u64) -> bool {
         let is_running = |(id, condition): &(u64, NodeCondition)| match condition {
+            // A live cluster reports only each node's health, not its condition.
             NodeCondition::Unknown => *id == node && self.view.health(node).is_alive(),
             condition => *id == node && *condition == NodeCondition::Up,
         };

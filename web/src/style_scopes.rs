@@ -50,6 +50,8 @@ fn requires_root(selector: &str, roots: &[&str]) -> bool {
                     .skip(1)
                     .any(|rest| !rest.starts_with(continues))
             };
+            // A selector is scoped if it names a root, or if every alternative in its `:is()` or
+            // `:where()` does.
             roots.iter().any(is_named)
                 || !outer.ends_with(":not")
                     && !inner.is_empty()

@@ -9,6 +9,31 @@ use std::sync::LazyLock;
 const FILES: &[&str] = include!(concat!(env!("OUT_DIR"), "/text.rs"));
 const STORAGE_KEY: &str = "raftwerk-language";
 
+/// An error whose only use is to be shown to the user. The message is ready to display, and is
+/// already translated if the catalog has it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UserError(String);
+
+impl UserError {
+    pub fn new(message: impl Into<String>) -> UserError {
+        UserError(message.into())
+    }
+}
+
+impl std::fmt::Display for UserError {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for UserError {}
+
+impl From<UserError> for String {
+    fn from(err: UserError) -> String {
+        err.0
+    }
+}
+
 thread_local! {
     static CHOSEN_LANGUAGE: RefCell<String> = RefCell::default();
 }

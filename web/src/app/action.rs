@@ -50,10 +50,10 @@ pub enum Mode {
     Live,
 }
 
-/// A page of Live.
+/// A tab of the live cluster's console.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LivePage {
-    /// The stage, the logs and the feed.
+    /// The node diagram, the logs and the narration.
     Cluster,
     /// Keys and values.
     Data,
@@ -239,7 +239,7 @@ pub enum Action {
     /// Copies a link to the current view to the clipboard.
     CopyLink,
     /// Attaches a note to the current event. An empty string removes the note.
-    Remark(String),
+    Annotate(String),
     /// Saves the run as a file.
     SaveRun,
     /// Shows a short notification.
@@ -249,7 +249,7 @@ pub enum Action {
 }
 
 impl Action {
-    /// Whether it needs the lock to be open on a real cluster.
+    /// Whether the action modifies the cluster. On a real one, the user must unlock such actions.
     #[must_use]
     pub fn changes_cluster(&self) -> bool {
         match self {

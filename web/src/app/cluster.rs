@@ -120,6 +120,18 @@ impl Capabilities {
         ..Capabilities::LIVE
     };
 
+    /// Whether the cluster runs in the simulator.
+    #[must_use]
+    pub fn is_simulated(self) -> bool {
+        self.replay
+    }
+
+    /// Whether the state was reported by real nodes, now or in a recording.
+    #[must_use]
+    pub fn is_live(self) -> bool {
+        self.reported
+    }
+
     /// Formats a time: relative to `now` for reports, and from the start of the run otherwise.
     #[must_use]
     pub fn timestamp(self, now: u64, time: u64) -> String {

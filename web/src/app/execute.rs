@@ -8,7 +8,7 @@ use crate::app::page::Page;
 use crate::live::SeekOutcome;
 use crate::playground::driver::Undo;
 use crate::ranges::replicas;
-use crate::text::{self, t};
+use crate::text::{self, UserError, t};
 use raftwerk_sim::{Action as SimAction, Setup};
 use std::rc::Rc;
 use yew::prelude::*;
@@ -20,8 +20,9 @@ impl App {
     /// Carries out an action that has passed the lock in [`App::perform`].
     pub(super) fn execute(&mut self, ctx: &Context<Self>, action: Action) {
         match action {
+            // The sharded cluster handles its own actions.
             _ if self.act_on_ranges(ctx, &action) => {}
-            Action::Mode(mode) => self.visit_source(ctx, mode),
+            Action::Mode(mode) => self.visit_mode(ctx, mode),
             Action::OpenPage(page) => self.visit(ctx, page),
             Action::Language(code) => {
                 text::choose(code);
@@ -64,12 +65,13 @@ impl App {
             }
             Action::SetRules(switches) => {
                 let setup = self.shared.borrow().driver.setup_with(switches);
+                // The rules cannot change during a run, so restart with the same seed.
                 self.start_run(ctx, setup);
                 self.shared.borrow_mut().driver.skip_first_election();
                 self.after_seek();
             }
             Action::Unlock(true) => self.lock.unlocked = true,
-            Action::Unlock(false) => self.lock.engage(),
+            Action::Unlock(false) => self.lock.relock(),
             Action::Confirm => self.confirm(ctx),
             Action::StartLoad => crate::live::console::failover_test::start_load(),
             Action::Replay(action) => self.control_replay(ctx, action),
@@ -94,20 +96,20 @@ impl App {
                 self.overlays.help = on;
             }
             Action::PickPartitionSide(nodes) => {
-                self.stage.picked = nodes.filter(|_| self.faults() != FaultSupport::None)
+                self.stage.partition_side = nodes.filter(|_| self.faults() != FaultSupport::None)
             }
             Action::Escape => self.escape(),
             Action::Share(open) => self.share(open),
             Action::CopyLink => self.copy_link(),
-            Action::Remark(text) => {
-                let result = self.shared.borrow_mut().driver.remark(&text);
+            Action::Annotate(text) => {
+                let result = self.shared.borrow_mut().driver.annotate(&text);
                 if let Err(err) = result {
-                    self.show_toast(ctx, err, None);
+                    self.show_toast(ctx, err.to_string(), None);
                 }
             }
             Action::SaveRun => {
                 if let Err(err) = self.save() {
-                    self.show_toast(ctx, err, None);
+                    self.show_toast(ctx, err.to_string(), None);
                 }
             }
             Action::Toast(text) => self.show_toast(ctx, text, None),
@@ -118,7 +120,7 @@ impl App {
     /// Performs a playback action.
     fn navigate_history(&mut self, ctx: &Context<Self>, action: Action) {
         if let Action::SeekTime(time) = action
-            && self.caps().replay
+            && self.caps().is_simulated()
         {
             // Replaying is expensive, so scrubbing seeks once per frame.
             self.shared.borrow_mut().pending_seek = Some(time);
@@ -128,7 +130,7 @@ impl App {
         let outcome = self.shared.borrow_mut().cluster_mut().navigate(&action);
         match outcome {
             SeekOutcome::Failed(err) => self.show_toast(ctx, err.to_string(), None),
-            // A message about the past no longer applies.
+            // Back in the present, a toast such as "the past is read-only" no longer applies.
             SeekOutcome::Moved if was_past && !self.is_past() => self.overlays.toast = None,
             SeekOutcome::Moved => {}
             SeekOutcome::NotHandled => return,
@@ -136,11 +138,13 @@ impl App {
         self.after_seek();
     }
 
+    /// Selects an object and opens the panel that describes it.
     pub(super) fn select(&mut self, selection: Selection) {
         self.stage.selection = selection;
         self.overlays.close_popovers();
         self.sync_selected_message();
-        // Nodes, links and messages have a menu on the stage.
+        // Nodes, links and messages open a context menu, so they need no panel, except in the live
+        // console.
         match selection {
             Selection::Nothing => {}
             Selection::Client(_) => self.open_tab(Tab::Clients),
@@ -150,14 +154,16 @@ impl App {
         }
     }
 
-    /// Refreshes the stage's view, which includes the fields of the selected message only.
+    /// Tells the simulator which message is selected. To save work, its view includes the fields of
+    /// that message only, so the cached view must be rebuilt.
     fn sync_selected_message(&mut self) {
         let message = match self.stage.selection {
             Selection::Message(id) => Some(id),
             _ => None,
         };
         self.shared.borrow_mut().driver.select_message(message);
-        if self.caps().replay && !self.router.ranges {
+        let shows_single_group = self.caps().is_simulated() && !self.router.shows_ranges;
+        if shows_single_group {
             self.feed.view = replicas::current_replicas().view(self.shared.borrow().driver.view());
         }
     }
@@ -167,28 +173,28 @@ impl App {
         match command {
             LessonCommand::Start(_) => {
                 self.before_run_change(ctx);
-                // A user who moved a lesson to the workbench stays there for the next lesson.
-                let keeps_workbench =
-                    self.router.page == Page::Workspace && !self.router.ranges && self.has_lesson();
-                self.show_page(
-                    ctx,
-                    if keeps_workbench {
-                        Page::Workspace
-                    } else {
-                        Page::Guided
-                    },
-                );
+                // Lessons normally open on the simplified `Guided` page. A user who has switched a
+                // lesson to the full workspace stays there for the next one.
+                let stays_in_workspace = self.router.page == Page::Workspace
+                    && !self.router.shows_ranges
+                    && self.has_lesson();
+                let page = if stays_in_workspace {
+                    Page::Workspace
+                } else {
+                    Page::Guided
+                };
+                self.show_page(ctx, page);
                 self.stage.selection = Selection::Nothing;
                 self.overlays.toast = None;
                 self.stage.layout = Rc::default();
             }
             LessonCommand::Leave if self.router.page == Page::Guided => {
-                let index = if self.in_challenge() {
+                let list_page = if self.in_challenge() {
                     Page::Challenges
                 } else {
                     Page::Lessons
                 };
-                return self.visit(ctx, index);
+                return self.visit(ctx, list_page);
             }
             _ => {}
         }
@@ -199,35 +205,42 @@ impl App {
             .handle_lesson_command(&command);
         self.stage.names = Rc::new(self.shared.borrow().driver.names());
         if let Err(err) = outcome {
-            self.show_toast(ctx, err, None);
+            self.show_toast(ctx, err.to_string(), None);
         }
         self.after_seek();
     }
 
+    /// Injects a fault or sends a client request. A live cluster may then replay it in slow motion.
     fn intervene(&mut self, ctx: &Context<Self>, action: &SimAction) {
         let outcome = self.shared.borrow_mut().cluster_mut().intervene(action);
         if outcome.is_ok() {
             self.replay_automatically(ctx, action);
         }
-        self.report(ctx, outcome);
+        self.show_outcome(ctx, outcome.map_err(UserError::new));
     }
 
-    /// Shows the outcome of an action: an error, or the branch that it started.
-    pub(super) fn report(&mut self, ctx: &Context<Self>, outcome: Result<Option<Undo>, String>) {
+    /// Shows an action's error in a toast. An action in the past starts a new branch of the
+    /// simulation's history, so it gets a toast with an Undo button.
+    pub(super) fn show_outcome(
+        &mut self,
+        ctx: &Context<Self>,
+        outcome: Result<Option<Undo>, UserError>,
+    ) {
         match outcome {
             // The lesson text already reports the branch and has a button to return.
-            Ok(Some(_)) if self.is_large() && self.has_lesson() => {}
+            Ok(Some(_)) if self.has_large_caption() && self.has_lesson() => {}
             Ok(Some(undo)) => {
                 let from = undo.time as f64 / 1e6;
                 let text = t!("app.branched", from = format!("{from:.3}"));
                 self.show_toast(ctx, text, Some(undo));
             }
             Ok(None) => {}
-            Err(err) => self.show_toast(ctx, err, None),
+            Err(err) => self.show_toast(ctx, err.to_string(), None),
         }
         self.after_seek();
     }
 
+    /// Replaces the simulation with a new run, and clears the UI state that referred to the old one.
     pub(super) fn start_run(&mut self, ctx: &Context<Self>, setup: Setup) {
         self.before_run_change(ctx);
         // The settings stay open, so that several can be changed.
@@ -235,7 +248,7 @@ impl App {
             self.show_page(ctx, Page::Workspace);
         }
         self.stage.names = Rc::default();
-        self.stage.picked = None;
+        self.stage.partition_side = None;
         self.shared.borrow_mut().driver.restart(setup);
         self.stage.selection = Selection::Nothing;
         self.overlays.toast = None;
@@ -248,8 +261,8 @@ impl App {
             self.overlays.help = false;
         } else if !self.lock.pending.is_empty() {
             self.lock.pending.clear();
-        } else if self.stage.picked.is_some() {
-            self.stage.picked = None;
+        } else if self.stage.partition_side.is_some() {
+            self.stage.partition_side = None;
         } else if self.router.display_mode == DisplayMode::Presentation {
             self.router.display_mode = DisplayMode::Normal;
             self.overlays.blank = false;
@@ -270,7 +283,7 @@ impl App {
         self.feed.invalidate();
         {
             let mut shared = self.shared.borrow_mut();
-            shared.shows_ranges = self.router.ranges;
+            shared.shows_ranges = self.router.shows_ranges;
             shared.request_redraw();
             let now = shared.now();
             shared.layer.0.borrow_mut().set_now(now);

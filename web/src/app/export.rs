@@ -3,21 +3,22 @@
 use super::App;
 use crate::app::display_mode;
 use crate::export::{self, Export, MAX_EVENTS};
-use crate::text::t;
+use crate::text::{UserError, t};
 use yew::prelude::*;
 
 impl App {
     /// Runs an export. Failures and the embed code's confirmation appear as a toast.
     pub(super) fn export(&mut self, ctx: &Context<Self>, format: Export) {
         let outcome = match format {
-            Export::Svg | Export::Png if self.router.ranges => export::save_image(
+            // The Ranges view has no single Raft log, so its image has no logs and it has no trace.
+            Export::Svg | Export::Png if self.router.shows_ranges => export::save_image(
                 format,
                 &Default::default(),
                 &self.display_options(),
                 &self.caption(),
             ),
-            Export::Text | Export::Json | Export::ShiViz if self.router.ranges => {
-                Err(t!("app.events-need-range").to_string())
+            Export::Text | Export::Json | Export::ShiViz if self.router.shows_ranges => {
+                Err(UserError::new(t!("app.events-need-range")))
             }
             Export::Svg | Export::Png => export::save_image(
                 format,
@@ -36,30 +37,32 @@ impl App {
             }
             Export::Print => match web_sys::window().map(|window| window.print()) {
                 Some(Ok(())) => Ok(()),
-                _ => Err(t!("app.print-failed").to_string()),
+                _ => Err(UserError::new(t!("app.print-failed"))),
             },
             Export::Embed => {
-                // `Err` carries the confirmation here, so that it is shown as a toast below.
+                // This export downloads nothing, so confirm it in a toast.
                 let lesson = self.lesson_view().map(|lesson| lesson.id);
-                Err(display_mode::copy_embed_code(lesson.as_deref()))
+                let confirmation = display_mode::copy_embed_code(lesson.as_deref());
+                self.show_toast(ctx, confirmation, None);
+                Ok(())
             }
         };
-        if let Err(text) = outcome {
-            self.show_toast(ctx, text, None);
+        if let Err(err) = outcome {
+            self.show_toast(ctx, err.to_string(), None);
         }
     }
 
-    /// The caption of an exported image: the remark at the current event, else the lesson's
+    /// The caption of an exported image: the user's note on the current event, else the lesson's
     /// caption, else the latest event.
     fn caption(&self) -> String {
         if let Some(newest) = self.latest_range_event() {
             return self.lesson_view().map_or(newest, |lesson| lesson.text);
         }
         let driver = &self.shared.borrow().driver;
-        let remark = driver.history().remark_here().map(str::to_string);
-        let caption = remark.or_else(|| driver.lesson().map(|lesson| lesson.text));
+        let annotation = driver.history().remark_here().map(str::to_string);
+        let caption = annotation.or_else(|| driver.lesson().map(|lesson| lesson.text));
         caption
-            .filter(|_| self.caps().replay)
+            .filter(|_| self.caps().is_simulated())
             .or_else(|| self.latest_narration().map(|(text, _)| text))
             .unwrap_or_default()
     }

@@ -34,9 +34,10 @@ pub struct Snapshot {
     pub faults: Rc<Vec<Landmark>>,
 }
 
+/// The cached data that components render. Each part is refreshed at its own interval.
 #[derive(Default)]
 pub struct Feed {
-    /// The stage's view as of the last event.
+    /// The node diagram's view as of the last event. It omits the logs, so it is cheap to build.
     pub view: Rc<ClusterView>,
     /// The latest complete snapshot.
     pub snapshot: Snapshot,
@@ -46,12 +47,14 @@ pub struct Feed {
     /// The phases of the replay that is shown.
     pub periods: Option<Rc<Vec<timeline::Period>>>,
     pub live_timeline: Rc<LiveTimeline>,
+    /// The simulation's state hash, in hexadecimal.
     pub branches: Rc<Vec<BranchInfo>>,
     pub hash: AttrValue,
     /// The numbers of the current and the last event.
     pub position: (u64, u64),
     /// The text for screen readers.
     pub announce: AttrValue,
+    /// When each part was last updated, in milliseconds since page load.
     snapshot_at: f64,
     timeline_at: f64,
     announced_at: f64,
@@ -71,7 +74,9 @@ impl Feed {
         let now = real_now();
         self.view = replicas.view(cluster.stage_view());
         let roles_changed = !same_roles(&self.view, &self.snapshot.view);
-        let interval = match cluster.capabilities().reported {
+        let is_live = cluster.capabilities().is_live();
+        // The minimum time between snapshots. A paused view and a slow-motion replay are never stale.
+        let interval = match is_live {
             _ if !cluster.is_running() || shared.replay.is_some() => 0.0,
             true if roles_changed => 0.0,
             true => REPORT_INTERVAL,
@@ -81,10 +86,10 @@ impl Feed {
             false => SNAPSHOT_INTERVAL,
         };
         if now - self.snapshot_at >= interval {
-            let is_due =
+            let is_timeline_due =
                 interval == 0.0 || roles_changed || now - self.timeline_at >= TIMELINE_INTERVAL;
             self.snapshot(shared, now);
-            self.update_timeline(shared, now, is_due);
+            self.update_timeline(shared, now, is_timeline_due);
         }
         // The snapshot must catch up even if no further event arrives.
         let is_stale = shared
@@ -147,6 +152,7 @@ impl Feed {
         };
         let mut actions = self.snapshot.faults.to_vec();
         let mut writes = Vec::new();
+        // Only the simulator also knows the client requests and the overwritten writes.
         if let Some(driver) = shared.simulation() {
             self.position = driver.status().position;
             self.hash = debug_api::hex(driver.hash()).into();
@@ -162,6 +168,7 @@ impl Feed {
             is_notable: &|event| cluster.is_notable(event),
             position_at: &|time| Cluster::position_at(cluster, time),
         });
+        // Announce the newest sentence to screen readers, at a limited rate.
         if let Some(newest) = lines
             .first()
             .filter(|line| line.text != self.announce.as_str())
@@ -184,11 +191,13 @@ fn hide_scripted_messages(shared: &Shared, actions: &mut Vec<Landmark>) {
     }
 }
 
+/// Whether two views have the same node conditions, roles and cut links.
 fn same_roles(left: &ClusterView, right: &ClusterView) -> bool {
     let role = |card: &NodeCard| (card.condition, card.view.as_ref().map(|node| node.role));
     left.cuts == right.cuts && left.nodes.iter().map(role).eq(right.nodes.iter().map(role))
 }
 
+/// Whether two views have the same terms, log ends, commit indexes and waiting clients.
 fn same_progress(left: &ClusterView, right: &ClusterView) -> bool {
     let log = |card: &NodeCard| {
         card.view

@@ -4,7 +4,7 @@ use crate::live::http::send;
 use crate::live::recorded::{self, MAX_RECORDING_BYTES};
 use crate::live::requests::Request;
 use crate::ranges::Link;
-use crate::text::t;
+use crate::text::{UserError, t};
 use js_sys::Uint8Array;
 use raftwerk_sim::{Recording, too_large_message};
 use raftwerk_wire::recording::ClusterRecording;
@@ -24,20 +24,20 @@ pub enum OpenedFile {
     LiveHistory(Box<ClusterRecording>),
 }
 
-/// The result of opening a file. The error is a message for the user.
-pub type OpenResult = Result<OpenedFile, String>;
+/// The result of opening a file.
+pub type OpenResult = Result<OpenedFile, UserError>;
 
 /// Reads a file.
 pub fn open(file: &File, done: Callback<OpenResult>) {
     let size = file.size() as usize;
     if size > MAX_RECORDING_BYTES {
-        return done.emit(Err(too_large_message(size)));
+        return done.emit(Err(UserError::new(too_large_message(size))));
     }
     let bytes = JsFuture::from(file.array_buffer());
     wasm_bindgen_futures::spawn_local(async move {
         done.emit(match bytes.await {
             Ok(bytes) => parse(&Uint8Array::new(&bytes).to_vec()),
-            Err(_) => Err(t!("app.unreadable-file").to_string()),
+            Err(_) => Err(UserError::new(t!("app.unreadable-file"))),
         });
     });
 }
@@ -78,18 +78,22 @@ pub fn fetch(path: &'static str, done: Callback<OpenResult>) {
         };
         done.emit(match send(&request).await {
             Ok(reply) if reply.status == 200 => parse(reply.body.as_bytes()),
-            _ => Err(t!("app.no-recording").to_string()),
+            _ => Err(UserError::new(t!("app.no-recording"))),
         });
     });
 }
 
+/// Detects the file's type from its contents, and parses it.
 fn parse(bytes: &[u8]) -> OpenResult {
     if let Some(recording) = recorded::read(bytes) {
-        recording.map(OpenedFile::LiveHistory)
+        recording
+            .map(OpenedFile::LiveHistory)
+            .map_err(UserError::new)
     } else if let Some(link) = Link::from_file(bytes) {
         Ok(OpenedFile::Ranges(Box::new(link?)))
     } else {
-        Ok(OpenedFile::Run(Box::new(Recording::from_file(bytes)?)))
+        let recording = Recording::from_file(bytes).map_err(UserError::new)?;
+        Ok(OpenedFile::Run(Box::new(recording)))
     }
 }
 
@@ -98,6 +102,8 @@ mod tests {
     use super::*;
     use crate::playground::driver::Driver;
 
+    /// A saved run of the sharded cluster, at tick 4 of 9. `deeds` is the stored name for its actions,
+    /// and `j` adds a fourth node.
     const RANGES: &str = r#"{"version": 2, "ranges": {
         "setup": {"lesson": "scaling", "guided": true},
         "branches": [{"from": null, "end": 9, "deeds": [{"event": 1, "at": 25000, "what": "j"}]}],
@@ -120,20 +126,23 @@ mod tests {
 
         let encoded = link.to_token().unwrap();
         let (start, rest) = encoded.split_at(9);
+        // The saved file, JSON in a Markdown fence, and a link that a mail client has wrapped. Each
+        // must also open as UTF-16 with a byte order mark.
         for text in [
             link.to_file(),
             format!("```json\n{RANGES}\n```"),
             format!("<http://localhost/?ranges#ranges={start}\r\n{rest}>"),
         ] {
             assert_eq!(ranges(text.as_bytes()), link);
-            let marked = format!("\u{feff}{text}");
-            let utf16 = Vec::from_iter(marked.encode_utf16().flat_map(u16::to_le_bytes));
+            let with_bom = format!("\u{feff}{text}");
+            let utf16 = Vec::from_iter(with_bom.encode_utf16().flat_map(u16::to_le_bytes));
             assert_eq!(ranges(&utf16), link);
         }
     }
 
     #[test]
     fn an_invalid_ranges_file_is_rejected_with_the_reason() {
+        // Each case replaces `old` with `new` in the valid file.
         for (old, new, reason) in [
             (": 2,", ": 3,", "cannot play"),
             ("scaling", "other", "unknown lesson"),
@@ -144,15 +153,16 @@ mod tests {
             ("}}", "", "line 4"),
         ] {
             let error = parse(RANGES.replace(old, new).as_bytes()).err().unwrap();
-            assert!(error.contains(reason), "{old}: {error}");
+            assert!(error.to_string().contains(reason), "{old}: {error}");
         }
     }
 
     #[test]
-    fn a_ranges_link_in_a_remark_does_not_change_the_file_type() {
+    fn a_ranges_link_in_an_annotation_does_not_change_the_file_type() {
         let mut run = Recording::new(crate::app::url_state::default_setup());
         let text = r#"{"ranges": 1} /#ranges=2"#.to_string();
-        run.branches[0].remarks = vec![raftwerk_sim::Remark { event: 0, text }];
+        let annotation = raftwerk_sim::Remark { event: 0, text };
+        run.branches[0].remarks = vec![annotation];
         assert!(
             matches!(parse(run.to_file().as_bytes()), Ok(OpenedFile::Run(read)) if *read == run)
         );

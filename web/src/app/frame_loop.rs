@@ -104,7 +104,7 @@ pub struct Shared {
     pub remote: Remote,
     /// Whether the Ranges view is open.
     pub shows_ranges: bool,
-    /// The stage's animation layer.
+    /// Moves the messages and timers in the node diagram between Yew renders.
     pub layer: SharedLayer,
     /// The space-time diagram.
     pub diagram: Diagram,
@@ -180,12 +180,13 @@ impl Shared {
         }
     }
 
-    /// The simulator, if it is on screen.
+    /// The simulator, unless a live cluster is shown.
     pub fn simulation(&self) -> Option<&dyn Playback> {
         self.live.is_none().then(|| self.playback())
     }
 
-    /// The simulation that the playback controls apply to. The other one keeps its position.
+    /// The simulation that the playback controls apply to: the sharded cluster in the Ranges view,
+    /// and otherwise the single Raft group.
     pub fn playback(&self) -> &dyn Playback {
         if self.shows_ranges && self.live.is_none() {
             self.sharded()
@@ -236,14 +237,16 @@ impl Shared {
         self.layer
             .0
             .borrow_mut()
-            .set_live(self.cluster().capabilities().reported);
-        // The stage of a live range also needs the map, to find the nodes of its replicas.
+            .set_live(self.cluster().capabilities().is_live());
+        // Poll the server's range map while the Ranges view or a single range is shown. A range
+        // needs the map to translate its replica IDs to nodes.
         if let Some(live) = &self.live
             && (self.shows_ranges || live.range().is_some())
             && self.remote.frame(live)
         {
             return true;
         }
+        // Apply the latest position to which the user has dragged the timeline.
         if let Some(time) = self.pending_seek.take() {
             self.cluster_mut().navigate(&Action::SeekTime(time));
             return true;
@@ -263,12 +266,15 @@ impl Shared {
     /// Updates the animated elements, unless time has not moved or drawing is throttled.
     pub fn draw(&mut self) {
         let now = self.now();
-        let is_busy = self
+        // After a late frame, draw a live cluster less often.
+        let had_late_frame = self
             .last_frame
             .is_some_and(|last| last - self.last_late_frame < THROTTLE_DURATION_MS);
-        let is_soon =
+        let was_just_drawn =
             (self.drawn_time..self.drawn_time + THROTTLED_FRAME_MS * 1_000.0).contains(&now);
-        if now == self.drawn_time || self.cluster().capabilities().reported && is_busy && is_soon {
+        let is_throttled =
+            self.cluster().capabilities().is_live() && had_late_frame && was_just_drawn;
+        if now == self.drawn_time || is_throttled {
             return;
         }
         self.drawn_time = now;
@@ -276,6 +282,7 @@ impl Shared {
         self.draw_indicators(now);
     }
 
+    /// Updates the clock, the timeline's playhead and the fast-forward indicator in the DOM.
     fn draw_indicators(&mut self, now: f64) {
         use std::fmt::Write;
         self.clock_text.clear();
@@ -315,6 +322,7 @@ impl Shared {
 
 /// Starts the loop, which runs until the page closes.
 pub fn start(shared: Rc<RefCell<Shared>>, on_change: Callback<()>) {
+    // The callback requests the next frame with itself, so it lives in a shared slot.
     type Slot = Rc<RefCell<Option<Closure<dyn FnMut(f64)>>>>;
     let slot: Slot = Rc::default();
     let next_frame = slot.clone();
@@ -335,6 +343,7 @@ pub fn start(shared: Rc<RefCell<Shared>>, on_change: Callback<()>) {
     }
 }
 
+/// Advances the cluster by one frame. Renders through Yew only if its state has changed.
 fn run_frame(shared: &Rc<RefCell<Shared>>, on_change: &Callback<()>, timestamp: f64) {
     let start = real_now();
     let changed = {

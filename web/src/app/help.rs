@@ -37,9 +37,11 @@ pub fn Help(props: &HelpProps) -> Html {
         });
     }
     let caps = props.caps;
+    // The Ranges view supports only some shortcuts. A row's first key stands for the whole row.
     let is_available = |row: &ShortcutRow| !props.ranges || row.keys[0].1.is_for_ranges();
-    let key = |row: &ShortcutRow| match row.description(caps).filter(|_| is_available(row)) {
-        Some(_) if props.ranges && caps.replay && row.keys[0].1 == Shortcut::BackTime => {
+    let key_row = |row: &ShortcutRow| match row.description(caps).filter(|_| is_available(row)) {
+        // The sharded simulation steps by a different amount of time.
+        Some(_) if props.ranges && caps.is_simulated() && row.keys[0].1 == Shortcut::BackTime => {
             html! { <><dt>{ row.key_labels() }</dt><dd>{ t!("help.range_step") }</dd></> }
         }
         Some(description) => html! { <><dt>{ row.key_labels() }</dt><dd>{ description }</dd></> },
@@ -48,7 +50,7 @@ pub fn Help(props: &HelpProps) -> Html {
     let section = |(name, rows): &(&'static str, &[ShortcutRow])| {
         html! { <section>
             <h3>{ t!(name) }</h3>
-            <dl class="keys">{ for rows.iter().map(key) }</dl>
+            <dl class="keys">{ for rows.iter().map(key_row) }</dl>
         </section> }
     };
     html! {

@@ -21,7 +21,7 @@ pub enum Host {
     /// A cluster's server, which forbids embedding the UI in other pages.
     Cluster,
     /// A static web server.
-    Site,
+    StaticSite,
     /// `cargo xtask play`, while it builds the server.
     Building,
     /// `cargo xtask play`, after the build failed.
@@ -39,7 +39,7 @@ const NODE_MODE: &str = "live";
 const MODES: [(Host, &str); 7] = [
     (Host::Cluster, "play"),
     (Host::Cluster, NODE_MODE),
-    (Host::Site, "playground"),
+    (Host::StaticSite, "playground"),
     (Host::Building, "building"),
     (Host::Failed, "failed"),
     (Host::Unsupported, "unsupported"),
@@ -98,7 +98,7 @@ impl Host {
     pub fn status_message(self) -> Option<&'static str> {
         Some(match self {
             Host::Unknown => return None,
-            Host::Site => t!("host.none"),
+            Host::StaticSite => t!("host.none"),
             Host::Cluster => t!("host.running"),
             Host::Building => t!("host.building"),
             Host::Failed => t!("host.failed"),
@@ -125,6 +125,7 @@ pub fn watch(changed: Callback<Host>) {
             // The real server accepts connections only when its nodes have started.
             Err(_) => Host::Unknown,
         };
+        // Write a changed status to this page's own tag, which `Host::current` reads.
         let mode = MODES.iter().find(|(candidate, _)| *candidate == host);
         if let Some(((_, mode), tag)) = mode.zip(tag()).filter(|_| host != Host::current()) {
             let _ = tag.set_attribute("content", mode);

@@ -20,13 +20,13 @@ impl App {
             return false;
         }
         let name = dom::name(&event.key(), event.shift_key());
-        // The other keys act on the stage, which is hidden.
-        if (self.console.data || self.console.metrics || !self.router.page.has_run())
+        // On pages that show no cluster diagram, only Escape is a shortcut.
+        if (self.console.shows_data || self.console.shows_metrics || !self.router.page.has_run())
             && name != "Escape"
         {
             return false;
         }
-        if self.router.ranges && !shortcuts::works_on_ranges(&name, self.caps()) {
+        if self.router.shows_ranges && !shortcuts::works_on_ranges(&name, self.caps()) {
             return false;
         }
         if self.on_presenter_key(ctx, &name) {
@@ -37,7 +37,7 @@ impl App {
             return false;
         }
         // While the user is choosing a partition, a digit toggles that node's side.
-        if let (Some(picked), Ok(node)) = (&self.stage.picked, name.parse())
+        if let (Some(picked), Ok(node)) = (&self.stage.partition_side, name.parse())
             && self.members().contains(&node)
         {
             self.perform(ctx, partition::toggle(picked, node));
@@ -64,6 +64,7 @@ impl App {
         if name != "Escape" && (has_dialog || dom::is_typing(event)) {
             return false;
         }
+        // Some keys keep their usual meaning on a button or in a scrollable pane.
         let is_reserved = match name {
             "Space" | "Enter" => dom::targets_button(event),
             "ArrowUp" | "ArrowDown" | "PageUp" | "PageDown" => dom::targets_scrollable_pane(event),
@@ -72,6 +73,7 @@ impl App {
         !is_reserved
     }
 
+    /// Executes the command that a shortcut resolved to.
     fn run_key_command(&mut self, ctx: &Context<Self>, command: KeyCommand) {
         match command {
             KeyCommand::Actions(actions) => {
@@ -90,10 +92,11 @@ impl App {
                 let speed = self.shared.borrow().playback().status().speed + delta;
                 self.perform(ctx, Action::Speed(speed));
             }
-            KeyCommand::Menu => self.stage.menu += 1,
+            KeyCommand::Menu => self.stage.menu_requests += 1,
             KeyCommand::Nudge(right, down) => {
-                // The counter makes the stage notice a repeated nudge in the same direction.
-                self.stage.nudge = (self.stage.nudge.0 + 1, right, down)
+                // The counter lets the node diagram notice a repeated move in the same direction.
+                let (count, ..) = self.stage.nudge;
+                self.stage.nudge = (count + 1, right, down);
             }
             KeyCommand::Arrange => self.stage.move_tool = !self.stage.move_tool,
             // Presentations and embeds have no request form.
@@ -102,7 +105,9 @@ impl App {
             {
                 self.show_toast(ctx, t!("app.requests-elsewhere").to_string(), None);
             }
+            // The Ranges view has its own key field.
             KeyCommand::FocusRequestForm(_) if self.focus_range_key() => {}
+            // A production cluster has no demo clients, so use the key browser instead.
             KeyCommand::FocusRequestForm(_) | KeyCommand::ReadMode
                 if self.faults() == FaultSupport::None =>
             {
@@ -122,17 +127,20 @@ impl App {
                 self.panels.request_focus = Some(("get", "#kv-read"));
             }
             KeyCommand::NextPanel => self.open_tab(self.next_tab()),
-            KeyCommand::Lesson(false) => {
+            KeyCommand::ContinueLesson => {
                 let command = self.lesson_forward_command();
                 self.perform(ctx, Action::Lesson(command));
             }
-            KeyCommand::Lesson(true) => self.execute(ctx, Action::Lesson(LessonCommand::Previous)),
+            KeyCommand::PreviousCaption => {
+                self.execute(ctx, Action::Lesson(LessonCommand::Previous))
+            }
         }
     }
 
     /// The command for the "next" key in a lesson. It matches the lesson's primary button.
     fn lesson_forward_command(&self) -> LessonCommand {
         match self.lesson_view() {
+            // The reader's own actions have left the lesson's script.
             Some(lesson) if !lesson.is_on_branch => LessonCommand::Return,
             Some(lesson) if lesson.status == LessonStatus::Finished => {
                 let next = crate::learn::course::after(&lesson.id)
@@ -141,7 +149,9 @@ impl App {
                     || crate::learn::rules::next(&lesson.id).map(|(.., command)| command);
                 next.or_else(next_rule).unwrap_or(LessonCommand::Continue)
             }
-            Some(lesson) if self.router.ranges && lesson.task.is_some() => LessonCommand::Continue,
+            Some(lesson) if self.router.shows_ranges && lesson.task.is_some() => {
+                LessonCommand::Continue
+            }
             _ if self.playing() => LessonCommand::Skip,
             _ => LessonCommand::Continue,
         }

@@ -19,7 +19,7 @@ use crate::live::replay::{AtEnd, Replay};
 use crate::live::{Live, SeekOutcome};
 use crate::ranges::Link;
 use crate::ranges::replicas::Replicas;
-use crate::text::t;
+use crate::text::{UserError, t};
 use raftwerk_wire::recording::ClusterRecording;
 use std::rc::Rc;
 use yew::prelude::*;
@@ -28,12 +28,13 @@ impl App {
     /// Captures the current view as link state.
     fn current_url_state(&self) -> UrlState {
         let shared = self.shared.borrow();
+        let shows_single_group_run =
+            self.router.page.has_run() && self.caps().is_simulated() && !self.router.shows_ranges;
         let recording = || RunSource::Recorded(Box::new(shared.driver.recording()));
         UrlState {
             page: self.router.page,
             mode: self.mode(),
-            run: (self.router.page.has_run() && self.caps().replay && !self.router.ranges)
-                .then(recording),
+            run: shows_single_group_run.then(recording),
             time: shared.cluster().link_time(),
             layout: (*self.stage.layout).clone(),
             // A link with a selection opens the inspector.
@@ -41,22 +42,24 @@ impl App {
                 (Tab::Feed, _) => Selection::Nothing,
                 (_, selection) => selection,
             },
-            ranges: self.router.ranges.then(|| match shared.live {
+            // A live cluster has no run to encode, so its link only opens the Ranges view.
+            ranges: self.router.shows_ranges.then(|| match shared.live {
                 Some(_) => Link::start(""),
                 None => shared.sharded().link(),
             }),
+            // The range whose Raft group is shown, if it is not the main group.
             group: match &shared.live {
                 Some(live) => live.range(),
                 None => shared
                     .driver
                     .replicas
                     .to_text()
-                    .filter(|_| self.router.page.has_run() && !self.router.ranges),
+                    .filter(|_| self.router.page.has_run() && !self.router.shows_ranges),
             },
-            metrics: self.console.metrics,
+            metrics: self.console.shows_metrics,
             data: self
                 .console
-                .data
+                .shows_data
                 .then(|| self.console.data_location.clone()),
         }
     }
@@ -66,11 +69,14 @@ impl App {
         self.router.is_url_stale && self.router.address_bar.is_due() && self.write_url(ctx)
     }
 
+    /// Writes the current view to the address bar. Returns true if a toast was shown.
     fn write_url(&mut self, ctx: &Context<Self>) -> bool {
         self.router.is_url_stale = false;
-        self.remember();
-        // No link leads to a file, but a static site's Live page is its example replay.
-        if self.is_recorded() && !self.replays.is_site_example || self.router.loading {
+        self.remember_page();
+        // A URL cannot refer to a local file, so leave it unchanged while one is shown. The
+        // exception is the bundled example, which a static site shows in place of a live cluster.
+        let shows_local_file = self.is_recorded() && !self.replays.is_site_example;
+        if shows_local_file || self.router.is_loading_recording {
             return false;
         }
         let (url, fits) = self.current_url_state().to_url(self.router.display_mode);
@@ -100,8 +106,9 @@ impl App {
         state: UrlState,
         playing: Option<bool>,
     ) {
-        self.router.loading = state.run == Some(RunSource::Check);
-        if self.router.loading {
+        // `raftwerk check --open` serves its failed run as a file, which loads in the background.
+        self.router.is_loading_recording = state.run == Some(RunSource::Check);
+        if self.router.is_loading_recording {
             files::fetch("recording.json", self.callbacks.file.clone());
         }
         self.show_page(ctx, state.page);
@@ -113,18 +120,19 @@ impl App {
         }
         self.set_mode(ctx, state.mode);
         // A link to a simulated range also lists the node of each replica.
-        if let Some(text) = state.group.as_ref().filter(|_| self.caps().replay) {
+        if let Some(text) = state.group.as_ref().filter(|_| self.caps().is_simulated()) {
             let driver = &mut self.shared.borrow_mut().driver;
             let count = driver.history().world().setup().nodes;
             driver.replicas = Replicas::parse(text, count).unwrap_or_default();
         }
-        self.observe(ctx, state.group);
-        self.console.data = state
-            .data
-            .map(|location| self.console.data_location = location)
-            .is_some();
-        self.console.metrics = state.metrics && !self.console.data;
-        self.router.ranges = state.ranges.is_some();
+        // Restore the live console's range and tab.
+        self.show_live_range(ctx, state.group);
+        self.console.shows_data = state.data.is_some();
+        if let Some(location) = state.data {
+            self.console.data_location = location;
+        }
+        self.console.shows_metrics = state.metrics && !self.console.shows_data;
+        self.router.shows_ranges = state.ranges.is_some();
         if let Some(link) = &state.ranges {
             warning = warning.or(self.open_ranges(link, playing));
         }
@@ -135,12 +143,12 @@ impl App {
             Some(SeekOutcome::Failed(reason)) => Some(reason.to_string()),
             _ => None,
         };
-        // The toast is sticky because nothing else on the page reports a failed whole-run check.
+        // The toast stays open, because it may be the only report of a violation in the opened run.
         self.overlays.toast = warning.or(seek_error).map(Toast::sticky);
         self.after_seek();
         // A live cluster's nodes may not have reported yet, so its selection is not validated.
         let is_valid_selection =
-            self.caps().reported || url_state::is_known(state.selection, &self.feed.view);
+            self.caps().is_live() || url_state::is_known(state.selection, &self.feed.view);
         if is_valid_selection && state.selection != Selection::Nothing {
             self.panels.tab = Tab::Inspect;
         }
@@ -149,7 +157,7 @@ impl App {
         } else {
             Selection::default()
         });
-        self.remember();
+        self.remember_page();
         self.after_seek();
     }
 
@@ -166,7 +174,7 @@ impl App {
             }
             RunSource::Lesson(id) => {
                 let result = lessons::find(&id).and_then(|file| driver.begin_lesson(file));
-                return result.err();
+                return result.err().map(String::from);
             }
             RunSource::Recorded(recording) => return driver.open(&recording),
             RunSource::Check => driver.play(false),
@@ -180,9 +188,9 @@ impl App {
     }
 
     /// Downloads the simulated run.
-    pub(super) fn save(&self) -> Result<(), String> {
+    pub(super) fn save(&self) -> Result<(), UserError> {
         let shared = self.shared.borrow();
-        let (name, text) = if self.router.ranges {
+        let (name, text) = if self.router.shows_ranges {
             ("ranges".to_string(), shared.sharded().link().to_file())
         } else {
             let run = shared.driver.recording();
@@ -192,11 +200,13 @@ impl App {
     }
 
     /// Shows the run in a file. An invalid file changes nothing.
-    pub(super) fn open(&mut self, ctx: &Context<Self>, result: OpenResult) {
-        self.replays.is_site_example = self.router.loading && self.host == Host::Site;
-        self.router.loading = false;
+    pub(super) fn open_file(&mut self, ctx: &Context<Self>, result: OpenResult) {
+        // A static site fetches the bundled example in place of a live cluster.
+        self.replays.is_site_example =
+            self.router.is_loading_recording && self.host == Host::StaticSite;
+        self.router.is_loading_recording = false;
         let (page, run, ranges) = match result {
-            Err(err) => return self.show_toast(ctx, err, None),
+            Err(err) => return self.show_toast(ctx, err.to_string(), None),
             Ok(OpenedFile::LiveHistory(recording)) => return self.show_recording(ctx, *recording),
             Ok(OpenedFile::Ranges(link)) if link.in_lesson => (Page::Guided, None, Some(*link)),
             Ok(OpenedFile::Ranges(link)) => (Page::Workspace, None, Some(*link)),
@@ -228,6 +238,7 @@ impl App {
 
     /// Shows a recording of a live cluster. This needs no server.
     fn show_recording(&mut self, ctx: &Context<Self>, recording: ClusterRecording) {
+        // A file that was saved from a slow-motion replay opens as that replay.
         let replay = match recording
             .replay
             .map(|_| Replay::new(recording.clone()))
@@ -237,9 +248,9 @@ impl App {
             Err(err) => return self.show_toast(ctx, err.to_string(), None),
         };
         self.show_page(ctx, Page::Workspace);
-        self.router.ranges = false;
+        self.router.shows_ranges = false;
         let on_change = ctx.link().callback(|()| Msg::LiveStatusChanged);
-        self.attach(ctx, Some(Live::open(recording, on_change)));
+        self.set_live_source(ctx, Some(Live::open(recording, on_change)));
         if let Some(replay) = replay {
             self.show_replay(Rc::new(replay), AtEnd::Pause);
         }
@@ -282,11 +293,11 @@ impl App {
         }
         let (link, fits) = self.current_url_state().to_url(DisplayMode::Normal);
         let driver = &self.shared.borrow().driver;
-        let remark = driver.history().remark_here().unwrap_or_default();
+        let annotation = driver.history().remark_here().unwrap_or_default();
         html! {
-            <Share link={fits.then(|| AttrValue::from(link))} remark={remark.to_string()}
+            <Share link={fits.then(|| AttrValue::from(link))} annotation={annotation.to_string()}
                 moment={format!("{:.3} s", driver.playhead() / 1e6)} caps={self.caps()}
-                recorded={self.is_recorded()} ranges={self.router.ranges} has_run={self.router.page.has_run()}
+                recorded={self.is_recorded()} ranges={self.router.shows_ranges} has_run={self.router.page.has_run()}
                 dispatch={self.callbacks.dispatch.clone()} on_file={self.callbacks.file.clone()} />
         }
     }

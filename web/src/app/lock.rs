@@ -9,6 +9,7 @@ use crate::text::t;
 use raftwerk_sim::ranges::Event;
 use yew::prelude::*;
 
+/// Guards a real cluster against accidental changes.
 #[derive(Default)]
 pub struct Lock {
     pub unlocked: bool,
@@ -17,7 +18,8 @@ pub struct Lock {
 }
 
 impl Lock {
-    pub fn engage(&mut self) {
+    /// Locks changes again, discards the unconfirmed ones and stops the test load.
+    pub fn relock(&mut self) {
         *self = Lock::default();
         failover_test::stop_load();
     }
@@ -26,6 +28,7 @@ impl Lock {
 impl App {
     /// Performs an action, or holds it back until the user has unlocked or confirmed it.
     pub fn perform(&mut self, ctx: &Context<Self>, action: Action) {
+        // A change applies to the present, so close any slow-motion replay first.
         if matches!(
             action,
             Action::Intervene(_) | Action::PickPartitionSide(Some(_)) | Action::StartLoad
@@ -39,12 +42,14 @@ impl App {
         } else if let Some(reason) = self.faults().rejects(&action) {
             self.show_toast(ctx, reason.to_string(), None);
         } else if self.lock.unlocked && !matches!(action, Action::ChangeRanges(_)) {
+            // Once unlocked, only changes to ranges still need a confirmation each time.
             self.execute(ctx, action);
         } else {
             self.lock.pending.push(action);
         }
     }
 
+    /// Unlocks changes and performs those that were waiting for confirmation.
     pub(super) fn confirm(&mut self, ctx: &Context<Self>) {
         self.lock.unlocked = true;
         for action in std::mem::take(&mut self.lock.pending) {
@@ -52,6 +57,7 @@ impl App {
         }
     }
 
+    /// The confirmation dialog, if any change is waiting.
     pub(super) fn confirmation(&self) -> Html {
         html! {
             if !self.lock.pending.is_empty() {

@@ -63,11 +63,11 @@ impl App {
                 <div class="veil" onclick={dispatch.reform(|_: MouseEvent| Action::Escape)} />
             }
             if self.overlays.help {
-                <Help caps={self.caps()} ranges={self.router.ranges} character_keys={self.prefs.character_keys} dispatch={dispatch.clone()} />
+                <Help caps={self.caps()} ranges={self.router.shows_ranges} character_keys={self.prefs.character_keys} dispatch={dispatch.clone()} />
             }
             { self.confirmation() }
-            // A full-size lesson announces its own captions.
-            if !(self.is_large() && self.has_lesson()) {
+            // A lesson with a large caption announces it to screen readers itself.
+            if !(self.has_large_caption() && self.has_lesson()) {
                 <p class="visually-hidden" role="status" aria-live="polite">{ &self.feed.announce }</p>
             }
         </> }

@@ -17,7 +17,7 @@ use gloo_timers::callback::Timeout;
 use wasm_bindgen::JsCast;
 use yew::prelude::*;
 
-/// The side card's tabs. Those from [`ADVANCED`] on are in a second row.
+/// The tabs beside the node diagram. Those from [`ADVANCED`] on are in a second row, under "More".
 pub const TABS: &[Tab] = &[
     Tab::Feed,
     Tab::Figure2,
@@ -114,17 +114,17 @@ impl Panels {
 }
 
 impl App {
-    /// Opens a tab because the user asked for it, or for something in it.
+    /// Opens a tab and expands its pane. In the playground, the choice is stored for the next visit.
     pub(super) fn open_tab(&mut self, tab: Tab) {
         panes::reveal(Pane::Right);
         self.panels.tab = tab;
         self.panels.reveal = true;
-        if let Some(storage) = storage().filter(|_| self.caps().replay) {
+        if let Some(storage) = storage().filter(|_| self.caps().is_simulated()) {
             let _ = storage.set_item(STORED_TAB, tab.id());
         }
     }
 
-    /// The side card of a simulated run.
+    /// The tabs and the open panel of a simulated run.
     pub(super) fn side_tabs(&self, ctx: &Context<Self>) -> Html {
         let (basic, advanced) = TABS.split_at(ADVANCED);
         let shown = self.panels.tab;
@@ -171,6 +171,7 @@ impl App {
         html! { <div class="pane" role="tabpanel" tabindex="0" aria-label={tab.name()}>{ self.pane(tab) }</div> }
     }
 
+    /// Renders the contents of a tab.
     pub fn pane(&self, tab: Tab) -> Html {
         let props = self.props();
         match tab {

@@ -21,7 +21,7 @@ impl App {
         let shared = self.shared.borrow();
         match shared.live {
             Some(_) => None,
-            None if self.router.ranges => shared.sharded().lesson_view(),
+            None if self.router.shows_ranges => shared.sharded().lesson_view(),
             None => shared.driver.lesson(),
         }
     }
@@ -33,17 +33,20 @@ impl App {
             Some(live) => shared.remote.scene(live).latest_decision(),
             None => shared.sharded().caption(),
         };
-        self.router.ranges.then(|| newest().unwrap_or_default())
+        self.router
+            .shows_ranges
+            .then(|| newest().unwrap_or_default())
     }
 
-    /// Tells the stage which range is shown, and reports a rejected range change.
+    /// Updates the replica-to-node mapping of the displayed range, and reports a range change that
+    /// the simulated cluster has rejected.
     pub(super) fn refresh_ranges(&mut self) {
         let mut shared = self.shared.borrow_mut();
         replicas::show(&match &shared.live {
             Some(live) => shared.remote.replicas(live.range()),
             None => shared.playback().replicas(),
         });
-        if self.router.ranges
+        if self.router.shows_ranges
             && shared.live.is_none()
             && let Some(reason) = shared.sharded_mut().take_rejection()
         {
@@ -59,21 +62,21 @@ impl App {
             return self.show_toast(ctx, t!("recording.no_ranges").to_string(), None);
         }
         self.close_replay();
-        self.console.metrics = false;
+        self.console.shows_metrics = false;
         self.before_run_change(ctx);
         self.show_page(ctx, Page::Workspace);
-        self.router.ranges = open;
+        self.router.shows_ranges = open;
         self.overlays.toast = None;
         self.stage.selection = Selection::Nothing;
         self.shared.borrow_mut().driver.play(false);
-        self.observe(ctx, None);
+        self.show_live_range(ctx, None);
         self.after_seek();
     }
 
     /// Loads the sharded run from a link. Returns a warning to show, if any.
     pub(super) fn open_ranges(&mut self, link: &Link, playing: Option<bool>) -> Option<String> {
         self.shared.borrow_mut().driver.play(false);
-        if !self.caps().replay {
+        if !self.caps().is_simulated() {
             return None;
         }
         let mut driver = Driver::of_link(link);
@@ -86,29 +89,30 @@ impl App {
     /// Carries out an action if it concerns the ranges; otherwise returns false.
     pub(super) fn act_on_ranges(&mut self, ctx: &Context<Self>, action: &Action) -> bool {
         let outcome = match action {
+            // Starting a lesson about ranges opens the Ranges view from any page.
             Action::Lesson(LessonCommand::Start(id)) if lesson_named(id).is_some() => {
-                let keeps_workbench = self.router.page == Page::Workspace && self.has_lesson();
+                let stays_in_workspace = self.router.page == Page::Workspace && self.has_lesson();
                 self.before_run_change(ctx);
                 self.set_mode(ctx, Mode::Playground);
-                self.show_page(
-                    ctx,
-                    if keeps_workbench {
-                        Page::Workspace
-                    } else {
-                        Page::Guided
-                    },
-                );
-                self.router.ranges = true;
+                let page = if stays_in_workspace {
+                    Page::Workspace
+                } else {
+                    Page::Guided
+                };
+                self.show_page(ctx, page);
+                self.router.shows_ranges = true;
                 self.overlays.toast = None;
                 self.stage.selection = Selection::Nothing;
                 self.open_ranges(&Link::start(id), None);
                 Ok(None)
             }
-            Action::ChangeRanges(Event::Change(change)) if !self.caps().replay => {
+            // A live cluster gets the change as an HTTP request.
+            Action::ChangeRanges(Event::Change(change)) if !self.caps().is_simulated() => {
                 ranges::change(change, self.callbacks.dispatch.clone());
                 Ok(None)
             }
-            _ if !self.router.ranges || !self.caps().replay => return false,
+            // The remaining cases only apply to the simulated sharded cluster.
+            _ if !self.router.shows_ranges || !self.caps().is_simulated() => return false,
             Action::Lesson(LessonCommand::Start(_)) => return false,
             Action::Lesson(command) => {
                 if matches!(command, LessonCommand::Leave) {
@@ -132,26 +136,27 @@ impl App {
             }
             _ => return false,
         };
-        self.report(ctx, outcome);
+        self.show_outcome(ctx, outcome);
         true
     }
 
     /// Focuses the key field if the Ranges view is open. Returns whether it is.
     pub(super) fn focus_range_key(&self) -> bool {
-        if self.router.ranges {
+        if self.router.shows_ranges {
             panels::focus("#range-key");
         }
-        self.router.ranges
+        self.router.shows_ranges
     }
 
-    /// Shows one Raft group on the stage. For a simulated cluster, this is a copy with its full history.
+    /// Shows one range's Raft group in the node diagram. A simulated range opens in the playground
+    /// as a copy, with its full history.
     pub(super) fn show_group(&mut self, ctx: &Context<Self>, name: String) {
-        if !self.caps().replay {
+        if !self.caps().is_simulated() {
             self.show_ranges(ctx, false);
-            return self.observe(ctx, Some(name));
+            return self.show_live_range(ctx, Some(name));
         }
         let (recording, replicas) = self.shared.borrow().sharded().state().group(&name);
-        self.open(ctx, Ok(OpenedFile::Run(Box::new(recording))));
+        self.open_file(ctx, Ok(OpenedFile::Run(Box::new(recording))));
         if self.router.display_mode == DisplayMode::Normal {
             self.show_page(ctx, Page::Workspace);
         }
@@ -164,7 +169,7 @@ impl App {
     pub(super) fn range_notice(&self) -> Option<Html> {
         let name = replicas::current_replicas()
             .range()
-            .filter(|_| !self.router.ranges)?
+            .filter(|_| !self.router.shows_ranges)?
             .to_string();
         let back = self
             .callbacks
@@ -178,21 +183,27 @@ impl App {
         })
     }
 
-    /// Points the live view at a range, or back at `main`. The connection to `main` stays open meanwhile.
-    pub(super) fn observe(&mut self, ctx: &Context<Self>, range: Option<String>) {
+    /// Switches the live view to a range's Raft group, or back to the main group for `None`. Does
+    /// nothing in the playground.
+    pub(super) fn show_live_range(&mut self, ctx: &Context<Self>, range: Option<String>) {
         let range = range.filter(|name| name != MAIN);
         let live = self.shared.borrow().live.clone();
         let Some(old) = live.filter(|live| live.range() != range) else {
             return;
         };
+        // Keep the main group's connection open, so that its event history survives.
         if old.range().is_none() && old.recorded_at().is_none() {
-            self.console.parked = Some(old);
+            self.console.background_connection = Some(old);
         }
         self.forget_replays();
-        let main = self.console.parked.take_if(|_| range.is_none());
-        self.shared.borrow_mut().live = Some(main.unwrap_or_else(|| connect(ctx, range)));
+        let main_connection = self
+            .console
+            .background_connection
+            .take_if(|_| range.is_none());
+        self.shared.borrow_mut().live =
+            Some(main_connection.unwrap_or_else(|| connect(ctx, range)));
         self.stage.selection = Selection::Nothing;
-        self.lock.engage();
+        self.lock.relock();
         self.after_seek();
     }
 }

@@ -9,7 +9,7 @@ use crate::live::Live;
 use crate::live::replay::capture::is_replayed;
 use crate::live::replay::file::Contents;
 use crate::live::replay::{AtEnd, Player, Replay, ReplayError};
-use crate::text::t;
+use crate::text::{UserError, t};
 use raftwerk_sim::Action as SimAction;
 use std::rc::Rc;
 use wasm_bindgen_futures::spawn_local;
@@ -42,6 +42,7 @@ impl Replays {
 }
 
 impl App {
+    /// A handle to the live cluster or recording that is shown.
     pub(super) fn live(&self) -> Option<Live> {
         self.shared.borrow().live.clone()
     }
@@ -61,7 +62,7 @@ impl App {
             ReplayAction::Close => self.close_replay(),
             ReplayAction::Save(contents) => {
                 if let Err(err) = self.save_replay(contents) {
-                    self.show_toast(ctx, err, None);
+                    self.show_toast(ctx, err.to_string(), None);
                 }
             }
             ReplayAction::Automatic(is_on) => {
@@ -73,11 +74,13 @@ impl App {
         }
     }
 
+    /// Fetches the recorded failover that is bundled with the UI.
     pub(super) fn open_example(&mut self) {
-        self.router.loading = true;
+        self.router.is_loading_recording = true;
         files::fetch(EXAMPLE, self.callbacks.file.clone());
     }
 
+    /// Loads the election that was won at `position`, and replays it in slow motion.
     fn replay_election(&mut self, ctx: &Context<Self>, position: u64) {
         let Some(live) = self.live().filter(|live| live.range().is_none()) else {
             return self.show_toast(ctx, t!("replay.only_main").to_string(), None);
@@ -92,8 +95,8 @@ impl App {
         });
     }
 
-    /// Whether each action is replayed. Only `raftwerk play` defaults to that, since an operator
-    /// needs the present.
+    /// Whether each action is replayed in slow motion. By default only `raftwerk play` does that,
+    /// because an operator needs to see the current state.
     fn replays_automatically(&self) -> bool {
         self.replays
             .automatic
@@ -117,6 +120,7 @@ impl App {
         });
     }
 
+    /// Handles a loaded replay. Automatic replays are those with `AtEnd::Close`.
     pub(super) fn on_replay(
         &mut self,
         ctx: &Context<Self>,
@@ -136,6 +140,7 @@ impl App {
         }
     }
 
+    /// Plays a slow-motion replay in place of the live cluster.
     pub(super) fn show_replay(&mut self, replay: Rc<Replay>, at_end: AtEnd) {
         let mut clients = Vec::new();
         if let Some(live) = self.live().filter(|live| live.recorded_at().is_none()) {
@@ -160,19 +165,19 @@ impl App {
         }
     }
 
-    /// Call this when another cluster is shown.
+    /// Drops the current, last and pending replays. Call this when switching to another cluster.
     pub(super) fn forget_replays(&mut self) {
         self.replays.request += 1;
         self.replays.last = None;
         self.shared.borrow_mut().replay = None;
     }
 
-    fn save_replay(&self, contents: Contents) -> Result<(), String> {
+    fn save_replay(&self, contents: Contents) -> Result<(), UserError> {
         let Some(replay) = &self.replays.last else {
             return Ok(());
         };
         let text = serde_json::to_string(&replay.to_recording(contents));
-        let text = text.map_err(|err| err.to_string())?;
+        let text = text.map_err(|err| UserError::new(err.to_string()))?;
         save::text("raftwerk-replay.json", "application/json", &text)
     }
 

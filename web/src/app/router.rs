@@ -12,13 +12,14 @@ use crate::live::Live;
 use crate::text;
 use yew::prelude::*;
 
+/// The current page and its synchronization with the URL.
 pub struct Router {
     pub page: Page,
     pub display_mode: DisplayMode,
     /// Whether the Ranges view is open.
-    pub ranges: bool,
+    pub shows_ranges: bool,
     /// Whether the recording that the URL names is still loading.
-    pub loading: bool,
+    pub is_loading_recording: bool,
     pub address_bar: url_state::AddressBar,
     /// Whether the URL may be out of date.
     pub is_url_stale: bool,
@@ -35,8 +36,8 @@ impl Router {
         Router {
             page: Page::Workspace,
             display_mode: DisplayMode::read(),
-            ranges: false,
-            loading: false,
+            shows_ranges: false,
+            is_loading_recording: false,
             address_bar: url_state::AddressBar::default(),
             is_url_stale: false,
             fits_in_url: true,
@@ -46,7 +47,7 @@ impl Router {
     }
 
     /// Updates the document's attributes and focus after a render.
-    pub fn mark_document(&mut self) {
+    pub fn sync_document(&mut self) {
         let language = text::language();
         let before = self.document_state.replace((self.page, language));
         if before != Some((self.page, language)) {
@@ -67,58 +68,70 @@ impl App {
         }
     }
 
+    /// Switches between the simulator and the live cluster, connecting if necessary.
     pub(super) fn set_mode(&mut self, ctx: &Context<Self>, mode: Mode) {
         match mode {
             _ if mode == self.mode() => {}
-            Mode::Playground => self.attach(ctx, None),
+            Mode::Playground => self.set_live_source(ctx, None),
+            // A static site has no cluster, so it shows a bundled recording instead.
             Mode::Live
-                if self.host == Host::Site && self.router.display_mode != DisplayMode::Embed =>
+                if self.host == Host::StaticSite
+                    && self.router.display_mode != DisplayMode::Embed =>
             {
                 self.open_example()
             }
-            // An embedded or static page has no server to connect to.
+            // An embed must not reach a cluster, and some hosts have none.
             Mode::Live
                 if self.router.display_mode == DisplayMode::Embed || !self.host.has_live() => {}
             Mode::Live => {
+                // Reuse the connection from an earlier visit if it is still open.
                 let live = self
                     .console
-                    .parked
+                    .background_connection
                     .take()
                     .unwrap_or_else(|| connect(ctx, None));
-                self.attach(ctx, Some(live));
+                self.set_live_source(ctx, Some(live));
             }
         }
     }
 
     /// Shows a live cluster or a recording, or the simulator for `None`.
-    pub(super) fn attach(&mut self, ctx: &Context<Self>, live: Option<Live>) {
-        self.observe(ctx, None);
+    pub(super) fn set_live_source(&mut self, ctx: &Context<Self>, live: Option<Live>) {
+        // Return to the main Raft group first, so that its connection is the one kept below.
+        self.show_live_range(ctx, None);
         self.forget_replays();
+        // Reset the UI state that belonged to the previous cluster.
         self.overlays.host_notice &= live.is_none();
         self.panels.tab = if live.is_some() {
             Tab::Feed
         } else {
             Tab::stored()
         };
-        self.console.data = false;
-        self.console.metrics = false;
+        self.console.shows_data = false;
+        self.console.shows_metrics = false;
         self.stage.selection = Selection::Nothing;
-        self.lock.engage();
+        self.lock.relock();
         let old = std::mem::replace(&mut self.shared.borrow_mut().live, live);
         // Keep a working connection open in the background, so that its history survives a visit to
         // the playground.
-        let connected = old.filter(|live| live.status().total > 0 && live.recorded_at().is_none());
-        self.console.parked = connected.or(self.console.parked.take());
+        let connected = old.filter(|live| {
+            let has_nodes = live.status().total > 0;
+            has_nodes && live.recorded_at().is_none()
+        });
+        self.console.background_connection =
+            connected.or(self.console.background_connection.take());
         self.after_seek();
     }
 
-    /// Shows a page. The playground is paused while a page without a run is open.
+    /// Shows a page. The simulation pauses while the page is text only, such as the list of lessons,
+    /// and resumes afterward.
     pub(super) fn show_page(&mut self, ctx: &Context<Self>, page: Page) {
         self.overlays.close_popovers();
-        self.stage.picked = None;
+        self.stage.partition_side = None;
         self.lock.pending.clear();
+        // Only the workspace can show a live cluster.
         if page != Page::Workspace {
-            self.router.ranges = false;
+            self.router.shows_ranges = false;
             self.set_mode(ctx, Mode::Playground);
         }
         let mut shared = self.shared.borrow_mut();
@@ -145,26 +158,29 @@ impl App {
         }
     }
 
-    /// Goes to the playground or to the live cluster.
-    pub(super) fn visit_source(&mut self, ctx: &Context<Self>, mode: Mode) {
-        if mode == Mode::Live && !self.host.has_live() && self.host != Host::Site {
+    /// Handles the Playground and Live links in the top bar, and adds a browser history entry.
+    pub(super) fn visit_mode(&mut self, ctx: &Context<Self>, mode: Mode) {
+        // There is no cluster yet, so show its build status instead.
+        if mode == Mode::Live && !self.host.has_live() && self.host != Host::StaticSite {
             self.overlays.host_notice = true;
             return;
         }
         let leaves_page = self.router.page != Page::Workspace;
+        // The user is already in this mode, so the link only closes the Ranges view.
         if mode == self.mode() && !leaves_page && !self.is_recorded() {
-            if self.router.ranges {
+            if self.router.shows_ranges {
                 self.show_ranges(ctx, false);
             }
             return;
         }
         self.before_run_change(ctx);
         self.show_page(ctx, Page::Workspace);
+        // Close the recording, so that Live connects to the real cluster.
         if self.is_recorded() {
             self.set_mode(ctx, Mode::Playground);
         }
-        self.router.ranges &= !leaves_page;
-        // Start a fresh run. A lesson has its own button for moving its run to the workbench.
+        self.router.shows_ranges &= !leaves_page;
+        // Do not carry a lesson's run into the playground. The lesson has its own button for that.
         if leaves_page && self.has_lesson() {
             self.stage.names = Default::default();
             let driver = &mut self.shared.borrow_mut().driver;
@@ -180,8 +196,8 @@ impl App {
         self.lesson_view().is_some()
     }
 
-    /// Whether the view has a lesson text or caption in place of the action bar and toasts.
-    pub(super) fn is_large(&self) -> bool {
+    /// Whether the view shows a large caption instead of the action bar and toasts.
+    pub(super) fn has_large_caption(&self) -> bool {
         matches!(
             self.current_view(),
             View::Presentation | View::Lesson | View::Check
@@ -189,7 +205,7 @@ impl App {
     }
 
     /// Stores the current page for the next visit. Viewing an embed does not count as a visit.
-    pub(super) fn remember(&self) {
+    pub(super) fn remember_page(&self) {
         let lesson = self.lesson_view();
         let query = match (self.router.page, self.mode(), lesson) {
             _ if self.router.display_mode == DisplayMode::Embed => return,

@@ -12,7 +12,7 @@ impl App {
     /// Replays the current run's actions with every rule enabled.
     pub(super) fn replay_with_all_rules(&mut self, ctx: &Context<Self>) {
         let recording = rules::without_mutants(&self.shared.borrow().driver.recording());
-        self.open(ctx, Ok(OpenedFile::Run(Box::new(recording))));
+        self.open_file(ctx, Ok(OpenedFile::Run(Box::new(recording))));
         let is_safe = self.shared.borrow().driver.view().violation.is_none();
         let text = if is_safe {
             t!("app.replayed-safely")
@@ -26,12 +26,13 @@ impl App {
     /// so it gets neither.
     pub(super) fn banners(&self) -> Html {
         let in_lesson = self.lesson_view().is_some_and(|lesson| lesson.is_on_branch);
-        if in_lesson && self.is_large() {
+        if in_lesson && self.has_large_caption() {
             return html! {};
         }
         html! { <><Banner ..self.props() />{ self.disabled_rule_banner(in_lesson) }</> }
     }
 
+    /// Names the disabled Raft rule, with a button to seek to the violation or to replay with the rule.
     fn disabled_rule_banner(&self, in_lesson: bool) -> Html {
         // The banner would give away a challenge's hidden bug.
         if self.in_challenge() {
@@ -46,7 +47,7 @@ impl App {
         let is_ahead = |event: &u64| *event > driver.history().position();
         let (id, label, action) = match driver
             .reported_violation()
-            .map(|claim| claim.event)
+            .map(|violation| violation.event)
             .filter(is_ahead)
         {
             Some(event) => ("rule-harm", t!("app.go-to-violation"), Action::Seek(event)),

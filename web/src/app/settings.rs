@@ -161,7 +161,8 @@ fn with_current(offered: impl IntoIterator<Item = u64>, current: Option<u64>) ->
     all
 }
 
-/// A drop-down for a count. `to_action` maps the chosen count and the run's size to an action.
+/// A drop-down for a count. `size` is the run's (nodes, seed, clients), and `to_action` builds the
+/// action that restarts the run with the chosen count.
 fn count_select(
     props: &SettingsProps,
     size: (u64, u64, u64),
@@ -227,6 +228,7 @@ fn run_section(props: &SettingsProps, size: (u64, u64, u64)) -> Html {
 
 /// The optional rules. A change restarts the run with the same seed.
 fn rules(props: &SettingsProps, current: Switches) -> Html {
+    // `toggled` is the set of rules that a click on the checkbox selects.
     let rule = |id: &'static str, name: &'static str, on: bool, toggled: Switches| {
         let onchange = props
             .dispatch
@@ -242,6 +244,7 @@ fn rules(props: &SettingsProps, current: Switches) -> Html {
             Switches { pre_vote: !current.pre_vote, ..current }) }
         { rule("rule-check-quorum", t!("settings.check-quorum"), current.check_quorum,
             Switches { check_quorum: !current.check_quorum, ..current }) }
+        // With stickiness, a node that has a live leader ignores vote requests.
         { rule("rule-stickiness", t!("settings.stickiness"), current.stickiness,
             Switches { stickiness: !current.stickiness, ..current }) }
         { rule("rule-lease-reads", t!("settings.lease-reads"), current.lease_reads,

@@ -18,7 +18,7 @@ pub struct ShareProps {
     /// The link, if the run fits into one.
     pub link: Option<AttrValue>,
     /// The note on the current event.
-    pub remark: AttrValue,
+    pub annotation: AttrValue,
     /// The current time, formatted.
     pub moment: AttrValue,
     pub caps: Capabilities,
@@ -36,7 +36,7 @@ pub struct ShareProps {
 /// The popover below the Share button.
 #[function_component]
 pub fn Share(props: &ShareProps) -> Html {
-    let playground = props.has_run && props.caps.replay && !props.ranges;
+    let can_annotate = props.has_run && props.caps.is_simulated() && !props.ranges;
     let input = use_node_ref();
     html! {
         <section id="share" class="popover" aria-label={t!("share.title")}>
@@ -44,11 +44,11 @@ pub fn Share(props: &ShareProps) -> Html {
                 <h2>{ "Link" }</h2>
                 { link(props) }
             }
-            if playground {
+            if can_annotate {
                 <h2>{ t!("share.note-at", time = props.moment) }</h2>
-                { remark(props) }
+                { annotation_field(props) }
             }
-            if props.has_run && (props.caps.replay || !props.ranges) {
+            if props.has_run && (props.caps.is_simulated() || !props.ranges) {
                 <h2>{ t!("share.file") }</h2>
                 { file(props, input) }
             }
@@ -63,7 +63,7 @@ fn link(props: &ShareProps) -> Html {
     };
     let copy = props.dispatch.reform(|_: MouseEvent| Action::CopyLink);
     let select = |event: FocusEvent| event.target_unchecked_into::<HtmlInputElement>().select();
-    let hint = if !props.caps.replay {
+    let hint = if !props.caps.is_simulated() {
         t!("live.link_hint")
     } else if link.len() > LONG_LINK_LEN {
         t!("share.long-link")
@@ -81,17 +81,19 @@ fn link(props: &ShareProps) -> Html {
     </> }
 }
 
-fn remark(props: &ShareProps) -> Html {
+fn annotation_field(props: &ShareProps) -> Html {
+    let max_length = MAX_REMARK.to_string();
     let onchange = props.dispatch.reform(|event: Event| {
-        Action::Remark(event.target_unchecked_into::<HtmlTextAreaElement>().value())
+        Action::Annotate(event.target_unchecked_into::<HtmlTextAreaElement>().value())
     });
     html! {
-        <textarea id="share-remark" rows="2" maxlength={MAX_REMARK.to_string()} {onchange}
-            value={props.remark.clone()} aria-label={t!("share.note")}
+        <textarea id="share-remark" rows="2" maxlength={max_length} {onchange}
+            value={props.annotation.clone()} aria-label={t!("share.note")}
             placeholder={t!("share.note-hint")} />
     }
 }
 
+/// The buttons that save the run or recording, and open a file.
 fn file(props: &ShareProps, input: NodeRef) -> Html {
     let save = props.dispatch.reform(|_: MouseEvent| Action::SaveRun);
     let choose = {
@@ -113,7 +115,7 @@ fn file(props: &ShareProps, input: NodeRef) -> Html {
     });
     html! { <>
         <div class="row">
-            if props.caps.replay {
+            if props.caps.is_simulated() {
                 <button id="save-run" onclick={save}>{ t!("share.save") }</button>
             } else if !props.recorded {
                 <a id="save-past" href="v1/past" download="raftwerk-recording.json">

@@ -20,6 +20,7 @@ impl App {
     pub(super) fn header(&self) -> Html {
         let shared = self.shared.borrow();
         let callbacks = &self.callbacks;
+        // The top bar highlights the link with this action.
         let current = match self.router.page {
             Page::Workspace => Action::Mode(self.mode()),
             Page::Guided if self.in_challenge() => Action::OpenPage(Page::Challenges),
@@ -36,17 +37,19 @@ impl App {
         </> }
     }
 
+    /// The Settings popover. The run's settings appear only for a simulated Raft group.
     fn settings(&self) -> Html {
         let shared = self.shared.borrow();
         let callbacks = &self.callbacks;
         let setup = shared.driver.history().setup();
-        let run = (self.caps().replay && !self.router.ranges).then(|| RunSettings {
+        let run = (self.caps().is_simulated() && !self.router.shows_ranges).then(|| RunSettings {
             size: (setup.nodes, setup.seed, setup.clients),
             // A lesson's rules are part of the lesson, and may hide a challenge's bug.
             switches: (self.current_view() == View::Playground).then_some(setup.switches),
             volatile_syncs: setup.disk.volatile_syncs > 0,
             autopilot: setup.autopilot.map(|policy| policy.target),
         });
+        // On a phone, the controls that are normally above the node diagram move here.
         let controls = (self.prefs.narrow && self.current_view() == View::Playground)
             .then(|| self.playground_controls())
             .or_else(|| self.replay_setting());
@@ -61,15 +64,19 @@ impl App {
     pub(super) fn notice(&self) -> Html {
         let shared = self.shared.borrow();
         let Some(live) = &shared.live else {
-            if let Some(notice) = shared.driver.limit_notice().filter(|_| !self.router.ranges) {
+            if let Some(notice) = shared
+                .driver
+                .limit_notice()
+                .filter(|_| !self.router.shows_ranges)
+            {
                 return html! { <p id="run-full" class="notice" role="status">{ notice }</p> };
             }
-            let remark = shared
+            let annotation = shared
                 .driver
                 .history()
                 .remark_here()
-                .filter(|_| !self.router.ranges);
-            return remark.map_or_else(
+                .filter(|_| !self.router.shows_ranges);
+            return annotation.map_or_else(
                 || self.range_notice().unwrap_or_default(),
                 |text| {
                     html! { <p id="remark" class="notice" role="status" translate="no">{ text }</p> }
@@ -91,22 +98,23 @@ impl App {
         }
     }
 
-    /// The contents of the footer.
+    /// The playback controls and the timeline.
     pub(super) fn footer(&self) -> Html {
         let shared = self.shared.borrow();
         let dispatch = &self.callbacks.dispatch;
         let lang = text::language();
-        if !self.caps().replay {
+        if !self.caps().is_simulated() {
             return self.live_footer();
         }
         let status = shared.playback().status();
         let animated = &shared.animated;
         let position = self.feed.position;
+        let (current_event, last_event) = position;
         html! { <>
             { playback_controls::buttons(dispatch, self.playing(), &Labels::of_run(self.playing())) }
-            <TimelineBar data={self.feed.timeline.clone()} now={self.feed.snapshot.view.now} at_end={position.0 == position.1}
-                marks_commits={self.router.ranges} playhead={&animated.playhead} {lang} {dispatch} />
-            <SpeedMenu speed={status.speed} skips_idle={(!self.router.ranges).then_some(status.skips_idle)} {position}
+            <TimelineBar data={self.feed.timeline.clone()} now={self.feed.snapshot.view.now} at_end={current_event == last_event}
+                marks_commits={self.router.shows_ranges} playhead={&animated.playhead} {lang} {dispatch} />
+            <SpeedMenu speed={status.speed} skips_idle={(!self.router.shows_ranges).then_some(status.skips_idle)} {position}
                 hash={&self.feed.hash} branches={self.feed.branches.clone()} branch={status.branch}
                 clock={&animated.clock} skip={&animated.skip} character_keys={self.prefs.character_keys} {lang} {dispatch} />
             if self.current_view() == View::Lesson {

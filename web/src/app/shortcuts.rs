@@ -22,8 +22,8 @@ pub enum Shortcut {
     TogglePlay,
     Back,
     Forward,
-    PreviousLandmark,
-    NextLandmark,
+    PreviousNotableEvent,
+    NextNotableEvent,
     BackTime,
     ForwardTime,
     Start,
@@ -148,7 +148,7 @@ impl ShortcutRow {
     /// The row's description, or `None` if its shortcuts are unavailable with these capabilities.
     #[must_use]
     pub fn description(&self, caps: Capabilities) -> Option<&'static str> {
-        match (caps.replay, self.live) {
+        match (caps.is_simulated(), self.live) {
             (true, _) | (false, LiveSupport::Same) => Some(text::get(self.description)),
             (false, LiveSupport::Described(description)) => Some(description),
             (false, LiveSupport::Unavailable) => None,

@@ -8,7 +8,7 @@ use yew::prelude::*;
 
 impl App {
     pub(super) fn shows_spacetime(&self) -> bool {
-        self.panels.tab == Tab::Time && self.caps().replay
+        self.panels.tab == Tab::Time && self.caps().is_simulated()
     }
 
     pub(super) fn toggle_spacetime(&mut self) {

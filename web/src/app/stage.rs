@@ -1,4 +1,4 @@
-//! The state of the stage, which every view of a single Raft group shares.
+//! The state of the stage: the diagram of a single Raft group's nodes, clients and messages.
 
 use super::views::View;
 use super::{App, Tab};
@@ -19,9 +19,9 @@ pub struct StageState {
     /// The number of keyboard nudges of the selected node, and the direction of the last one.
     pub nudge: (u32, i8, i8),
     /// Incremented to open the selection's menu.
-    pub menu: u32,
+    pub menu_requests: u32,
     /// The nodes on one side of a partition, while the user is choosing.
-    pub picked: Option<Vec<u64>>,
+    pub partition_side: Option<Vec<u64>>,
     /// Node names from a figure in the paper.
     pub names: Rc<Vec<String>>,
 }
@@ -32,20 +32,22 @@ impl App {
             .is_some_and(|lesson| lesson.challenge.is_some())
     }
 
+    /// Renders the diagram of nodes, clients and messages.
     pub(super) fn stage(&self) -> Html {
         let view = self.current_view();
         // A lesson's own text takes the place of the headline and the action bar.
-        let is_free = matches!(view, View::Playground | View::Console) || self.in_challenge();
-        let summary = is_free.then(|| ViewProp(self.feed.snapshot.view.clone()));
+        let is_free_play = matches!(view, View::Playground | View::Console) || self.in_challenge();
+        let summary = is_free_play.then(|| ViewProp(self.feed.snapshot.view.clone()));
+        // Recent events and faults tell the headline whether the cluster is recovering.
         let repair = Repair::of(&self.feed.snapshot.events, &self.feed.snapshot.faults);
         let has_controls = view == View::Playground && !self.has_lesson() && !self.prefs.narrow;
         html! {
             <Stage view={ViewProp(self.feed.view.clone())} {summary} {repair} display={self.display_options()} selection={self.stage.selection}
                 toolbar={html! { if has_controls { { self.playground_controls() } } else { { self.replay_controls() } } }} caption={self.live_caption()}
-                caps={self.caps()} past={self.is_past()} reduced_motion={self.prefs.reduced_motion} menu={self.stage.menu}
+                caps={self.caps()} past={self.is_past()} reduced_motion={self.prefs.reduced_motion} menu={self.stage.menu_requests}
                 layout={self.stage.layout.clone()} move_tool={self.stage.move_tool} nudge={self.stage.nudge}
                 layer={self.shared.borrow().layer.clone()} large={matches!(view, View::Presentation | View::Check)}
-                actions={is_free} faults={self.faults()} picked={self.stage.picked.clone()} dispatch={&self.callbacks.dispatch} />
+                actions={is_free_play} faults={self.faults()} picked={self.stage.partition_side.clone()} dispatch={&self.callbacks.dispatch} />
         }
     }
 

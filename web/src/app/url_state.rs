@@ -20,7 +20,7 @@ use crate::live::data::DataLocation;
 use crate::playground::driver::real_now;
 use crate::ranges::{self, Link, lesson_named};
 use crate::stage::layout::Layout;
-use crate::text::t;
+use crate::text::{UserError, t};
 use raftwerk_sim::{MAX_NODES, Recording, Setup, URL_FRAGMENT};
 use wasm_bindgen::prelude::Closure;
 use wasm_bindgen::{JsCast, JsValue};
@@ -109,27 +109,30 @@ impl UrlState {
         let hash = component(Location::hash);
         let params = UrlSearchParams::new_with_str(&query).ok();
         let get = |name: &str| params.as_ref().and_then(|params| params.get(name));
+        // The fragment may hold a recorded run of one Raft group, or of the sharded cluster.
         let recorded = hash
             .strip_prefix(URL_FRAGMENT)
-            .map(|token| Recording::from_token(token).map_err(String::from));
-        // A link to a lesson or a run means the playground, whatever serves the page.
-        let is_bare = recorded.is_none() && !PARAMETERS.iter().any(|name| get(name).is_some());
-        let has_view = get(display_mode::PARAMETER).is_some();
-        let defaults_to_live =
-            is_bare && (Host::is_node() || has_view && Host::current() == Host::Cluster);
-        // `?break=` names a rule to break, which opens like a lesson. Lessons about ranges have
-        // their own view.
+            .map(|token| Recording::from_token(token).map_err(UserError::new));
+        // Without parameters, a node's own UI opens on its cluster. So does a presentation that
+        // `raftwerk play` serves.
+        let has_no_parameters =
+            recorded.is_none() && !PARAMETERS.iter().any(|name| get(name).is_some());
+        let has_display_mode = get(display_mode::PARAMETER).is_some();
+        let defaults_to_live = has_no_parameters
+            && (Host::is_node() || has_display_mode && Host::current() == Host::Cluster);
+        // `?break=` names a Raft rule to disable, which opens like a lesson. Lessons about ranges
+        // have their own view.
         let rule = get("break").filter(|rule| rules::scenario_for(rule).is_some());
         let mut lesson = get("lesson").or(rule);
         let ranges = lesson.take_if(|id| lesson_named(id).is_some());
         let sharded_run = hash
             .strip_prefix(ranges::URL_FRAGMENT)
             .map(Link::from_token);
-        let corrupt = sharded_run.clone().and_then(Result::err).map(Err);
-        let run = match (recorded.or(corrupt), lesson) {
+        let sharded_error = sharded_run.clone().and_then(Result::err).map(Err);
+        let run = match (recorded.or(sharded_error), lesson) {
             _ if get("check").is_some() => RunSource::Check,
             (Some(Ok(recording)), _) => RunSource::Recorded(Box::new(recording)),
-            (Some(Err(err)), _) => RunSource::InvalidLink(err),
+            (Some(Err(err)), _) => RunSource::InvalidLink(err.to_string()),
             (None, Some(id)) if lessons::find(&id).is_ok() => RunSource::Lesson(id),
             (None, Some(_)) => RunSource::Unknown(t!("app.unknown-lesson")),
             (None, None) if ranges.is_none() && get("break").is_some_and(|id| !id.is_empty()) => {
@@ -141,18 +144,18 @@ impl UrlState {
         let ranges = ranges.or(get("ranges")).map(|lesson| Link::start(&lesson));
         let ranges = sharded_run.and_then(Result::ok).or(ranges);
         let is_ranges_lesson = ranges.as_ref().is_some_and(|link| link.in_lesson);
-        // A lesson opens as a figure with text, and a free run opens in the full workspace.
+        // A lesson opens on the simplified page, and any other run in the full workspace.
         let page = match &run {
             _ if is_ranges_lesson && get("mode").is_none() => Page::Guided,
             _ if live || ranges.is_some() || get("mode").is_some() => Page::Workspace,
             RunSource::Lesson(_) => Page::Guided,
             RunSource::Recorded(recording) => Page::of(recording),
             RunSource::InvalidLink(_) => Page::Workspace,
-            _ if has_view => Page::Workspace,
+            _ if has_display_mode => Page::Workspace,
             _ if get("lessons").or(get("lesson")).is_some() => Page::Lessons,
             _ if get("challenges").is_some() => Page::Challenges,
             _ if get("break").is_some() => Page::Rules,
-            _ if is_bare || get("story").is_some() => Page::Story,
+            _ if has_no_parameters || get("story").is_some() => Page::Story,
             _ => Page::Workspace,
         };
         let starts_run = page.has_run() || matches!(run, RunSource::Unknown(_));
@@ -187,6 +190,7 @@ impl UrlState {
         let fits = token
             .as_ref()
             .is_none_or(|token| token.len() <= MAX_TOKEN_LEN);
+        // Replace the parameters that this module owns, and keep any others.
         if let Ok(params) = UrlSearchParams::new_with_str(&query.unwrap_or_default()) {
             PARAMETERS.iter().for_each(|name| params.delete(name));
             match (self.page, self.mode) {
@@ -197,9 +201,11 @@ impl UrlState {
                 (Page::Lessons, _) => params.set("lessons", ""),
                 (Page::Challenges, _) => params.set("challenges", ""),
                 (Page::Rules, _) => params.set("break", ""),
+                // The run in the fragment already implies the lesson page.
                 (Page::Guided, _) if fits => {}
                 (Page::Guided | Page::Workspace, _) => params.set("mode", "playground"),
             }
+            // Name the disabled rule, if the run is one of the "Break a rule" scenarios.
             if let Some(RunSource::Recorded(recording)) = &self.run
                 && let Some(saved) = &recording.lesson
                 && rules::scenario_for(&saved.lesson).is_some()
@@ -257,7 +263,8 @@ fn setup(get: impl Fn(&str) -> Option<String>) -> Setup {
     let seed = get("seed").and_then(|text| parse_seed(&text));
     let mut setup = Setup::playground(nodes, seed.unwrap_or(DEFAULT_SEED));
     setup.clients = number("clients").unwrap_or(2).clamp(1, MAX_CLIENTS);
-    setup.disk.volatile_syncs = number("lies").map_or(0, |lies| lies.min(64) as u32);
+    // `lies` is the number of acknowledged fsyncs that a faulty disk loses in a crash.
+    setup.disk.volatile_syncs = number("lies").map_or(0, |count| count.min(64) as u32);
     // Released links that describe a run have always used the production rules.
     if ["nodes", "seed", "clients", "lies", "autopilot"]
         .iter()

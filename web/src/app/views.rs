@@ -17,6 +17,7 @@ use crate::panels::logs::Logs;
 use crate::panels::panel::PanelProps;
 use yew::prelude::*;
 
+/// The top-level layout, which follows from the page, the display mode and the cluster.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum View {
     /// A page without a cluster: the story, or a list of lessons, challenges or rules.
@@ -35,12 +36,13 @@ pub enum View {
 impl App {
     pub(super) fn current_view(&self) -> View {
         match &self.shared.borrow().live {
-            _ if self.router.loading => View::Check,
+            _ if self.router.is_loading_recording => View::Check,
             _ if !self.router.page.has_run() => View::Reading,
+            // Only recordings of `raftwerk check` have captions.
             Some(live) if live.caption().is_some() => View::Check,
             _ if self.router.display_mode != DisplayMode::Normal => View::Presentation,
             _ if self.router.page == Page::Guided => View::Lesson,
-            _ if self.router.ranges => View::Ranges,
+            _ if self.router.shows_ranges => View::Ranges,
             Some(_) => View::Console,
             None => View::Playground,
         }

@@ -12,7 +12,8 @@ pub fn text(events: &[EventView]) -> String {
     let mut out = String::new();
     for event in events {
         let explanation = explain(&event.event);
-        let at = event.event.at.0;
+        // Event times are in microseconds.
+        let micros = event.event.at.0;
         let node = event.event.node;
         let compared = explanation
             .compared
@@ -21,8 +22,8 @@ pub fn text(events: &[EventView]) -> String {
         let _ = writeln!(
             out,
             "{:>4}.{:06} s  {node}  {}{}",
-            at / 1_000_000,
-            at % 1_000_000,
+            micros / 1_000_000,
+            micros % 1_000_000,
             explanation.what,
             compared.unwrap_or_default()
         );

@@ -47,8 +47,8 @@ pub fn capture(view: &ClusterView, display: &DisplayOptions, caption: &str) -> O
     let mut top = draw_caption(&mut body, caption, stage.width(), &colors.ink);
     // Copy the stage's stacked drawings below the caption.
     let drawings = board.query_selector_all(":scope > svg").ok()?;
-    for at in 0..drawings.length() {
-        let Some(Ok(drawing)) = drawings.item(at).map(JsCast::dyn_into::<Element>) else {
+    for index in 0..drawings.length() {
+        let Some(Ok(drawing)) = drawings.item(index).map(JsCast::dyn_into::<Element>) else {
             continue;
         };
         let frame = drawing.get_attribute("viewBox").unwrap_or_default();
@@ -63,8 +63,8 @@ pub fn capture(view: &ClusterView, display: &DisplayOptions, caption: &str) -> O
     }
     // Clients are HTML buttons, so they are redrawn as SVG.
     let clients = document.query_selector_all(".client").ok()?;
-    for at in 0..clients.length() {
-        if let Some(Ok(element)) = clients.item(at).map(JsCast::dyn_into::<HtmlElement>) {
+    for index in 0..clients.length() {
+        if let Some(Ok(element)) = clients.item(index).map(JsCast::dyn_into::<HtmlElement>) {
             draw_client(
                 &mut body,
                 &element,
@@ -126,8 +126,8 @@ fn draw_caption(out: &mut String, text: &str, width: f64, ink: &str) -> f64 {
             _ => lines.push(word.to_string()),
         }
     }
-    for (at, line) in lines.iter().enumerate() {
-        let y = LINE_HEIGHT * (at + 1) as f64;
+    for (index, line) in lines.iter().enumerate() {
+        let y = LINE_HEIGHT * (index + 1) as f64;
         let _ = write!(
             out,
             r#"<text x="12" y="{y:.0}" font-size="15" fill="{ink}">"#
@@ -169,8 +169,8 @@ fn draw_client(out: &mut String, element: &HtmlElement, (left, top): (f64, f64),
 /// Copies an element's children in document order.
 fn copy_children(out: &mut String, window: &Window, element: &Element) {
     let children = element.child_nodes();
-    for at in 0..children.length() {
-        let Some(child) = children.item(at) else {
+    for index in 0..children.length() {
+        let Some(child) = children.item(index) else {
             continue;
         };
         if child.node_type() == Node::TEXT_NODE {
@@ -189,12 +189,15 @@ fn copy_element(out: &mut String, window: &Window, element: &Element) {
     let get = |name: &str| portable_color(style.get_property_value(name).unwrap_or_default());
     let name = element.tag_name();
     let is_hidden = || {
-        let at = element.get_attribute("transform").unwrap_or_default();
-        get("display") == "none" || get("opacity") == "0" || at.starts_with(OFFSCREEN_TRANSFORM)
+        let transform = element.get_attribute("transform").unwrap_or_default();
+        get("display") == "none"
+            || get("opacity") == "0"
+            || transform.starts_with(OFFSCREEN_TRANSFORM)
     };
     if name == "title" || is_hidden() {
         return;
     }
+    // A container only passes on its opacity.
     if !SHAPES.contains(&name.as_str()) {
         open_tag(out, element, &name);
         if get("opacity") != "1" {
@@ -213,6 +216,7 @@ fn copy_element(out: &mut String, window: &Window, element: &Element) {
     }
     // Few viewers support `paint-order`, so draw a halo as a separate shape underneath.
     let halo = get("paint-order").starts_with("stroke") && is_visible(&stroke) && is_visible(&fill);
+    // Each layer is a pair of flags: whether it is filled, and whether it is stroked.
     let layers: &[(bool, bool)] = if halo {
         &[(false, true), (true, false)]
     } else {

@@ -32,8 +32,11 @@ impl Colors {
     #[must_use]
     pub fn for_term(&self, term: u64) -> (&str, &str) {
         let hues = self.terms.len().saturating_sub(1).max(1) as u64;
-        let at = if term == 0 { 0 } else { (term - 1) % hues + 1 };
-        let found = usize::try_from(at).ok().and_then(|at| self.terms.get(at));
+        // Entry 0 is for term 0. Later terms cycle through the remaining entries.
+        let index = if term == 0 { 0 } else { (term - 1) % hues + 1 };
+        let found = usize::try_from(index)
+            .ok()
+            .and_then(|index| self.terms.get(index));
         found.map_or(("none", "black"), |(fill, ink)| (fill, ink))
     }
 }
@@ -106,6 +109,7 @@ pub fn draw(
     )
 }
 
+/// Draws one log entry in its term's color. An uncommitted entry is pale with a dashed outline.
 fn cell(out: &mut String, (x, y): (f64, f64), entry: &EntryView, status: Status, colors: &Colors) {
     let (width, height) = CELL;
     let (hue, on_hue) = colors.for_term(entry.term);
@@ -151,6 +155,7 @@ mod tests {
 
     #[test]
     fn every_log_has_a_row_with_its_commit_index() {
+        // `node` takes the node's ID, its commitIndex and the term of each entry.
         let view = ClusterView {
             nodes: vec![node(1, 1, &[1, 1, 7]), node(2, 1, &[1])],
             ..ClusterView::default()

@@ -1,7 +1,7 @@
 //! Downloads files through the browser.
 
 use super::image::SvgImage;
-use crate::text::t;
+use crate::text::{UserError, t};
 use js_sys::{Array, Uint8Array, encode_uri_component};
 use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::JsFuture;
@@ -17,8 +17,8 @@ const PNG_SCALE: f64 = 2.0;
 ///
 /// # Errors
 /// The browser blocked the download.
-pub fn text(name: &str, mime_type: &str, text: &str) -> Result<(), String> {
-    bytes(name, &format!("{mime_type};charset=utf-8"), text.as_bytes())
+pub fn text(name: &str, mime_type: &str, text: &str) -> Result<(), UserError> {
+    bytes(name, &format!("{mime_type};charset=utf-8"), text.as_bytes()).map_err(UserError::new)
 }
 
 /// Downloads a binary file.
@@ -42,8 +42,8 @@ pub fn bytes(name: &str, mime_type: &str, bytes: &[u8]) -> Result<(), String> {
 ///
 /// # Errors
 /// The browser could not create the image.
-pub fn png(name: &'static str, source: SvgImage) -> Result<(), String> {
-    let image = HtmlImageElement::new().map_err(|_| blocked_message(name))?;
+pub fn png(name: &'static str, source: SvgImage) -> Result<(), UserError> {
+    let image = HtmlImageElement::new().map_err(|_| UserError::new(blocked_message(name)))?;
     let encoded_svg = String::from(encode_uri_component(&source.svg));
     image.set_src(&format!("data:image/svg+xml,{encoded_svg}"));
     wasm_bindgen_futures::spawn_local(async move {

@@ -97,6 +97,7 @@ pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
         .take(*hints_shown)
         .next_back()
         .filter(|_| verdict.is_none());
+    // A near miss is feedback on an attempt that almost solved the challenge.
     let near_miss = near_miss
         .and_then(|index| challenge.near_misses.get(index))
         .filter(|_| verdict.is_none());

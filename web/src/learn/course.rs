@@ -164,6 +164,7 @@ fn track(dispatch: &Callback<Action>, track: Track, all: &[Entry], done: &[Strin
     }
 }
 
+/// The card that links to the introductory story.
 fn story_card(dispatch: &Callback<Action>) -> Html {
     let onclick = lessons::link_handler(dispatch, Action::OpenPage(Page::Story));
     html! {
@@ -176,6 +177,7 @@ fn story_card(dispatch: &Callback<Action>) -> Html {
     }
 }
 
+/// The card that opens the bundled recording of a real failover.
 fn failover_card(dispatch: &Callback<Action>) -> Html {
     let onclick = lessons::link_handler(dispatch, Action::Replay(ReplayAction::Example));
     html! {
@@ -188,7 +190,7 @@ fn failover_card(dispatch: &Callback<Action>) -> Html {
     }
 }
 
-/// The link to Break a rule. A build without mutants has none.
+/// The card that links to "Break a rule". A build without mutants (deliberate bugs) has none.
 fn rules_card(dispatch: &Callback<Action>, done: &[String]) -> Option<Html> {
     let files = crate::learn::rules::all();
     let first = files.first()?;

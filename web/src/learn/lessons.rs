@@ -9,7 +9,7 @@ pub use strip::LessonStrip;
 
 use crate::app::action::{Action, LessonCommand};
 use crate::app::media::storage;
-use crate::text::t;
+use crate::text::{UserError, t};
 use raftwerk_sim::scenario::ScenarioFile;
 use std::sync::Arc;
 use yew::prelude::*;
@@ -38,12 +38,12 @@ pub fn all() -> Vec<Arc<ScenarioFile>> {
 ///
 /// # Errors
 /// The ID is unknown.
-pub fn find(id: &str) -> Result<Arc<ScenarioFile>, String> {
+pub fn find(id: &str) -> Result<Arc<ScenarioFile>, UserError> {
     let found = all().into_iter().find(|file| file.id == id);
     let found = found
         .or_else(|| crate::learn::rules::find(id))
         .or_else(|| crate::learn::challenges::find(id));
-    found.ok_or_else(|| t!("lesson.unknown", id))
+    found.ok_or_else(|| UserError::new(t!("lesson.unknown", id)))
 }
 
 /// Every version of a lesson that a link may refer to, current version first.
@@ -51,6 +51,7 @@ pub fn versions(id: &str) -> impl Iterator<Item = Arc<ScenarioFile>> {
     let earlier = EARLIER
         .iter()
         .filter_map(|text| ScenarioFile::parse_trusted(text).ok());
+    // A link may also name a version's solution, or its variant with the Raft rule enabled.
     let earlier = earlier.flat_map(|file| [file.solution(), file.without_mutant(), Some(file)]);
     let earlier = earlier.flatten().filter(move |file| file.id == id);
     let earlier = earlier.map(Arc::new);

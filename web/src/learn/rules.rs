@@ -52,7 +52,7 @@ pub fn find(id: &str) -> Option<Arc<ScenarioFile>> {
     file.without_mutant().map(Arc::new)
 }
 
-/// A recording of the same actions up to the current position, without any mutant.
+/// A recording of the same actions up to the current position, without any mutant (deliberate bug).
 #[must_use]
 pub fn without_mutants(recording: &Recording) -> Recording {
     let run = recording.run();

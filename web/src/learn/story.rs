@@ -59,8 +59,8 @@ pub fn figures(lang: &'static str, reduced_motion: bool) -> Html {
     else {
         return html! {};
     };
-    let figure = |at| {
-        let placeholder: Element = placeholders.get(at)?.dyn_into().ok()?;
+    let figure = |index| {
+        let placeholder: Element = placeholders.get(index)?.dyn_into().ok()?;
         let id = placeholder.get_attribute("data-chapter")?;
         // Skip rule chapters in a build without mutants.
         lessons::find(&id).ok()?;
@@ -108,6 +108,7 @@ struct FreePlay {
     lesson: String,
     display: DisplayOptions,
     selection: Selection,
+    /// The nodes on one side of a partition, while the reader is choosing.
     picked: Option<Vec<u64>>,
     /// Why the last action failed.
     error: Option<String>,
@@ -199,6 +200,7 @@ impl Component for Chapter {
         let dispatch = &self.dispatch;
         let restart = Action::Lesson(LessonCommand::Start(id.clone()));
         let playing = self.driver.playing();
+        // The logs panel is read-only here, so most of its props are empty.
         let logs = PanelProps {
             view: self.full_view.clone(),
             events: Rc::default(),
@@ -251,10 +253,8 @@ impl Component for Chapter {
     fn rendered(&mut self, ctx: &Context<Self>, _: bool) {
         let place = &ctx.props().place;
         let max_scroll = std::mem::take(&mut self.max_scroll);
-        if max_scroll > 0.0
-            && (1.0..max_scroll)
-                .contains(&(place.get_bounding_client_rect().bottom() - screen_height()))
-        {
+        let overflow = || place.get_bounding_client_rect().bottom() - screen_height();
+        if max_scroll > 0.0 && (1.0..max_scroll).contains(&overflow()) {
             place.scroll_into_view_with_bool(false);
         }
     }
@@ -323,7 +323,7 @@ impl Chapter {
     fn handle_action(&mut self, action: Action) -> bool {
         match action {
             Action::Intervene(fault) => {
-                self.free_play.error = self.driver.act(fault).err();
+                self.free_play.error = self.driver.act(fault).err().map(String::from);
                 self.driver.play(true);
             }
             Action::Play(on) => self.driver.play(on),

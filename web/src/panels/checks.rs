@@ -70,7 +70,7 @@ pub fn Banner(props: &PanelProps) -> Html {
                 <path class="mark" d="M12 9V14.5M12 17.3V18.2" />
             </svg>
             <p><b>{ t!("checks.violation", check = title(&violation.check)) }</b>{ " " }{ &violation.detail }</p>
-            if props.caps.replay {
+            if props.caps.is_simulated() {
                 <button onclick={props.on_click(Action::Seek(violation.event))}>
                     { t!("checks.go_event") }</button>
             }

@@ -65,7 +65,8 @@ pub fn Events(props: &PanelProps) -> Html {
     } else {
         &[]
     };
-    let filter = match (*show_routine, props.caps.reported) {
+    // A live cluster is too busy to count its routine events.
+    let filter = match (*show_routine, props.caps.is_live()) {
         (true, _) => Filter::All,
         (false, false) => Filter::Collapsed,
         (false, true) => Filter::Notable,
@@ -99,7 +100,7 @@ pub fn Events(props: &PanelProps) -> Html {
 }
 
 fn empty_message(props: &PanelProps) -> &'static str {
-    match (props.events.is_empty(), props.caps.reported) {
+    match (props.events.is_empty(), props.caps.is_live()) {
         (true, false) => t!("events.none"),
         (true, true) => t!("events.no_reports"),
         (false, false) => t!("events.no_recent_events_node"),
@@ -133,6 +134,7 @@ fn lines<'a>(
             term = Some(event.event.term.0);
             lines.push(Line::Term(event.event.term.0));
         }
+        // Both lists run newest first, so first insert the faults that came after this event.
         while let Some(fault) = faults.next_if(|fault| fault.position > event.step) {
             lines.push(Line::Fault(fault));
         }
@@ -171,6 +173,8 @@ fn is_routine(event: &EventView) -> bool {
     let by_heartbeat = event.event.cause == Cause::Timer(Timer::Heartbeat);
     match &event.event.kind {
         Kind::AcceptedAppend { new, .. } => *new == 0,
+        // Disk and replication bookkeeping. `Released` sends a message that waited for an fsync, and
+        // `ChangedPace` switches a follower between probing, replicating and snapshot transfer.
         Kind::Persisted { .. }
         | Kind::HeldForDisk { .. }
         | Kind::Released { .. }
@@ -185,7 +189,7 @@ fn is_routine(event: &EventView) -> bool {
 /// Renders the lines as one ordered list per term.
 fn list(props: &PanelProps, lines: &[Line<'_>]) -> Html {
     let mut groups: Vec<(u64, Vec<Html>)> = Vec::new();
-    for (at, line) in lines.iter().enumerate() {
+    for (index, line) in lines.iter().enumerate() {
         let html = match line {
             Line::Term(term) => {
                 groups.push((*term, Vec::new()));
@@ -195,16 +199,16 @@ fn list(props: &PanelProps, lines: &[Line<'_>]) -> Html {
             Line::Fault(marker) => fault_item(props, marker),
             Line::Collapsed(count) => {
                 let text = t!("events.folded", count);
-                html! { <li key={format!("f{at}")} class="folded">{ text }</li> }
+                html! { <li key={format!("f{index}")} class="folded">{ text }</li> }
             }
         };
         if let Some((_, items)) = groups.last_mut() {
             items.push(html);
         }
     }
-    let group = |(at, (term, items)): (usize, (u64, Vec<Html>))| {
+    let group = |(index, (term, items)): (usize, (u64, Vec<Html>))| {
         html! {
-            <div key={at} class="term-group">
+            <div key={index} class="term-group">
                 <h3>
                     <i class={classes!("swatch", term_class(term))} />{ t!("events.term", term) }
                 </h3>
@@ -219,7 +223,7 @@ fn event_item(props: &PanelProps, event: &EventView) -> Html {
     let dispatch = props.dispatch.clone();
     let step = event.step;
     let node = event.event.node.0;
-    let is_landmark = event.event.kind.is_landmark();
+    let is_notable = event.event.kind.is_landmark();
     let time = format_event_time(props, event.event.at.0);
     let onclick = Callback::from(move |_: MouseEvent| {
         dispatch.emit(Action::Seek(step));
@@ -227,7 +231,7 @@ fn event_item(props: &PanelProps, event: &EventView) -> Html {
     });
     html! {
         <li key={event.id}>
-            <button class={classes!("step", is_landmark.then_some("landmark"))} {onclick}
+            <button class={classes!("step", is_notable.then_some("landmark"))} {onclick}
                 data-step={step.to_string()}>
                 <span>{ explain(&event.event).what }</span><span class="when">{ time }</span>
             </button>
@@ -308,6 +312,7 @@ mod tests {
         let elected = || Kind::BecameLeader {
             votes: vec![NodeId(1)],
         };
+        // Arguments: event ID, node, term and kind.
         let events = [
             event(1, 1, 1, elected()),
             event(2, 1, 2, persisted()),

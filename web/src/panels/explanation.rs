@@ -1,4 +1,4 @@
-//! The Why panel. It explains an event: what happened, the comparison that decided it, the rule,
+//! The "Why?" panel. It explains an event: what happened, the comparison that decided it, the rule,
 //! and the chain of causes back to a timer, a client request or a boot. The text comes from
 //! `wire::explain`.
 
@@ -20,6 +20,7 @@ const MAX_CAUSES: usize = 12;
 /// The Why panel.
 #[function_component]
 pub fn WhyPanel(props: &PanelProps) -> Html {
+    // The user can pin an earlier event by clicking it in the chain of causes.
     let pinned = use_state(|| None::<EventView>);
     let newest = newest(props);
     {
@@ -31,7 +32,7 @@ pub fn WhyPanel(props: &PanelProps) -> Html {
     let current_step = props.events.last().map(|event| event.step);
     let pinned_event = (*pinned)
         .clone()
-        .filter(|event| !props.caps.replay || current_step == Some(event.step));
+        .filter(|event| !props.caps.is_simulated() || current_step == Some(event.step));
     let is_pinned = pinned_event.is_some();
     // A fault that is more recent than the latest event is explained instead.
     let since = newest.as_ref().map_or(0, |event| event.step);
@@ -95,7 +96,7 @@ fn newest(props: &PanelProps) -> Option<EventView> {
     let is_notable = |EventView { event, .. }: &&EventView| {
         node.is_none_or(|node| event.node.0 == node) && !live::is_routine(&event.kind)
     };
-    let is_running = !props.caps.replay && !props.past;
+    let is_running = !props.caps.is_simulated() && !props.past;
     if let Some(event) = props.events.iter().rfind(is_notable).filter(|_| is_running) {
         return Some(event.clone());
     }
@@ -126,7 +127,7 @@ fn fault_panel(props: &PanelProps, fault: &Landmark) -> Html {
             </div>
             <p class="what">{ sentence(&fault.text) }</p>
             if let Some(explanation) = explanation { <p class="compared">{ explanation }</p> }
-            if props.caps.replay {
+            if props.caps.is_simulated() {
                 <p class="rule">{ t!("why.injected") }</p>
             }
         </section>
@@ -134,7 +135,7 @@ fn fault_panel(props: &PanelProps, fault: &Landmark) -> Html {
 }
 
 fn empty_message(props: &PanelProps) -> &'static str {
-    match (props.caps.replay, props.selection) {
+    match (props.caps.is_simulated(), props.selection) {
         (true, Selection::Node(_)) => t!("why.no_node_events"),
         (false, Selection::Node(_)) => {
             t!("why.no_node_reports")
@@ -223,13 +224,13 @@ fn cause_item(
     let key = event.id;
     let step = event.step;
     let time = format_event_time(props, event.event.at.0);
-    let hint = match caps.replay {
+    let hint = match caps.is_simulated() {
         true => t!("why.go_moment"),
         false => t!("why.explain_event"),
     };
     let onclick = Callback::from(move |_: MouseEvent| {
         pinned.set(Some(event.clone()));
-        if caps.replay {
+        if caps.is_simulated() {
             dispatch.emit(Action::Seek(step));
         }
     });

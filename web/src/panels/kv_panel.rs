@@ -12,7 +12,7 @@ use crate::app::cluster::Capabilities;
 use crate::app::shortcuts::{self, Shortcut};
 use crate::panels::panel::PanelProps;
 use crate::stage::menus::likely_leader;
-use crate::text::t;
+use crate::text::{UserError, t};
 use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::ClusterView;
@@ -199,7 +199,7 @@ fn submit(
                 increment_value(&form);
                 save_draft(&form);
             }
-            Err(reason) => error.set(Some(reason)),
+            Err(err) => error.set(Some(err.to_string())),
         }
     })
 }
@@ -315,7 +315,7 @@ fn parse_form(
     client: u64,
     view: &ClusterView,
     caps: Capabilities,
-) -> Result<SimAction, String> {
+) -> Result<SimAction, UserError> {
     let choice = |field: &NodeRef| {
         field
             .cast::<HtmlSelectElement>()
@@ -333,10 +333,10 @@ fn parse_form(
         "cas" => Op::CompareAndSet { key, expect, value },
         _ => Op::Put { key, value },
     };
-    crate::stage::request::validate(&op)?;
+    crate::stage::request::validate(&op).map_err(UserError::new)?;
     let node = choice(&form.node).parse().ok();
     let node = node.or_else(|| default_node(view, client, caps));
-    let node = node.ok_or(t!("kv.no-node"))?;
+    let node = node.ok_or_else(|| UserError::new(t!("kv.no-node")))?;
     Ok(SimAction::Request { client, node, op })
 }
 
@@ -345,10 +345,10 @@ fn parse_form(
 fn default_node(view: &ClusterView, client: u64, caps: Capabilities) -> Option<u64> {
     let known_leader = view.clients.iter().find(|other| other.id == client);
     let known_leader = known_leader.and_then(|client| client.leader);
-    let fallback = || match (caps.reported, u64::try_from(view.nodes.len())) {
+    let fallback = || match (caps.is_live(), u64::try_from(view.nodes.len())) {
         (false, Ok(count)) if count > 0 => {
-            let at = usize::try_from((client - 1) % count).ok()?;
-            view.nodes.get(at).map(|card| card.id)
+            let index = usize::try_from((client - 1) % count).ok()?;
+            view.nodes.get(index).map(|card| card.id)
         }
         _ => likely_leader(view),
     };

@@ -82,8 +82,8 @@ pub fn narrate(sources: &Sources) -> Vec<Line> {
         .events
         .iter()
         .enumerate()
-        .filter(|(at, _)| narrator.has_own_sentence(*at));
-    items.extend(events.map(|(at, event)| (event.step, Item::Event(at))));
+        .filter(|(index, _)| narrator.has_own_sentence(*index));
+    items.extend(events.map(|(index, event)| (event.step, Item::Event(index))));
     for client in &sources.view.clients {
         let results = client.done.iter().filter_map(|op| Some((op, op.ended?)));
         items.extend(
@@ -97,9 +97,9 @@ pub fn narrate(sources: &Sources) -> Vec<Line> {
     });
     items.sort_by_key(|(position, _)| *position);
     // Every follower learns of every commit, so keep those events only at the end of the feed.
-    let is_routine = |item: &Item| matches!(item, Item::Event(at) if is_follower_commit(&sources.events[*at].event.kind));
+    let is_routine = |item: &Item| matches!(item, Item::Event(index) if is_follower_commit(&sources.events[*index].event.kind));
     let latest = items.iter().rposition(|(_, item)| !is_routine(item));
-    let trailing_commits = items.split_off(latest.map_or(0, |at| at + 1));
+    let trailing_commits = items.split_off(latest.map_or(0, |index| index + 1));
     items.retain(|(_, item)| !is_routine(item));
     items.extend(trailing_commits);
     // Merge adjacent events that share a sentence.
@@ -221,6 +221,7 @@ impl<'a> Narrator<'a> {
     /// False for an event that is routine, or that a sibling's sentence covers.
     fn has_own_sentence(&self, at: usize) -> bool {
         let event = &self.sources.events[at];
+        // For example, "starts an election" already mentions the timeout that caused it.
         let is_covered = |sibling: &Kind| {
             matches!(
                 (&event.event.kind, sibling),
@@ -397,6 +398,7 @@ impl<'a> Narrator<'a> {
                 stale = theirs.0,
                 term
             ),
+            // The leader has appended a client's command.
             Kind::AppendedCommand { id, .. } => {
                 let entry = self.label(id.index.0, id.term.0);
                 let index = id.index;
@@ -406,6 +408,7 @@ impl<'a> Narrator<'a> {
                     t!("narration.appended", node, entry, index)
                 }
             }
+            // A follower has stored `new` entries, which end at index `last`.
             Kind::AcceptedAppend { last, new, .. } => {
                 let entries =
                     self.entry_names(at, (last.0 + 1).saturating_sub(*new as u64), last.0);
@@ -436,6 +439,7 @@ impl<'a> Narrator<'a> {
                 t!("narration.overwritten", node, entry, index, entries)
             }
             Kind::Committed { from, to, reason } => match reason {
+                // The leader commits. `matched` holds each voter's matchIndex.
                 CommitReason::Quorum { matched } => {
                     let entries = self.entry_names(at, from.0 + 1, to.0);
                     // List the acknowledging followers first, and the leader ("itself") last.
@@ -458,6 +462,7 @@ impl<'a> Narrator<'a> {
                         nodes = join(names)
                     )
                 }
+                // A follower learns the commit index from its leader.
                 CommitReason::Leader(_) => {
                     let entry = self.entry_names(at, to.0, to.0);
                     t!("narration.learned", nodes, count, entry, index = to)

@@ -53,8 +53,8 @@ struct Refs {
     canvas: NodeRef,
     scroller: NodeRef,
     sheet: NodeRef,
-    cover: NodeRef,
-    about: NodeRef,
+    overlay: NodeRef,
+    description: NodeRef,
     count: NodeRef,
     list: NodeRef,
 }
@@ -65,8 +65,8 @@ impl Refs {
             canvas: self.canvas.cast()?,
             scroller: self.scroller.cast()?,
             sheet: self.sheet.cast()?,
-            cover: self.cover.cast()?,
-            about: self.about.cast()?,
+            overlay: self.overlay.cast()?,
+            description: self.description.cast()?,
             count: self.count.cast(),
         })
     }
@@ -167,7 +167,7 @@ pub fn SpaceTime(props: &SpaceTimeProps) -> Html {
             </div>
             { sheet(props, &refs) }
             { accessible_list(props, &refs, &lines) }
-            <p class="about" ref={refs.about.clone()} />
+            <p class="about" ref={refs.description.clone()} />
         </section>
     }
 }
@@ -240,8 +240,8 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
         let diagram = props.diagram.clone();
         let refs = refs.clone();
         move |event: &MouseEvent| {
-            let at = refs.at(event);
-            diagram.with(|state| handler(state, at));
+            let position = refs.at(event);
+            diagram.with(|state| handler(state, position));
         }
     };
     let seek_to_pointer = {
@@ -281,10 +281,8 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
         }
     };
     let onpointermove = {
-        let (diagram, hover) = (
-            props.diagram.clone(),
-            with_position(diagram::DiagramState::hover),
-        );
+        let diagram = props.diagram.clone();
+        let hover = with_position(diagram::DiagramState::hover);
         Callback::from(move |event: PointerEvent| {
             if diagram.with(|state| state.is_dragged()) == Some(true) {
                 seek_to_pointer(&event);
@@ -304,8 +302,10 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
         let refs = refs.clone();
         let dispatch = props.dispatch.clone();
         Callback::from(move |event: MouseEvent| {
-            let at = refs.at(&event);
-            let actions = diagram.with(|state| state.click(at)).unwrap_or_default();
+            let position = refs.at(&event);
+            let actions = diagram
+                .with(|state| state.click(position))
+                .unwrap_or_default();
             actions.into_iter().for_each(|action| dispatch.emit(action));
         })
     };
@@ -334,7 +334,7 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
     html! {
         <div class="sheet" ref={refs.frame.clone()}>
             <canvas ref={refs.canvas.clone()} aria-hidden="true" />
-            <div class="cover" ref={refs.cover.clone()} />
+            <div class="cover" ref={refs.overlay.clone()} />
             <div class="scroller" ref={refs.scroller.clone()} tabindex="0" role="group"
                 aria-label={t!("spacetime.keys")}
                 {onscroll} {onwheel} {onclick}

@@ -22,6 +22,7 @@ pub use sharded::Sharded;
 
 use crate::playground::speed::{FASTEST, SLOWEST};
 use crate::ranges::replicas::Replicas;
+use crate::text::UserError;
 use raftwerk_sim::scenario::Advance;
 use raftwerk_sim::{Action as SimAction, History, Landmark, Simulation};
 use raftwerk_wire::view::ClusterView;
@@ -56,10 +57,10 @@ pub trait Model: Sized {
     fn after_playback(_driver: &mut Driver<Self>) {}
 
     /// Goes to the next notable event. Returns false if there is none soon.
-    fn next_landmark(driver: &mut Driver<Self>) -> bool;
+    fn next_notable_event(driver: &mut Driver<Self>) -> bool;
 
     /// Goes to the previous notable event. Returns false if there is none.
-    fn previous_landmark(driver: &mut Driver<Self>) -> bool {
+    fn previous_notable_event(driver: &mut Driver<Self>) -> bool {
         driver.history.previous_landmark()
     }
 
@@ -75,7 +76,7 @@ pub trait Model: Sized {
     fn full_view(driver: &Driver<Self>) -> ClusterView;
 
     /// Injects a fault or sends a request. Returns how to undo it if it started a branch.
-    fn intervene(driver: &mut Driver<Self>, action: SimAction) -> Result<Option<Undo>, String>;
+    fn intervene(driver: &mut Driver<Self>, action: SimAction) -> Result<Option<Undo>, UserError>;
 }
 
 /// The playground's history and its playhead.

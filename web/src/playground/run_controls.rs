@@ -21,7 +21,7 @@ use timeouts::TimeoutControls;
 use web_sys::Element;
 use yew::prelude::*;
 
-/// All controls, shown below the node list.
+/// The membership, network and timeout controls, shown below the node list.
 pub fn all(props: &PanelProps) -> Html {
     let settings = props.view.settings.as_ref();
     let Some(settings) = settings.filter(|_| props.caps.reconfigure) else {
@@ -30,13 +30,19 @@ pub fn all(props: &PanelProps) -> Html {
     let dispatch = &props.dispatch;
     let view = &*props.view;
     let nodes = view.nodes.iter().map(|card| card.id);
-    let parts: Vec<(u64, MemberKind)> = nodes
+    let member_kinds: Vec<(u64, MemberKind)> = nodes
         .clone()
         .filter_map(|id| Some((id, membership::member_kind(view, id)?)))
         .collect();
-    let count = |wanted: MemberKind| parts.iter().filter(|(_, kind)| *kind == wanted).count();
+    let count = |wanted: MemberKind| {
+        member_kinds
+            .iter()
+            .filter(|(_, kind)| *kind == wanted)
+            .count()
+    };
     let voters = count(MemberKind::Voter);
     let learners = count(MemberKind::Learner);
+    // The summary lists the voter sets while a change is pending, and otherwise counts the members.
     let voter_sets = membership::pending_voter_sets(view);
     let voter_sets: Vec<String> = voter_sets.iter().map(ToString::to_string).collect();
     let members = if !voter_sets.is_empty() {
@@ -49,7 +55,7 @@ pub fn all(props: &PanelProps) -> Html {
     html! {
         <div class="knobs">
             { section("members", t!("knobs.members"), &members, html! {
-                <MemberControls {parts} view={props.view.clone()} dispatch={dispatch.clone()} />
+                <MemberControls {member_kinds} view={props.view.clone()} dispatch={dispatch.clone()} />
             }) }
             { section("network", t!("knobs.network"), &settings.links.to_string(), html! { <>
                 <LinkControls quality={settings.links} changed={settings.links_changed} dispatch={dispatch.clone()} />
@@ -106,6 +112,7 @@ fn section(id: &'static str, name: &str, summary: &str, content: Html) -> Html {
 /// A table with each link's maximum delay. Clicking a cell selects that link.
 fn matrix(props: &PanelProps, settings: &RunSettings, nodes: &[u64]) -> Html {
     let cell = |one: u64, other: u64| {
+        // Settings apply to both directions, so fill only the upper triangle.
         if one >= other {
             return html! { <td /> };
         }
@@ -115,6 +122,7 @@ fn matrix(props: &PanelProps, settings: &RunSettings, nodes: &[u64]) -> Html {
         let text = if cut(one, other) || cut(other, one) {
             t!("knobs.cut").to_string()
         } else {
+            // An asterisk marks a link that loses messages.
             let lossy = if quality.loss_per_million > 0 {
                 "*"
             } else {

@@ -37,6 +37,7 @@ pub fn consequences(change: &RangeChange) -> (String, Vec<String>) {
     }
 }
 
+/// The effects of moving keys between two ranges, which splits and merges share.
 fn migration(source: &str, target: &str) -> Vec<String> {
     vec![
         format!(

@@ -50,6 +50,7 @@ impl Scene {
             keys: 0,
             revision: 0,
         };
+        // `unrouted_range` is a new range that does not receive requests yet.
         if self
             .copying()
             .is_some_and(|migration| migration.unrouted_range.is_some())

@@ -5,7 +5,7 @@ use super::link_v1;
 use super::script::{Lesson, lesson_named};
 use super::simulation::MAX_TICKS;
 use super::state::{State, write};
-use crate::text::t;
+use crate::text::{UserError, t};
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{History, MAX_FILE, Recording, decode, decode_token, strip_code_fence};
 use raftwerk_wire::ranges::RangeChange;
@@ -39,6 +39,7 @@ pub struct Link {
     pub in_lesson: bool,
     /// The recorded run, or `None` for a link to an initial state.
     pub run: Option<Recording<Origin, Operation>>,
+    /// Whether the run was converted from a version 1 link.
     is_migrated: bool,
 }
 
@@ -88,15 +89,18 @@ impl Link {
     ///
     /// # Errors
     /// The token is corrupt, exceeds the limits, or comes from a newer version.
-    pub fn from_token(token: &str) -> Result<Link, String> {
+    pub fn from_token(token: &str) -> Result<Link, UserError> {
         let is_punctuation = |ch: char| !ch.is_ascii_alphanumeric() && ch != '-' && ch != '_';
         let token = token.split(is_punctuation).next().unwrap_or_default();
-        let unsupported = t!("ranges.unsupported-run");
+        let unsupported = || UserError::new(t!("ranges.unsupported-run"));
         let run = match token.chars().next() {
-            Some(VERSION) => Recording::decode(&token[1..])?,
-            Some('3'..='9') => return Err(unsupported.to_string()),
-            _ => link_v1::convert(&String::from_utf8_lossy(&decode_token(token)?))
-                .ok_or(unsupported)?,
+            Some(VERSION) => Recording::decode(&token[1..]).map_err(UserError::new)?,
+            Some('3'..='9') => return Err(unsupported()),
+            // Version 1 has no prefix.
+            _ => {
+                let bytes = decode_token(token).map_err(UserError::new)?;
+                link_v1::convert(&String::from_utf8_lossy(&bytes)).ok_or_else(unsupported)?
+            }
         };
         Link::validated(run, !token.starts_with(VERSION))
     }
@@ -111,7 +115,7 @@ impl Link {
 
     /// Reads a saved run, or a text file that contains a link. Returns `None` for any other file.
     #[must_use]
-    pub fn from_file(bytes: &[u8]) -> Option<Result<Link, String>> {
+    pub fn from_file(bytes: &[u8]) -> Option<Result<Link, UserError>> {
         if bytes.len() > MAX_FILE {
             return None;
         }
@@ -126,24 +130,26 @@ impl Link {
         let file: Value = serde_json::from_str(text).ok()?;
         Some(match Recording::deserialize(file.get("ranges")?) {
             _ if file["version"].as_u64() > Some(FILE_VERSION) => {
-                Err(t!("ranges.unsupported-run").to_string())
+                Err(UserError::new(t!("ranges.unsupported-run")))
             }
             Ok(run) => Link::validated(run, false),
-            Err(err) => Err(t!("ranges.malformed-file", why = err)),
+            Err(err) => Err(UserError::new(t!("ranges.malformed-file", why = err))),
         })
     }
 
-    fn validated(run: Recording<Origin, Operation>, is_migrated: bool) -> Result<Link, String> {
-        run.check_limits(MAX_RECORDED_TICKS, MAX_ACTIONS)?;
+    /// Checks a decoded run against the limits. `is_migrated` is set if it came from version 1.
+    fn validated(run: Recording<Origin, Operation>, is_migrated: bool) -> Result<Link, UserError> {
+        run.check_limits(MAX_RECORDED_TICKS, MAX_ACTIONS)
+            .map_err(UserError::new)?;
         // A position given only as a time would bypass the tick limit.
         let mut actions = run.branches.iter().flat_map(|branch| &branch.actions);
         if run.position.event.is_none() || actions.any(|action| action.event == 0) {
-            return Err(t!("ranges.unnumbered-event").to_string());
+            return Err(UserError::new(t!("ranges.unnumbered-event")));
         }
         let Origin { lesson, guided } = &run.setup;
         let origin = lesson_named(lesson);
         if origin.is_none() && !lesson.is_empty() {
-            return Err(t!("ranges.unknown-lesson", lesson));
+            return Err(UserError::new(t!("ranges.unknown-lesson", lesson)));
         }
         Ok(Link {
             origin,
@@ -253,11 +259,13 @@ mod tests {
         let history = History::starting_at(State::new(lesson_named("scaling")));
         let mut link = Link::to(&history, true);
         let token = link.to_token().unwrap();
+        // Trailing punctuation is ignored, but every truncation is detected.
         assert!(Link::from_token(&format!("{token}).")).unwrap().in_lesson);
         for length in 0..token.len() {
             assert!(
                 Link::from_token(&token[..length])
                     .unwrap_err()
+                    .to_string()
                     .contains("damaged")
             );
         }
@@ -265,6 +273,7 @@ mod tests {
         assert!(
             Link::from_token(&link.to_token().unwrap())
                 .unwrap_err()
+                .to_string()
                 .contains("too many events")
         );
         // Version 1 payloads with a bad version, lesson, length, action, tick or tick order.

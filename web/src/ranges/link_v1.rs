@@ -76,8 +76,9 @@ fn delay(mut state: State, action: &Event) -> u64 {
 fn is_ready(state: &State, action: &Event) -> bool {
     let cluster = &state.cluster;
     let progress = state.progress;
-    let in_step = progress.completed_at.is_some() && progress.detour_tick.is_none();
-    let lesson = state.lesson.filter(|_| in_step);
+    // Whether the lesson's current task is done and its next step has not begun.
+    let is_between_steps = progress.completed_at.is_some() && progress.detour_tick.is_none();
+    let lesson = state.lesson.filter(|_| is_between_steps);
     let next_task = lesson.and_then(|lesson| lesson.task(progress.step + 1, cluster));
     let migrates = matches!(
         action,
@@ -95,6 +96,8 @@ mod tests {
     use crate::ranges::Link;
     use raftwerk_sim::encode_token;
 
+    /// Opens a version 1 link. Its header fields are the version, lesson, guided flag, position, end
+    /// and hash. Each further line is a tick and an action.
     fn open(text: &str) -> Driver<Sharded> {
         Driver::of_link(&Link::from_token(&encode_token(text.into())).unwrap())
     }
@@ -116,6 +119,7 @@ mod tests {
 
     #[test]
     fn every_kind_of_action_is_kept_even_if_it_fails() {
+        // One action per code of `decode_action`. The last crashes a node that does not exist.
         let actions = [
             "j",
             "w\tkiwi",
@@ -165,6 +169,7 @@ mod tests {
         assert!(map.named("goods").is_some() && map.named("kits").is_some());
     }
 
+    /// Each link holds a full run of one lesson, as version 1 recorded it.
     #[test]
     fn completed_lessons_from_version_1_still_reach_their_last_step() {
         for text in [
@@ -181,6 +186,7 @@ mod tests {
 
     #[test]
     fn an_early_lesson_action_waits_for_its_step() {
+        // The second task, adding the range "carts", comes at tick 3, before its step has begun.
         let driver = open("1\tpartitioned-store\t1\t4\t4\t0\n0\tw\tzebra\n3\ta\tcarts\ta\tg");
         let lesson = driver.lesson_view().unwrap();
         assert_eq!(

@@ -21,6 +21,7 @@ const RANGE_FIELDS: [(&str, &str); 3] = [
 const KEY_FIELD: (&str, &str) = ("range-key", "ranges.key");
 
 impl RangesProps {
+    /// The buttons that act on the whole cluster, and its status line.
     pub(super) fn actions(&self) -> Html {
         html! {
             <div class="row deeds">
@@ -36,6 +37,7 @@ impl RangesProps {
         }
     }
 
+    /// The forms that write a key and add a range.
     pub(super) fn forms(&self) -> Html {
         let add = || {
             let [name, from, to] = RANGE_FIELDS.map(|(id, _)| input_value(id));
@@ -49,6 +51,7 @@ impl RangesProps {
         </> }
     }
 
+    /// A form with text fields and a submit button. `event` reads the fields when it is submitted.
     fn form(
         &self,
         fields: &[(&'static str, &'static str)],
@@ -69,6 +72,7 @@ impl RangesProps {
         html! { <form {onsubmit}>{ for fields.iter().map(field) }<button {id}>{ label }</button></form> }
     }
 
+    /// The node list, with each node's status and buttons.
     pub(super) fn nodes(&self) -> Html {
         let node = |(node, condition): &(u64, NodeCondition)| {
             let selected = (self.selection == Selection::Node(*node)).then_some("chosen");
@@ -123,6 +127,7 @@ impl RangesProps {
         statuses.join(", ")
     }
 
+    /// A node's buttons. A live node, whose condition is unknown, can only be drained.
     fn controls(&self, node: u64, condition: NodeCondition) -> Vec<Html> {
         let button = |id: &str, label: &'static str, event| {
             html! {

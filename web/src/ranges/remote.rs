@@ -10,6 +10,7 @@ use crate::live::http::{RANGES, send};
 use crate::live::requests::{Request, describe_problem};
 use crate::playground::driver::real_now;
 use crate::ranges::replicas::Replicas;
+use crate::text::UserError;
 use raftwerk_wire::ranges::{RangeChange, RangesView};
 use raftwerk_wire::view::NodeCondition;
 use std::cell::RefCell;
@@ -46,6 +47,7 @@ struct Responses {
     replicas: Replicas,
 }
 
+/// The ranges of a live cluster, polled from its server.
 #[derive(Default)]
 pub struct Remote(Rc<RefCell<Responses>>);
 
@@ -56,6 +58,7 @@ impl Remote {
         let responses = self.0.borrow();
         let now = live.now();
         let is_following = live.is_following();
+        // At the present, use the latest response. In the past, use one from shortly before that time.
         let covers_now =
             |(at, _): &&(u64, _)| is_following || (*at..at + MAX_RESPONSE_AGE).contains(&now);
         let view = responses
@@ -107,11 +110,11 @@ impl Remote {
             *replicas = range.as_deref().map(Replicas::of).unwrap_or_default();
             snapshots
                 .iter()
-                .for_each(|(_, view)| replicas.learn(&view.map));
+                .for_each(|(_, view)| replicas.record_map(&view.map));
         }
         let nodes = snapshots.back().map_or(&[][..], |(_, view)| &view.nodes);
-        let answering = nodes.iter().filter(|node| node.health.is_alive());
-        replicas.reachable = answering.map(|node| node.id).collect();
+        let alive = nodes.iter().filter(|node| node.health.is_alive());
+        replicas.reachable = alive.map(|node| node.id).collect();
         replicas.clone()
     }
 
@@ -125,7 +128,7 @@ impl Remote {
             responses.next_poll = f64::INFINITY;
             spawn_local(async move {
                 let view = request_ranges("GET", None).await.and_then(|body| {
-                    serde_json::from_str(&body).map_err(|_| "reload the page".to_string())
+                    serde_json::from_str(&body).map_err(|_| UserError::new("reload the page"))
                 });
                 let responses = &mut *shared.borrow_mut();
                 responses.needs_redraw = true;
@@ -139,6 +142,7 @@ impl Remote {
         if responses.next_animation <= now && !responses.writes.is_empty() {
             responses.needs_redraw = true;
             responses.next_animation = now + f64::from(ANIMATION_TICK_MS);
+            // The server reports no acknowledgments, so assume one as soon as a write reaches the leader.
             responses.writes.retain_mut(|write| {
                 write.age += 1;
                 write.acked_at = (write.age >= REACHES_LEADER_AGE).then_some(REACHES_LEADER_AGE);
@@ -153,7 +157,7 @@ impl Responses {
     /// Adds a response to the history, and starts animations for the writes that it reveals.
     fn record(&mut self, now: u64, view: RangesView) {
         self.poll_error.clear();
-        self.replicas.learn(&view.map);
+        self.replicas.record_map(&view.map);
         let last = self
             .history
             .back()
@@ -191,17 +195,20 @@ pub fn change(change: &RangeChange, dispatch: Callback<Action>) {
     let body = serde_json::to_string(change).ok();
     spawn_local(async move {
         if let Err(err) = request_ranges("POST", body).await {
-            dispatch.emit(Action::Toast(err));
+            dispatch.emit(Action::Toast(err.to_string()));
         }
     });
 }
 
-async fn request_ranges(method: &'static str, body: Option<String>) -> Result<String, String> {
+/// Sends a request to the server's ranges endpoint, and returns the response body.
+async fn request_ranges(method: &'static str, body: Option<String>) -> Result<String, UserError> {
     let path = RANGES.to_string();
-    let reply = send(&Request { method, path, body }).await?;
+    let reply = send(&Request { method, path, body })
+        .await
+        .map_err(UserError::new)?;
     match reply.status {
         200..=299 => Ok(reply.body),
-        404 if method == "GET" => Err("this server does not support ranges".to_string()),
-        _ => Err(describe_problem(&reply)),
+        404 if method == "GET" => Err(UserError::new("this server does not support ranges")),
+        _ => Err(UserError::new(describe_problem(&reply))),
     }
 }

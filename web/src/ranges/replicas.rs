@@ -12,7 +12,7 @@ mod ids;
 pub use ids::node_ids_mut as nodes_of;
 
 use crate::live::timeline_data::LiveTimeline;
-use crate::text::t;
+use crate::text::{UserError, t};
 use raftwerk_core::trace::Role;
 use raftwerk_sim::{Action as SimAction, HistoryError, Landmark, LandmarkKind, Lane, Timeline};
 use raftwerk_wire::ranges::{RangeMap, check_name};
@@ -80,7 +80,7 @@ impl Replicas {
     }
 
     /// Records the new and retired replicas in a range map.
-    pub fn learn(&mut self, map: &RangeMap) {
+    pub fn record_map(&mut self, map: &RangeMap) {
         let Some(range) = self.range().and_then(|name| map.named(name)) else {
             return;
         };
@@ -143,12 +143,12 @@ impl Replicas {
     /// The replica of a node at the moment shown; 0 if it has none.
     #[must_use]
     pub fn replica_on(&self, node: u64) -> u64 {
-        let is_there = |known: &&Replica| known.node == node && known.id <= NEWEST_REPLICA.get();
+        let is_on_node = |known: &&Replica| known.node == node && known.id <= NEWEST_REPLICA.get();
         match self.range {
             Some(_) => self
                 .known
                 .iter()
-                .rfind(is_there)
+                .rfind(is_on_node)
                 .map_or(0, |known| known.id),
             None => node,
         }
@@ -194,12 +194,13 @@ impl Replicas {
         err.to_string()
     }
 
-    /// The description of a mark. Both arguments use replica numbers.
+    /// The description of a timeline marker, naming nodes. Both arguments use replica IDs.
     #[must_use]
     pub fn mark_text(&self, mark: &Landmark, lanes: &[Lane]) -> String {
         if self.range.is_none() {
             return mark.text.clone();
         }
+        // A marker without an action is a simulator event. Only elections name a replica.
         let Some(mut action) = mark.action.clone() else {
             if mark.kind != LandmarkKind::Leader {
                 return mark.text.clone();
@@ -209,6 +210,7 @@ impl Replicas {
                 _ => t!("timeline.election").to_string(),
             };
         };
+        // Node 0 stands for a replica that was removed before the UI saw it.
         let mut are_known = true;
         for id in ids::node_ids_mut(&mut action) {
             *id = self.node(*id);
@@ -239,9 +241,9 @@ impl Replicas {
             let is_member =
                 newest.is_some_and(|state| is_listed(&state.voters) || is_listed(&state.outgoing));
             self.find(card.id).is_some_and(|known| {
-                let is_there =
+                let is_present =
                     !known.is_retired || is_member || card.condition == NodeCondition::Up;
-                is_there && self.replica_on(known.node) == card.id
+                is_present && self.replica_on(known.node) == card.id
             })
         };
         let visible: Vec<u64> = cluster
@@ -278,7 +280,7 @@ impl Replicas {
         events.into_iter().map(|event| self.event(event)).collect()
     }
 
-    /// The timeline of a run, with one lane for each node.
+    /// Translates a run's timeline. Replicas that lived on the same node share its lane.
     #[must_use]
     pub fn timeline(&self, mut timeline: Timeline) -> Timeline {
         if self.range.is_none() {
@@ -287,7 +289,7 @@ impl Replicas {
         timeline.marks = self.marks_in(timeline.marks, &timeline.lanes);
         let mut lanes: Vec<Lane> = Vec::new();
         for mut lane in timeline.lanes {
-            // The simulator destroys a replica by a crash.
+            // The simulator deletes a replica by crashing it, which must not look like a node crash.
             if self.find(lane.node).is_some_and(|known| known.is_retired) {
                 lane.spans
                     .pop_if(|last| last.condition == NodeCondition::Crashed);
@@ -336,7 +338,7 @@ impl Replicas {
     ///
     /// # Errors
     /// The action names a node that has no replica of this range.
-    pub fn translate_action(&self, action: &SimAction) -> Result<SimAction, String> {
+    pub fn translate_action(&self, action: &SimAction) -> Result<SimAction, UserError> {
         let mut action = action.clone();
         let mut has_replicas = !matches!(action, SimAction::Join(_));
         for id in ids::node_ids_mut(&mut action) {
@@ -346,7 +348,7 @@ impl Replicas {
         let has_replicas = has_replicas || self.range.is_none();
         has_replicas
             .then_some(action)
-            .ok_or_else(|| t!("stage.no_replica").to_string())
+            .ok_or_else(|| UserError::new(t!("stage.no_replica")))
     }
 }
 
@@ -367,8 +369,10 @@ mod tests {
     use raftwerk_sim::ranges::{Cluster, Event};
     use raftwerk_wire::explain::explain;
 
-    /// Replicas 1 to 3 on nodes 7 to 9; the first moves to node 6.
+    /// The run of a range whose first replica has moved. The mapping puts replicas 1 to 3 on nodes 7
+    /// to 9, and replica 4, which replaces replica 1, on node 6. No node ID equals a replica ID.
     fn run_with_moved_replica() -> (History, Replicas) {
+        // Draining node 1 moves its replica. Node 2 is then partitioned off for a while.
         let mut cluster = Cluster::playground(4, 1);
         let drain = raftwerk_wire::ranges::RangeChange::Drain { node: 1 };
         cluster.act_when_idle(vec![Event::Change(drain)]);
@@ -412,6 +416,7 @@ mod tests {
             Ok(SimAction::Crash(4))
         );
         assert!(replicas.translate_action(&SimAction::Crash(1)).is_err());
+        // At no point in the run may the view contain a replica ID.
         for position in (0..history.end()).rev().step_by(7) {
             history.seek(position);
             let text = serde_json::to_string(&*shown(&history)).unwrap();
@@ -429,6 +434,7 @@ mod tests {
 
     #[test]
     fn configurations_are_translated_and_user_text_is_not() {
+        // Range "r" has replica 1 on node 3, and replica 2 on node 1.
         let replicas = Replicas::parse("r.3.1", 2).unwrap();
         assert_eq!(replicas.to_text().unwrap(), "r.3.1");
         let write = EntryView {

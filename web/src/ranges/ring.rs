@@ -31,6 +31,7 @@ pub struct Arc<'a> {
 
 /// Divides the ring among the sorted `ranges`. The gaps between them belong to `main`.
 fn arcs(ranges: &[KeyRange]) -> Vec<Arc<'_>> {
+    // Each interval is (owner, first key, end key). An empty end key means unbounded.
     let mut bounds = Vec::new();
     let mut end = "";
     for range in ranges {
@@ -47,7 +48,7 @@ fn arcs(ranges: &[KeyRange]) -> Vec<Arc<'_>> {
     let mut arcs = Vec::new();
     let mut total = 0.0;
     for (owner, first, end) in bounds {
-        let all = (0..ALPHABET.len()).map(|at| &ALPHABET[at..=at]);
+        let all = (0..ALPHABET.len()).map(|index| &ALPHABET[index..=index]);
         let mut letters = vec![first];
         letters.extend(all.filter(|letter| *letter > first && (end.is_empty() || *letter < end)));
         let from = total;
@@ -125,8 +126,8 @@ fn letters(arcs: &[Arc]) -> Vec<Html> {
     let mut shown = Vec::new();
     let mut occupied_until = 0.0;
     for arc in arcs {
-        for (at, letter) in arc.letters.iter().enumerate() {
-            let turn = arc.turn(at);
+        for (index, letter) in arc.letters.iter().enumerate() {
+            let turn = arc.turn(index);
             let text = ellipsize(letter, 8);
             let length = text.chars().count();
             let half = (length + 1) as f64 * CHAR_WIDTH / 2.5;
@@ -169,15 +170,18 @@ impl RangesProps {
     fn render_owner(&self, arc: &Arc) -> Html {
         let name = owner_name(arc.owner);
         let max_chars = (((arc.to - arc.from) / CHAR_WIDTH) as usize).min(14);
+        // Omit the name of the main group instead of truncating it.
         let max_chars = if arc.owner.is_none() && max_chars < name.len() {
             0
         } else {
             max_chars
         };
         let written_class = self.is_written(arc.owner).then_some("written");
-        let pair = arc.owner.zip(self.scene.copying());
-        let migration_class = pair
-            .filter(|(range, state)| range.from == state.from)
+        // Highlight the range that starts at the first migrating key.
+        let migration_class = arc
+            .owner
+            .zip(self.scene.copying())
+            .filter(|(range, migration)| range.from == migration.from)
             .map(|_| "handed");
         html! {
             <g class={classes!("owner", arc.owner.is_none().then_some("rest"), written_class, migration_class)}
@@ -194,10 +198,10 @@ impl RangesProps {
 
     pub(super) fn node_center(&self, node: u64) -> Option<(f64, f64)> {
         let nodes = &self.scene.nodes;
-        let at = nodes.iter().position(|(id, _)| *id == node)?;
+        let index = nodes.iter().position(|(id, _)| *id == node)?;
         Some(polar_point(
             NODE_ORBIT_RADIUS,
-            at as f64 / nodes.len() as f64,
+            index as f64 / nodes.len() as f64,
         ))
     }
 
@@ -284,6 +288,7 @@ mod tests {
 
     #[test]
     fn arcs_cover_alphabet_and_main_owns_gaps() {
+        // Describes each arc as `+` for a range or `-` for the main group, and then its first key.
         let owners = |bounds: &[[&str; 2]]| -> String {
             let range = |[from, to]: &[&str; 2]| KeyRange {
                 from: from.to_string(),

@@ -18,7 +18,7 @@ pub struct Lesson {
     /// The initial numbers of nodes and ranges.
     pub start: (u64, usize),
     /// The step at which background clients start writing.
-    pub busy_from: usize,
+    pub load_from_step: usize,
     /// The steps, in order.
     pub steps: &'static [LessonStep],
 }
@@ -65,7 +65,7 @@ pub static LESSONS: [Lesson; 2] = [
         title: "ranges.store.title",
         question: "course.ranges_store",
         start: (5, 0),
-        busy_from: 4,
+        load_from_step: 4,
         steps: &[
             LessonStep {
                 text: "ranges.store.1",
@@ -106,7 +106,7 @@ pub static LESSONS: [Lesson; 2] = [
         title: "ranges.scaling.title",
         question: "course.ranges_scaling",
         start: (3, 4),
-        busy_from: 0,
+        load_from_step: 0,
         steps: &[
             LessonStep {
                 text: "ranges.scaling.1",
@@ -164,6 +164,7 @@ mod tests {
         ];
         for (lesson, claims) in LESSONS.iter().zip(claims) {
             assert_eq!(lesson.steps.len(), claims.len());
+            // `pause` is the number of ticks that the reader spends on each caption.
             for pause in [0, 7, 33, 200] {
                 let mut run = Driver::of_link(&Link::start(lesson.id));
                 for (step, claim) in claims.iter().enumerate() {
@@ -183,6 +184,8 @@ mod tests {
         }
     }
 
+    /// The number of nodes, voters and nodes with replicas, the maximum replicas per node, and the
+    /// number of nodes that lead a range.
     fn measure(run: &Driver<Sharded>) -> [usize; 5] {
         let cluster = &run.state().cluster;
         let view = cluster.view();
@@ -195,6 +198,7 @@ mod tests {
         };
         [
             nodes().count(),
+            // Group 0 is the main group, whose members are the nodes.
             cluster.group(0).members().voters.len(),
             loads().filter(|load| *load > 0).count(),
             loads().max().unwrap(),

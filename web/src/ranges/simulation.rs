@@ -54,6 +54,7 @@ impl Simulation for State {
 
     fn roles(&self) -> impl Iterator<Item = (u64, (Role, u64, NodeCondition))> {
         self.cluster.nodes().map(|(node, condition)| {
+            // Group 0 is the main group. A node that has not joined it yet is drawn as a follower.
             let member = self.cluster.group(0).node_status(node);
             (node, member.unwrap_or((Role::Follower, 0, condition)))
         })
@@ -91,6 +92,7 @@ impl State {
 
 /// Counters that add a timeline marker when they increase.
 struct Counters {
+    /// The range map's version, which each placement decision increments.
     generation: u64,
     /// Indexed by group.
     elections: Vec<u64>,

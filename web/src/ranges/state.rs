@@ -69,6 +69,7 @@ pub struct Progress {
     pub detour_tick: Option<u64>,
 }
 
+/// The simulated sharded cluster at one tick.
 #[derive(Clone)]
 pub struct State {
     pub cluster: Cluster,
@@ -123,6 +124,7 @@ impl State {
         match event {
             Event::CutOff(nodes) => self.cut_off = nodes,
             Event::Write { key, .. } => self.writes.push(Write {
+                // The receipt is the key's last acknowledged write.
                 previous_revision: self.cluster.receipt(&key).map(|receipt| receipt.revision),
                 key,
                 ..Write::default()
@@ -154,7 +156,7 @@ impl State {
                 self.progress.detour_tick.get_or_insert(self.tick);
             }
             outcome = self.apply(action);
-        } else if lesson.is_none_or(|lesson| step >= lesson.busy_from) {
+        } else if lesson.is_none_or(|lesson| step >= lesson.load_from_step) {
             self.generate_load();
         }
         self.cluster.tick();
@@ -189,6 +191,7 @@ impl State {
         let key = WORDS[(self.tick / WRITE_INTERVAL_TICKS) as usize % WORDS.len()];
         let owner = |key: &str| Some(self.cluster.map().range_of(key.as_bytes())?.group);
         let waiting = || self.writes.iter().filter(|write| write.acked_at.is_none());
+        // Limit the load to two unacknowledged writes, in different ranges.
         let is_free =
             waiting().count() < 2 && waiting().all(|other| owner(&other.key) != owner(key));
         if self.tick.is_multiple_of(WRITE_INTERVAL_TICKS) && owner(key).is_some() && is_free {
@@ -208,10 +211,10 @@ impl State {
             {
                 write.acked_at = Some(write.age);
             }
-            write.age
-                < write
-                    .acked_at
-                    .map_or(CLIENT_TIMEOUT_TICKS, |done| done + REPLICATION_TICKS)
+            let lifetime = write.acked_at.map_or(CLIENT_TIMEOUT_TICKS, |acked_at| {
+                acked_at + REPLICATION_TICKS
+            });
+            write.age < lifetime
         });
         if let Some(key) = cluster
             .copying()

@@ -35,6 +35,7 @@ impl RangesProps {
         }
     }
 
+    /// One Raft group's row: its name, buttons and summary, and its replica on each node.
     fn row(&self, owner: Owner) -> Html {
         let scene = &self.scene;
         let name = owner_name(owner);
@@ -83,6 +84,7 @@ impl RangesProps {
             (None, _) => facts.push(t!("ranges.no-leader").to_string()),
             (_, term) => facts.extend(term.map(|term| t!("node.term", term))),
         }
+        // A live server measures size and load. The simulator only counts keys.
         let report = owner.and_then(|range| scene.view.report(range.group));
         if let Some(stats) = scene
             .stats

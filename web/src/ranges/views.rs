@@ -32,6 +32,7 @@ impl State {
         }
     }
 
+    /// The status line: a violation, or why the cluster cannot make progress. Empty if all is well.
     pub(super) fn status(&self, is_over: bool) -> String {
         let cluster = &self.cluster;
         let state = match cluster.violation() {
@@ -49,7 +50,7 @@ impl State {
     }
 
     /// A minimal view with only the nodes and cut links, which is all that shortcuts need.
-    pub fn outline(&self) -> ClusterView {
+    pub fn minimal_view(&self) -> ClusterView {
         let mut nodes = Vec::new();
         let mut cuts = Vec::new();
         let cut_off = &self.cut_off;
@@ -112,7 +113,7 @@ impl State {
         // The current map omits replicas that have moved away, so read every earlier map too.
         let mut replicas = Replicas::of(name);
         for index in 0..=cluster.group(0).committed() {
-            replicas.learn(cluster.map_at(index));
+            replicas.record_map(cluster.map_at(index));
         }
         (cluster.run_of(range.group).into(), replicas)
     }

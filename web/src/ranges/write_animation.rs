@@ -57,6 +57,7 @@ impl RangesProps {
         let end = leader
             .and_then(|node| self.inner_edge(node))
             .unwrap_or(ring);
+        // A migrating key starts at its source range's leader, and a client write at the center.
         let source = write
             .migration
             .map(|(source, _)| self.scene.view.map.group(source));

@@ -76,6 +76,8 @@ fn keys_are_unique_and_translations_share_placeholders() {
     }
 }
 
+/// Every `t!` and `reason!` call in the source names a known message and passes exactly its
+/// placeholders.
 #[test]
 fn calls_match_the_catalog() {
     let source = source();
@@ -100,6 +102,7 @@ fn every_message_is_used() {
     let literals = BTreeSet::from_iter(source.split('"'));
     let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("../static/rules");
     for key in Catalog::parse(&files()).0.into_keys() {
+        // The keys of mutants and checks are built at run time, so they are not string literals.
         let used = match key.split_once('.') {
             Some(("mutant", name)) => rules.join(format!("{name}.json")).exists(),
             Some(("check", _)) => literals.contains(key.trim_end_matches(".title")),

@@ -173,6 +173,7 @@ mod tests {
     #[test]
     fn overlapping_markers_are_hidden() {
         let mut row = MarkerRow::default();
+        // Arguments: the marker's kind, its position, and whether it yields to other kinds.
         assert!(row.try_place('a', 0.1, false));
         assert!(!row.try_place('a', 0.102, false));
         assert!(row.try_place('b', 0.102, false));

@@ -75,6 +75,7 @@ impl Pane {
 /// Restores the pane sizes and collapsed panes from the last visit.
 pub fn restore() {
     let stored = storage().and_then(|storage| storage.get_item(STORAGE_KEY).ok().flatten());
+    // The stored form is `ID=PIXELS` or `ID=closed`, separated by spaces.
     for setting in stored.unwrap_or_default().split(' ') {
         let Some((id, value)) = setting.split_once('=') else {
             continue;
@@ -199,6 +200,7 @@ pub fn Edge(props: &EdgeProps) -> Html {
         Callback::from(move |event: PointerEvent| {
             if let Some((from, size)) = *drag_start.borrow() {
                 let delta = pointer_position(&event) - from;
+                // The logs pane is above its edge, and the side column is to the right of its edge.
                 set_size(
                     pane,
                     Some(size + if pane == Pane::Logs { delta } else { -delta }),

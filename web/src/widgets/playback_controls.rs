@@ -45,11 +45,13 @@ pub fn buttons(dispatch: &Callback<Action>, playing: bool, labels: &Labels) -> H
                 aria-keyshortcuts={shortcuts::name(key)} onclick={dispatch.reform(move |_| action.clone())}>{ text }</button>
         }
     };
+    let previous = Action::PreviousLandmark;
+    let next = Action::NextLandmark;
     html! {
         <div class="playback">
-            { button("prev", t!("time.step_back"), t!("time.previous"), Shortcut::PreviousLandmark, Action::PreviousLandmark) }
+            { button("prev", t!("time.step_back"), t!("time.previous"), Shortcut::PreviousNotableEvent, previous) }
             { button("play", Labels::of_run(playing).play, labels.play, Shortcut::TogglePlay, Action::TogglePlay) }
-            { button("next", t!("time.step"), t!("time.next"), Shortcut::NextLandmark, Action::NextLandmark) }
+            { button("next", t!("time.step"), t!("time.next"), Shortcut::NextNotableEvent, next) }
         </div>
     }
 }
@@ -147,6 +149,7 @@ pub fn SpeedMenu(props: &SpeedMenuProps) -> Html {
     </> }
 }
 
+/// A dropdown of the run's branches. An action in the past starts a new branch.
 fn branches(props: &SpeedMenuProps) -> Html {
     let option = |info: &BranchInfo| {
         let id = info.id;

@@ -209,6 +209,8 @@ fn Track(props: &TrackProps) -> Html {
         let is_covered = marks
             .get(index + 1)
             .is_some_and(|next| x(next.time) - left < MARK_WIDTH / 2.0);
+        let is_violation = mark.kind == LandmarkKind::Violation;
+        let is_commit = mark.kind == LandmarkKind::Commit;
         let is_election = mark.kind == LandmarkKind::Leader;
         let action = if is_election {
             Action::Replay(ReplayAction::Election(mark.position))
@@ -223,9 +225,9 @@ fn Track(props: &TrackProps) -> Html {
         let class = classes!(
             "event",
             is_election.then_some("election"),
-            (mark.kind == LandmarkKind::Violation).then_some("violation")
+            is_violation.then_some("violation")
         );
-        (!is_covered || is_election || matches!(mark.kind, LandmarkKind::Commit | LandmarkKind::Violation)).then(|| html! {
+        (!is_covered || is_election || is_commit || is_violation).then(|| html! {
             <span {class} style={format!("left:{left:.1}px")} title={truncate(&mark.text, 200)} onpointerdown={seek} />
         })
     };

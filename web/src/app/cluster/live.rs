@@ -18,6 +18,8 @@ impl Cluster for Live {
 
     fn supported_faults(&self) -> FaultSupport {
         let status = self.status();
+        // Faults need `--enable-chaos` and only apply to the main Raft group. Stopping a process
+        // also needs the supervisor of `raftwerk play`.
         if !status.chaos_allowed || self.range().is_some() || self.is_recording() {
             FaultSupport::None
         } else if status.supervisor {
@@ -76,13 +78,15 @@ impl Cluster for Live {
     }
 
     fn position_at(&self, time: u64) -> u64 {
+        // A live cluster has no event numbers, so its positions are times.
         time
     }
 
     fn is_notable(&self, event: &EventView) -> bool {
         let kind = &event.event.kind;
-        // An election gets one row, which opens its replay. Ranges have no replays.
-        let is_folded = match kind {
+        // The steps of an election share one row, which opens its replay. Only the main Raft group
+        // has replays, so a range lists every step.
+        let is_election_step = match kind {
             Kind::BecameLeader { .. }
             | Kind::TransferStarted { .. }
             | Kind::BecameFollower {
@@ -91,7 +95,7 @@ impl Cluster for Live {
             Kind::ElectionPutOff { .. } | Kind::AppendedNoop { .. } => true,
             kind => is_election(kind),
         };
-        is_narrated(kind) && !is_routine(kind) && !(is_folded && self.range().is_none())
+        is_narrated(kind) && !is_routine(kind) && !(is_election_step && self.range().is_none())
     }
 
     fn intervene(&mut self, action: &SimAction) -> Result<Option<Undo>, String> {

@@ -12,14 +12,18 @@ use std::rc::Rc;
 
 const LISTED_EVENTS: usize = 400;
 
-/// A [`Driver`] of any model, as the frame loop and the playback controls use it.
+/// The simulator's playback interface. It hides whether the [`Driver`] runs one Raft group or a
+/// sharded cluster.
 pub trait Playback: Cluster {
+    /// Plays one animation frame of `real_ms` milliseconds. Returns whether an event ran.
     fn frame(&mut self, real_ms: f64) -> bool;
     fn undo(&mut self, undo: Undo);
     fn status(&self) -> Status;
+    /// The state hash at the current position.
     fn hash(&self) -> u64;
     fn timeline(&self) -> Timeline;
     fn branches(&self) -> Vec<BranchInfo>;
+    /// Maps replica IDs to nodes if this is the run of one range.
     fn replicas(&self) -> Replicas;
     /// The last `limit` client requests up to a position, oldest first.
     fn requests(&self, until: u64, limit: usize) -> Vec<Landmark>;
@@ -31,6 +35,7 @@ pub trait Playback: Cluster {
 pub struct Status {
     pub speed: i32,
     pub skips_idle: bool,
+    /// Whether idle time is being fast-forwarded right now.
     pub skipping: bool,
     pub branch: usize,
     /// The numbers of the current and the last event.
@@ -149,12 +154,15 @@ impl<M: Model> Cluster for Driver<M> {
     }
 
     fn intervene(&mut self, action: &SimAction) -> Result<Option<Undo>, String> {
+        // The user acts on nodes, but a range's Raft group identifies its members by replica ID.
         let replicas = replicas::current_replicas();
-        M::intervene(self, replicas.translate_action(action)?)
+        let action = replicas.translate_action(action)?;
+        Ok(M::intervene(self, action)?)
     }
 
     fn navigate(&mut self, action: &Action) -> SeekOutcome {
         use Action::{Back, Forward, NextLandmark, PreviousLandmark, Seek, Start};
+        // Stepping and seeking to an event pause playback.
         if matches!(
             action,
             Back | Forward | PreviousLandmark | NextLandmark | Seek(_) | Start
@@ -164,8 +172,8 @@ impl<M: Model> Cluster for Driver<M> {
         match *action {
             Back => _ = self.back(),
             Forward => _ = self.forward(),
-            PreviousLandmark => _ = self.previous_landmark(),
-            NextLandmark if self.next_landmark() => {}
+            PreviousLandmark => _ = self.previous_notable_event(),
+            NextLandmark if self.next_notable_event() => {}
             NextLandmark => return SeekOutcome::Failed(t!("app.no-landmark")),
             Seek(position) => self.seek(position),
             Start => self.seek(0),

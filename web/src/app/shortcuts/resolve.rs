@@ -29,8 +29,10 @@ pub enum KeyCommand {
     ReadMode,
     /// Shows the next panel.
     NextPanel,
-    /// Goes to the lesson's previous caption if true, and continues otherwise.
-    Lesson(bool),
+    /// Goes to the lesson's previous caption.
+    PreviousCaption,
+    /// Continues the lesson.
+    ContinueLesson,
 }
 
 /// The UI state that determines what a key does.
@@ -73,21 +75,21 @@ fn inject(fault: SimAction) -> Option<KeyCommand> {
 
 /// Shortcuts that need no particular selection.
 fn global(shortcut: Shortcut, context: KeyContext<'_>) -> Option<KeyCommand> {
-    let lesson = |back| context.lesson.then_some(KeyCommand::Lesson(back));
+    let in_lesson = |command| context.lesson.then_some(command);
     match shortcut {
         Shortcut::TogglePlay => dispatch(Action::TogglePlay),
         Shortcut::Back => dispatch(Action::Back),
         Shortcut::Forward => dispatch(Action::Forward),
         Shortcut::BackTime => dispatch(Action::BackTime),
         Shortcut::ForwardTime => dispatch(Action::ForwardTime),
-        Shortcut::PreviousLandmark => dispatch(Action::PreviousLandmark),
-        Shortcut::NextLandmark => dispatch(Action::NextLandmark),
+        Shortcut::PreviousNotableEvent => dispatch(Action::PreviousLandmark),
+        Shortcut::NextNotableEvent => dispatch(Action::NextLandmark),
         Shortcut::Start => dispatch(Action::Start),
         Shortcut::End => dispatch(Action::End),
         Shortcut::Slower => Some(KeyCommand::ChangeSpeed(-1)),
         Shortcut::Faster => Some(KeyCommand::ChangeSpeed(1)),
-        Shortcut::LessonBack => lesson(true),
-        Shortcut::LessonContinue => lesson(false),
+        Shortcut::LessonBack => in_lesson(KeyCommand::PreviousCaption),
+        Shortcut::LessonContinue => in_lesson(KeyCommand::ContinueLesson),
         Shortcut::Message => step_message(context, 1).map(pause_and_select),
         Shortcut::Link => next_link(context),
         Shortcut::Menu => Some(KeyCommand::Menu),
@@ -230,13 +232,14 @@ fn next_link(context: KeyContext<'_>) -> Option<KeyCommand> {
 
 /// Times out the two nodes whose election timers expire next, to provoke a split vote.
 fn split_vote(view: &ClusterView) -> Option<KeyCommand> {
-    let due = |card: &NodeCard| {
+    // The time left on a running node's election timer, with the node's ID.
+    let time_left = |card: &NodeCard| {
         let node = card.view.as_ref()?;
         let is_running = card.condition == NodeCondition::Up;
         let remaining = node.election.filter(|_| is_running)?.due as i64 - node.clock as i64;
         Some((remaining, card.id))
     };
-    let all = || view.nodes.iter().filter_map(due);
+    let all = || view.nodes.iter().filter_map(time_left);
     let (_, first) = all().min()?;
     let (_, second) = all().filter(|(_, id)| *id != first).min()?;
     let time_out = |id| Action::Intervene(SimAction::TimeOut(id));
@@ -270,6 +273,7 @@ mod tests {
         }
     }
 
+    /// Resolves a key press on [`five_followers`], outside a lesson.
     fn press_in(
         caps: Capabilities,
         unlocked: bool,
@@ -305,6 +309,7 @@ mod tests {
 
     #[test]
     fn fault_keys_need_a_selection() {
+        // X crashes a node. C cuts a link in one direction, and M holds back its messages.
         assert_eq!(press("X", Selection::Nothing), None);
         let crash = KeyCommand::Actions(vec![Action::Intervene(SimAction::Crash(2))]);
         assert_eq!(press("X", Selection::Node(2)), Some(crash));
@@ -342,6 +347,7 @@ mod tests {
         let live = Capabilities::LIVE;
         let node = Selection::Node(2);
         let toast = dispatch(Action::Toast(t!("lock.locked").to_string()));
+        // Crash, freeze, time out, split vote, isolate, partition and heal.
         for key in ["X", "Z", "T", "Shift+T", "I", "P", "H"] {
             assert_eq!(press_in(live, false, key, node), toast, "{key}");
             let unlocked = press_in(live, true, key, node);
@@ -365,7 +371,7 @@ mod tests {
             unlocked: false,
             lesson: true,
         };
-        assert_eq!(read("PageDown", context), Some(KeyCommand::Lesson(false)));
-        assert_eq!(read("PageUp", context), Some(KeyCommand::Lesson(true)));
+        assert_eq!(read("PageDown", context), Some(KeyCommand::ContinueLesson));
+        assert_eq!(read("PageUp", context), Some(KeyCommand::PreviousCaption));
     }
 }

@@ -57,6 +57,7 @@ const SHIFT_ARROWS: &[(&str, Shortcut)] = &[
 pub const KEYS: &[(&str, &[ShortcutRow])] = {
     use LiveSupport::{Described, Same, Unavailable};
     use Shortcut as S;
+    // Each row has its keys, the catalog key of its description, and its behavior on a live cluster.
     &[
         (
             "keys.time",
@@ -68,7 +69,7 @@ pub const KEYS: &[(&str, &[ShortcutRow])] = {
                 ),
                 row(&[(",", S::Back), (".", S::Forward)], "keys.step", Same),
                 row(
-                    &[("[", S::PreviousLandmark), ("]", S::NextLandmark)],
+                    &[("[", S::PreviousNotableEvent), ("]", S::NextNotableEvent)],
                     "keys.landmark",
                     Same,
                 ),

@@ -11,7 +11,7 @@ use yew::prelude::*;
 impl App {
     pub(super) fn check_view(&self, ctx: &Context<Self>) -> Html {
         let live = self.shared.borrow().live.clone();
-        let Some(live) = live.filter(|_| !self.router.loading) else {
+        let Some(live) = live.filter(|_| !self.router.is_loading_recording) else {
             return html! { <p class="notice" role="status">{ t!("app.loading") }</p> };
         };
         let dispatch = &self.callbacks.dispatch;

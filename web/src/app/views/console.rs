@@ -15,12 +15,13 @@ use yew::prelude::*;
 
 #[derive(Default)]
 pub struct ConsoleState {
-    /// The connection to `main` while something else is shown, so that its history is kept.
-    pub parked: Option<Live>,
+    /// The connection to the main Raft group while something else is shown. It stays open to keep
+    /// its event history.
+    pub background_connection: Option<Live>,
     /// Whether the Data tab is open.
-    pub data: bool,
+    pub shows_data: bool,
     /// Whether the Metrics tab is open.
-    pub metrics: bool,
+    pub shows_metrics: bool,
     /// The folder and key that the Data tab shows, or showed last.
     pub data_location: DataLocation,
 }
@@ -37,11 +38,16 @@ impl App {
 
     pub(in crate::app) fn live_page(&self) -> LivePage {
         match &self.console {
-            _ if self.router.ranges => LivePage::Ranges,
+            _ if self.router.shows_ranges => LivePage::Ranges,
             // A recording has no Data or Metrics tab.
             _ if self.is_recorded() => LivePage::Cluster,
-            ConsoleState { data: true, .. } => LivePage::Data,
-            ConsoleState { metrics: true, .. } => LivePage::Metrics,
+            ConsoleState {
+                shows_data: true, ..
+            } => LivePage::Data,
+            ConsoleState {
+                shows_metrics: true,
+                ..
+            } => LivePage::Metrics,
             _ => LivePage::Cluster,
         }
     }
@@ -58,9 +64,10 @@ impl App {
         }
     }
 
-    /// Closes an automatic replay that has ended, and keeps a user without the root role on Data.
+    /// Closes an automatic replay that has ended. A user without the root role may only see keys,
+    /// and so stays on the Data tab.
     pub(in crate::app) fn refresh_console(&mut self) {
-        self.console.data |= self.cached_metrics().access == Access::KeysOnly;
+        self.console.shows_data |= self.cached_metrics().access == Access::KeysOnly;
         let mut shared = self.shared.borrow_mut();
         if shared.replay.as_ref().is_some_and(Player::should_close) {
             shared.replay = None;
@@ -85,25 +92,26 @@ impl App {
     /// Opens another tab of Live.
     pub fn open_live_page(&mut self, ctx: &Context<Self>, page: LivePage) {
         self.close_replay();
-        if self.router.ranges != (page == LivePage::Ranges) {
-            self.show_ranges(ctx, !self.router.ranges);
+        if self.router.shows_ranges != (page == LivePage::Ranges) {
+            self.show_ranges(ctx, !self.router.shows_ranges);
         } else if self.live_page() != page {
             self.before_run_change(ctx);
         }
-        self.console.data = page == LivePage::Data && !self.is_recorded();
-        self.console.metrics = page == LivePage::Metrics;
+        self.console.shows_data = page == LivePage::Data && !self.is_recorded();
+        self.console.shows_metrics = page == LivePage::Metrics;
     }
 
     /// Opens a prefix or key on the Data tab.
     pub fn browse(&mut self, ctx: &Context<Self>, location: DataLocation) {
-        if !self.console.data || self.console.data_location != location {
+        if !self.console.shows_data || self.console.data_location != location {
             self.before_run_change(ctx);
         }
-        self.console.data = true;
-        self.console.metrics = false;
+        self.console.shows_data = true;
+        self.console.shows_metrics = false;
         self.console.data_location = location;
     }
 
+    /// The Cluster tab. It is marked as stale while the connection is lost.
     fn cluster_page(&self, ctx: &Context<Self>) -> Html {
         let cards = Cards {
             stage: self.stage(),
@@ -129,20 +137,22 @@ impl App {
         }
     }
 
+    /// The Metrics tab: health, charts and, if faults are enabled, the failover test.
     fn metrics_page(&self) -> Html {
         let status = self.live().as_ref().map(Live::status).unwrap_or_default();
         let dispatch = &self.callbacks.dispatch;
         let past = self.is_past();
         let cached = self.cached_metrics();
-        let is_demo = self.faults() != FaultSupport::None;
+        let allows_faults = self.faults() != FaultSupport::None;
         let has_spare = cached.current().and_then(|stats| stats.spare_voters) > Some(0);
         let signed_out = cached.stats.as_ref().is_some_and(|stats| stats.hidden);
-        let undoable = (is_demo && !past).then_some(&*self.feed.view);
+        // With this view, the health summary can offer to undo injected faults.
+        let undoable = (allows_faults && !past).then_some(&*self.feed.view);
         html! { <>
             <main class="console">
                 <h1 class="visually-hidden">{ t!("console.metrics") }</h1>
                 { health::summary(&cached, undoable, dispatch) }
-                if is_demo && status.total > 0 {
+                if allows_faults && status.total > 0 {
                     <FailoverTest can_kill={self.faults() == FaultSupport::All} serving_node={status.serving_node} {past} {has_spare} {signed_out} {dispatch} />
                 }
                 <Console view={self.feed.view.clone()} live_timeline={self.feed.live_timeline.clone()} stats={cached} {dispatch} />

@@ -19,7 +19,8 @@ impl App {
     /// Renders the presentation or embed layout.
     pub(super) fn figure_view(&self, ctx: &Context<Self>) -> Html {
         let unblank = ctx.link().callback(|_: MouseEvent| Msg::Blank(false));
-        let side_panel = if self.router.ranges {
+        // Beside the diagram: the range table, the space-time diagram or the logs.
+        let side_panel = if self.router.shows_ranges {
             Some(self.ranges_part(Section::Table))
         } else if self.shows_spacetime() {
             Some(self.spacetime(true))
@@ -28,8 +29,8 @@ impl App {
                 .then(|| self.large_logs())
         };
         let figure = Figure {
-            caption: self.sentence(),
-            stage: if self.router.ranges {
+            caption: self.figure_caption(),
+            stage: if self.router.shows_ranges {
                 self.ranges_part(Section::Ring)
             } else {
                 self.stage()
@@ -42,7 +43,7 @@ impl App {
         html! {
             <div class={classes!("app", self.router.display_mode.class())}>
                 <div class="page" inert={self.has_dialog()}>
-                    if !self.router.ranges { { self.banners() } }
+                    if !self.router.shows_ranges { { self.banners() } }
                     { self.notice() }
                     <main><h1 class="visually-hidden">{ "Raftwerk" }</h1>{ figure.view() }</main>
                     { self.controls() }
@@ -54,7 +55,7 @@ impl App {
     }
 
     /// The lesson's caption, else the latest narrated event.
-    fn sentence(&self) -> Html {
+    fn figure_caption(&self) -> Html {
         if self.has_lesson() {
             return self.lesson();
         }
@@ -62,8 +63,8 @@ impl App {
             <section class="told" id="told" aria-label={t!("app.latest-event")}>
                 if let Some(text) = self.latest_range_event() {
                     <p>{ text }</p>
-                } else if let Some((what, compared)) = self.latest_narration() {
-                    <p>{ emphasize_names(&what) }</p>
+                } else if let Some((summary, compared)) = self.latest_narration() {
+                    <p>{ emphasize_names(&summary) }</p>
                     if let Some(compared) = compared { <p class="soft">{ compared }</p> }
                 }
             </section>
@@ -119,8 +120,9 @@ impl App {
     }
 
     /// Handles the keys of a presentation remote. "." blanks the screen. Outside a lesson, Page Up
-    /// and Page Down step between landmarks. Returns whether the key was handled.
+    /// and Page Down step between notable events. Returns whether the key was handled.
     pub fn on_presenter_key(&mut self, ctx: &Context<Self>, name: &str) -> bool {
+        // A failed run of `raftwerk check` steps with the arrow keys.
         if self.current_view() == View::Check && !self.has_dialog() {
             let step = match name {
                 "ArrowLeft" => Action::Back,

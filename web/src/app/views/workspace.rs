@@ -24,7 +24,7 @@ impl App {
     pub(super) fn workspace_view(&self, ctx: &Context<Self>) -> Html {
         let lesson = self.has_lesson().then(|| self.lesson());
         let footer = self.footer();
-        let cards = if self.router.ranges {
+        let cards = if self.router.shows_ranges {
             Cards {
                 stage: self.ranges_part(Section::Ring),
                 logs: None,
@@ -41,7 +41,8 @@ impl App {
                 footer,
             }
         };
-        let banners = html! { <>if !self.router.ranges { { self.banners() } }{ self.notice() }</> };
+        let banners =
+            html! { <>if !self.router.shows_ranges { { self.banners() } }{ self.notice() }</> };
         let scope = if self.current_view() == View::Lesson {
             "lesson-view"
         } else {
@@ -50,6 +51,7 @@ impl App {
         self.workspace(ctx, scope, banners, cards)
     }
 
+    /// Lays out the cards in two resizable columns. `scope` is the view's root CSS class.
     pub(super) fn workspace(
         &self,
         ctx: &Context<Self>,

@@ -137,6 +137,7 @@ pub fn lessons() -> Vec<Entry> {
     scenarios.chain(ranges).collect()
 }
 
+/// The scenarios that disable one Raft rule. The text `harm` says what then goes wrong.
 pub fn rules() -> Vec<Entry> {
     let entry = |file| Entry::of(file, "harm", Kind::Rule);
     crate::learn::rules::all().iter().map(entry).collect()

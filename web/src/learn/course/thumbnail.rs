@@ -40,7 +40,7 @@ pub fn Thumbnail(props: &ThumbnailProps) -> Html {
     use_effect_with(props.id.clone(), move |id| {
         let id = id.clone();
         let compute = move || {
-            // A challenge's links would give its solution away.
+            // The network links in a challenge's picture would give its solution away.
             let has_links = crate::learn::challenges::find(&id).is_none();
             let picture = most_eventful_view(&id)
                 .map_or_else(Html::default, |view| cluster(&view, has_links));
@@ -59,6 +59,7 @@ fn most_eventful_view(id: &str) -> Option<ClusterView> {
     let solution = file.solution().map(Into::into);
     let (mut lesson, mut history) = Lesson::begin(solution.unwrap_or(file)).ok()?;
     let mut best = history.view(history.now());
+    // Play the whole lesson. It stops at each caption.
     loop {
         lesson.perform_task();
         match lesson.advance(&mut history, u64::MAX) {
@@ -106,6 +107,7 @@ fn cluster(view: &ClusterView, has_links: bool) -> Html {
         let y = MIDDLE + if count == 3 { 8.0 } else { 1.0 };
         (64.0 + 38.0 * angle.sin(), y - 36.0 * angle.cos())
     };
+    // Draw a link from each leader or candidate to its running peers.
     let senders = view.nodes.iter();
     let senders = senders.filter(|card| role(card).is_some_and(|role| role != Role::Follower));
     // The links of more than two senders are too dense to read.
@@ -127,15 +129,16 @@ fn cluster(view: &ClusterView, has_links: bool) -> Html {
         let term = card.view.as_ref().map_or(0, |node| node.term);
         node(position(card.id), radius, role(card), term)
     });
+    // Show the newest log indexes, with one row per node.
     let columns = last.clamp(4, COLUMNS);
     let first = last.saturating_sub(columns) + 1;
     let row_height = (LOGS_HEIGHT / count as f64).min(20.0);
     let top = MIDDLE - row_height * count as f64 / 2.0;
-    let rows = logs.iter().enumerate().map(|(at, node)| {
+    let rows = logs.iter().enumerate().map(|(row_index, node)| {
         row(
             node,
             first..first + columns,
-            top + row_height * at as f64,
+            top + row_height * row_index as f64,
             row_height,
         )
     });
@@ -162,14 +165,14 @@ fn node((x, y): (f64, f64), radius: f64, role: Option<Role>, term: u64) -> Html 
 /// One node's log, with a cell for each of `indexes`.
 fn row(node: &NodeView, indexes: std::ops::Range<u64>, y: f64, height: f64) -> Html {
     let width = LOGS_WIDTH / (indexes.end - indexes.start) as f64;
-    let cells = indexes.enumerate().map(|(at, index)| {
+    let cells = indexes.enumerate().map(|(column, index)| {
         let class = match node.log.entries.iter().find(|entry| entry.index == index) {
             Some(entry) if index <= node.commit => classes!("solid", term_class(entry.term)),
             Some(entry) => classes!("pending", term_class(entry.term)),
             None if index < node.first => classes!("compacted"),
             None => classes!("vacant"),
         };
-        let x = LOGS_LEFT + width * at as f64;
+        let x = LOGS_LEFT + width * column as f64;
         rect(class, (x + 1.5, y + 2.0), (width - 3.0, height - 4.0))
     });
     cells.collect()
@@ -183,10 +186,10 @@ fn rect(class: Classes, (x, y): (f64, f64), (width, height): (f64, f64)) -> Html
 /// A key space divided into ranges, each with three replicas.
 pub fn ranges(count: usize) -> Html {
     let width = 210.0 / count as f64;
-    let range = |at: usize| {
-        let x = 20.0 + width * at as f64;
+    let range = |index: usize| {
+        let x = 20.0 + width * index as f64;
         let replica = |row: usize| {
-            let role = if row == at % 3 {
+            let role = if row == index % 3 {
                 Role::Leader
             } else {
                 Role::Follower
@@ -205,11 +208,11 @@ pub fn ranges(count: usize) -> Html {
 
 /// Lines of text beside a leader and two followers.
 pub fn story() -> Html {
-    let line = |(at, width): (usize, f64)| {
-        let class = if at == 0 { "compacted" } else { "vacant" };
+    let line = |(index, width): (usize, f64)| {
+        let class = if index == 0 { "compacted" } else { "vacant" };
         rect(
             classes!(class),
-            (22.0, 24.0 + 15.0 * at as f64),
+            (22.0, 24.0 + 15.0 * index as f64),
             (width, 8.0),
         )
     };

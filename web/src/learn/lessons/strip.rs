@@ -82,11 +82,13 @@ pub fn LessonStrip(props: &StripProps) -> Html {
                 <p class={classes!("said", faded.then_some("faded"))} role="status">
                     { emphasize_names(text) }</p>
                 { rules::opening(lesson) }{ rules::ending(lesson, &props.view) }
-                if let (true, Some(question)) = (lesson.is_on_branch, &lesson.question) {
-                    { question_view(props, question) }
-                }
-                if let (true, LessonStatus::Failed(why)) = (lesson.is_on_branch, &lesson.status) {
-                    <p class="soft">{ t!("lesson.stuck", why) }</p>
+                if lesson.is_on_branch {
+                    if let Some(question) = &lesson.question {
+                        { question_view(props, question) }
+                    }
+                    if let LessonStatus::Failed(reason) = &lesson.status {
+                        <p class="soft">{ t!("lesson.stuck", why = reason) }</p>
+                    }
                 }
             </div>
             <div class="row">{ primary_button(props) }{ secondary_buttons(props) }</div>
@@ -94,6 +96,7 @@ pub fn LessonStrip(props: &StripProps) -> Html {
     }
 }
 
+/// The lesson's title, progress, cited paper sections and close button.
 fn head(props: &StripProps) -> Html {
     let lesson = &props.lesson;
     let progress = match lesson.challenge {
@@ -115,6 +118,7 @@ fn head(props: &StripProps) -> Html {
     }
 }
 
+/// The value of the `data-standing` attribute, which style sheets and browser tests read.
 fn status(lesson: &LessonView) -> &'static str {
     match &lesson.status {
         _ if !lesson.is_on_branch => "aside",
@@ -165,6 +169,7 @@ fn primary_button(props: &StripProps) -> Html {
     let is_same_rule = |(.., command): &(_, _, LessonCommand)| matches!(command, LessonCommand::Start(id) if id.starts_with(&lesson.id));
     let rule_next = rules::next(&lesson.id).filter(|next| !props.chapter || is_same_rule(next));
     // The first case that applies gives the button's element ID, class, label and command.
+    // `is_on_branch` is false once the reader has left the lesson's script.
     let (id, class, label, command) = if !lesson.is_on_branch {
         (
             "lesson-back",
@@ -219,7 +224,7 @@ fn primary_button(props: &StripProps) -> Html {
     html! { <button id={props.id(id)} {class} {title} onclick={props.on_click(command)}>{ label }</button> }
 }
 
-/// The remaining buttons: forks, free play, previous caption and restart.
+/// The remaining buttons: alternative endings (forks), free play, previous caption and restart.
 fn secondary_buttons(props: &StripProps) -> Html {
     let lesson = &props.lesson;
     let fork_button = |(name, label): &(String, String)| {
@@ -227,8 +232,10 @@ fn secondary_buttons(props: &StripProps) -> Html {
     };
     let is_finished = lesson.is_on_branch && lesson.status == LessonStatus::Finished;
     let rule = rules::of_lesson(&lesson.id).filter(|_| is_finished && !props.chapter);
+    // A run with a disabled rule is followed by the same run with the rule enabled.
     let has_sequel = rules::scenario_for(&lesson.id).is_some_and(|rule| rule.id == lesson.id);
-    let has_replay =
+    // The primary button already offers a restart after the last lesson.
+    let primary_restarts =
         is_finished && after(&lesson.id).is_none() && rules::scenario_for(&lesson.id).is_none();
     html! { <>
         if lesson.is_on_branch { { for lesson.forks.iter().map(fork_button) } }
@@ -246,7 +253,7 @@ fn secondary_buttons(props: &StripProps) -> Html {
         }
         if let Some(task) = &lesson.task {
             <span class="soft how">{ shortcut(&task.action) }</span>
-        } else if !props.chapter && !has_replay && lesson.caption_number.0 > 1 {
+        } else if !props.chapter && !primary_restarts && lesson.caption_number.0 > 1 {
             <button id="lesson-again" class="quiet" onclick={props.on_click(LessonCommand::Start(lesson.id.clone()))}>
                 { t!("lesson.again") }</button>
         }

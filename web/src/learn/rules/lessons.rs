@@ -1,6 +1,7 @@
 //! Which rule a lesson teaches.
 
-/// Pairs of a lesson ID and the ID of the rule that it teaches.
+/// Pairs of a lesson ID and the ID of the rule that it teaches. They name the files in
+/// `static/scenarios` and `static/rules`.
 const LESSON_RULES: [(&str, &str); 19] = [
     ("agreement", "r14-half"),
     ("cold-start", "e1-vote"),

@@ -21,6 +21,7 @@ pub fn source(file: &ScenarioFile) -> Html {
     }
 }
 
+/// Renders one line of a unified diff as deleted, inserted or unchanged.
 fn line(line: &str) -> Html {
     let (sign, code) = line.split_at_checked(1).unwrap_or_default();
     // Wrapped lines keep their indentation.

@@ -38,9 +38,12 @@ pub enum Msg {
     Poll,
 }
 
+/// The animated cluster at the top of the story.
 pub struct Cover {
     driver: Driver,
+    /// The last value written.
     value: u64,
+    /// The simulated time at which the next write is due.
     next_write: u64,
     layer: SharedLayer,
     layout: Rc<Layout>,
@@ -130,6 +133,7 @@ impl Component for Cover {
         cluster.clients.clear();
         cluster.client_flights.clear();
         self.layer.0.borrow_mut().set_now(self.driver.playhead());
+        // Show the election timers only while there is no leader.
         let timers = menus::newest_leader(&view).is_none();
         let display = DisplayOptions {
             values: true,
@@ -188,6 +192,7 @@ impl Cover {
     }
 }
 
+/// Describes the cluster's state: no quorum, electing, running despite a crash, or healthy.
 fn caption(view: &ClusterView) -> &'static str {
     let down = view
         .nodes

@@ -18,6 +18,7 @@ fn tolerated(nodes: u64) -> u64 {
     (1..=nodes).take_while(survives).last().unwrap_or(0)
 }
 
+/// A slider for the cluster size, with the number of crashes that the size tolerates.
 #[function_component]
 pub(super) fn Sizes(_: &SliderProps) -> Html {
     let size = use_state(|| 5);

@@ -34,6 +34,7 @@ fn elect(spread: u64, seed: u64) -> Election {
     let mut timers = Vec::from_iter(timeouts);
     while world.newest_leader().is_none() && world.step() {
         for (node, (_, campaigned)) in (1..).zip(&mut timers) {
+            // The status starts with the node's role and term.
             match world.node_status(node) {
                 Some((Role::Candidate, 1, _)) => *campaigned = true,
                 Some((_, 2.., _)) => {
@@ -61,6 +62,7 @@ fn split_votes(elections: &[Election]) -> usize {
         .count()
 }
 
+/// A slider for the spread of election timeouts, with the outcomes of the simulated elections.
 #[function_component]
 pub(super) fn Timeouts(_: &SliderProps) -> Html {
     let spread = use_state(|| 30);
@@ -69,12 +71,16 @@ pub(super) fn Timeouts(_: &SliderProps) -> Html {
     // The example shows the more common outcome.
     let is_typical = |election: &Election| election.winner.is_none() == (2 * count > all.len());
     let example = all.iter().position(is_typical).unwrap_or(0);
-    let dot = |(at, election): (usize, &Election)| {
+    let dot = |(index, election): (usize, &Election)| {
         let split = election.winner.is_none().then_some("split");
-        html! { <i class={classes!(split, (at == example).then_some("example"))} /> }
+        html! { <i class={classes!(split, (index == example).then_some("example"))} /> }
     };
-    let least = Setup::playground(NODES, 0).timing.election_min.0 / 1_000;
-    let range = t!("slider.timeout_range", least, most = least + *spread);
+    let min_ms = Setup::playground(NODES, 0).timing.election_min.0 / 1_000;
+    let range = t!(
+        "slider.timeout_range",
+        least = min_ms,
+        most = min_ms + *spread
+    );
     html! { <>
         <p role="status">{ t!("slider.split_votes", count, all = ELECTIONS) }</p>
         <div class="panes">
@@ -99,6 +105,7 @@ fn timers(election: &Election) -> Html {
             true => ("campaigned", t!("slider.candidate")),
             false => ("voted", t!("slider.follower")),
         };
+        // Microseconds to a percentage of the axis: divide by 1,000 and multiply by 100.
         let style = format!("width:{:.1}%", *timeout as f64 / 10.0 / AXIS_MAX_MS);
         html! {
             <li {class}>

@@ -77,6 +77,7 @@ pub fn mark(
     EventView { event, cause, .. }: &EventView,
     earlier: &[EventView],
 ) -> Option<RuleHighlight> {
+    // `explain` gives a one-sentence summary, and the comparison that decided the outcome.
     let node = event.node;
     let term = event.term;
     let summary = || explain(event).what;
@@ -92,6 +93,7 @@ pub fn mark(
             "All Servers 2",
             format!("{node}: currentTerm {mine} → {theirs}"),
         ),
+        // A candidate has received an AppendEntries from the leader of its term.
         Kind::BecameFollower {
             was: Role::Candidate,
             reason: FollowerReason::LeaderSpoke { .. },
@@ -136,6 +138,7 @@ pub fn mark(
             stale_rule(*from, *theirs, *cause, earlier)?,
             format!("{from} → {node}: {}", comparison()),
         ),
+        // A failed consistency check, a truncation of conflicting entries, and an append.
         Kind::RefusedAppend { .. } => ("AppendEntries 2", comparison()),
         Kind::CutLog { .. } => ("AppendEntries 3", summary_and_comparison()),
         Kind::AcceptedAppend { .. } => ("AppendEntries 4", summary_and_comparison()),
@@ -149,6 +152,7 @@ pub fn mark(
         ),
         Kind::AppendedCommand { .. } => ("Leaders 2", summary()),
         Kind::Matched { peer, to } => ("Leaders 3", format!("{node}: matchIndex[{peer}] = {to}")),
+        // The leader has lowered nextIndex after a rejection.
         Kind::Backtracked { .. } => ("Leaders 3", summary()),
         Kind::Committed {
             from,
@@ -158,6 +162,7 @@ pub fn mark(
             "Leaders 4",
             format!("{node}: commitIndex {from} → {to}. {}", comparison()),
         ),
+        // A majority has the entry, but it is from an earlier term (section 5.4.2).
         Kind::CommitWithheld { .. } => ("Leaders 4", summary()),
         // The initial configuration has term 0 and is not the result of any rule.
         Kind::MembershipInForce { id, .. } | Kind::MembershipCommitted { id } if id.term.0 == 0 => {
@@ -174,7 +179,8 @@ pub fn mark(
     })
 }
 
-/// The trace does not record a node's role when it times out.
+/// Whether the node was a candidate when it timed out. The trace does not record the role, so this
+/// looks for the node's last change of role.
 fn was_candidate(event: &Event, earlier: &[EventView]) -> bool {
     let mut node_events = earlier
         .iter()
@@ -241,6 +247,7 @@ mod tests {
     /// An election in which these nodes time out at once.
     fn election(nodes: &[u64]) -> Vec<RuleHighlight> {
         let mut setup = raftwerk_sim::Setup::playground(3, 1);
+        // The Figure 8 lesson runs plain Raft, without extensions such as pre-vote.
         setup.switches = crate::learn::lessons::find("figure-8")
             .unwrap()
             .setup()
@@ -268,6 +275,7 @@ mod tests {
         highlights
     }
 
+    /// Together, a few lessons and two contested elections must exercise every rule of Figure 2.
     #[test]
     fn the_lessons_fire_the_rules_of_the_figure() {
         let lessons = [
@@ -279,6 +287,7 @@ mod tests {
         ];
         let highlights = [
             lessons.map(highlights_of).concat(),
+            // Node 2 times out twice, so it restarts its election as a candidate.
             election(&[1, 2, 2]),
             election(&[1, 2]),
         ]

@@ -134,7 +134,7 @@ fn row(props: &PanelProps, card: &NodeCard, entry: &EntryView) -> Html {
             ]
         }
     };
-    let title = (props.caps.reported).then(|| report_age(card));
+    let title = props.caps.is_live().then(|| report_age(card));
     html! {
         <tr key={card.id} {title} class={classes!(card.view.is_none().then_some("unknown"))}>
             <th scope="row">{ node_link(props, card.id) }</th>

@@ -121,6 +121,8 @@ pub fn volatile(view: &NodeView, now: u64) -> Vec<Field> {
         fields.push(field(t!("inspector.votes"), votes(view)));
     }
     for read in &view.reads {
+        // What a pending read waits for: a heartbeat round, the peers' last indexes, the leader's
+        // read index, or the state machine.
         let waits = match read.waits_for.as_str() {
             "round" => t!("inspector.wait_majority"),
             "marks" => t!("inspector.wait_last_indexes"),
@@ -132,15 +134,18 @@ pub fn volatile(view: &NodeView, now: u64) -> Vec<Field> {
             t!("inspector.reads_waiting", waits, count = read.count),
         ));
     }
+    // Messages that may only be sent once a disk write is durable.
     for held in &view.held {
         fields.push(untracked(t!("inspector.held_back"), held.clone()));
     }
+    // The node found corruption in its log, and is recovering the lost entries.
     if let Some(lost) = &view.suspect {
         fields.push(field(
             t!("inspector.corrupt"),
             t!("inspector.recovering", lost),
         ));
     }
+    // The node has stopped itself after an error.
     if let Some(reason) = &view.fenced {
         fields.push(field(t!("inspector.stopped"), reason.clone()));
     }
@@ -182,6 +187,7 @@ pub(super) fn remaining(timer: TimerView, now: u64) -> String {
     }
 }
 
+/// A candidate's tally, and each voter's response so far.
 fn votes(view: &NodeView) -> String {
     let list: Vec<String> = view
         .votes

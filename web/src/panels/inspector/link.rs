@@ -43,7 +43,8 @@ fn arrow(from: u64, to: u64) -> String {
     format!("S{from} \u{2192} S{to}")
 }
 
-/// Describes one direction: whether it is cut or clogged, and how many messages it carries.
+/// Describes one direction: whether it is cut (drops messages) or clogged (holds them back), and
+/// how many messages it carries.
 fn direction(props: &PanelProps, from: u64, to: u64) -> Html {
     let view = &*props.view;
     let cut = menus::is_cut(view, from, to);
@@ -54,7 +55,7 @@ fn direction(props: &PanelProps, from: u64, to: u64) -> Html {
         (false, false) => t!("inspector.open"),
     };
     // In a live cluster, only the sender reports that a direction is cut.
-    let source = match props.caps.reported {
+    let source = match props.caps.is_live() {
         true if cut => format!(", {}", t!("inspector.according", from)),
         _ => String::new(),
     };
@@ -65,11 +66,11 @@ fn direction(props: &PanelProps, from: u64, to: u64) -> Html {
     let held = flights().filter(|flight| flight.held).count();
     let in_flight = match flights().count() - held {
         0 => String::new(),
-        many => format!(", {}", t!("inspector.messages_in_flight", many)),
+        count => format!(", {}", t!("inspector.messages_in_flight", many = count)),
     };
     let waiting = match held {
         0 => String::new(),
-        many => format!(", {}", t!("inspector.messages_held", many)),
+        count => format!(", {}", t!("inspector.messages_held", many = count)),
     };
     fact(
         &arrow(from, to),

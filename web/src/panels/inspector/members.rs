@@ -7,6 +7,7 @@ use raftwerk_wire::view::{ChangeView, NodeView};
 /// The node's configuration, and any membership change or leadership transfer in progress.
 pub fn members(view: &NodeView, now: u64) -> Vec<Field> {
     let mut fields = vec![field(t!("inspector.voters"), names(&view.voters))];
+    // During joint consensus, `outgoing` holds the voters of the old configuration.
     if !view.outgoing.is_empty() {
         fields.push(field(t!("inspector.old_voters"), names(&view.outgoing)));
     }
@@ -33,6 +34,7 @@ pub fn members(view: &NodeView, now: u64) -> Vec<Field> {
         );
         fields.push(untracked(t!("inspector.transfer"), value));
     }
+    // The autopilot replaces failed voters automatically.
     if let Some(autopilot) = &view.autopilot {
         let last = autopilot
             .last
@@ -48,6 +50,7 @@ pub fn members(view: &NodeView, now: u64) -> Vec<Field> {
     fields
 }
 
+/// Describes a membership change: who started it, its target, and each new voter's catch-up round.
 fn describe_change(change: &ChangeView) -> String {
     let who = if change.by_autopilot {
         t!("inspector.autopilot")
@@ -102,6 +105,7 @@ mod tests {
             text.collect::<Vec<String>>()
         };
         assert_eq!(shown(&view), ["voters: S1 S2 S3"]);
+        // A joint configuration in which S4 replaces S3, during a leadership transfer.
         view.voters = vec![1, 2, 4];
         view.outgoing = vec![1, 2, 3];
         view.demote_later = vec![3];
@@ -110,6 +114,7 @@ mod tests {
             by_autopilot: true,
             voters: vec![1, 2, 4],
             learners: vec![3, 5],
+            // S4 is in its second catch-up round, which ends at index 70.
             rounds: vec![(4, 2, 70)],
         });
         let limit = TimerView {

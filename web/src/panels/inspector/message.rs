@@ -60,7 +60,7 @@ fn endpoints(props: &PanelProps, endpoints: Endpoints) -> Html {
 /// The send and arrival times of a simulated message, or the age and delivery state of a live one.
 fn timing(props: &PanelProps, flight: &Message) -> Html {
     let now = props.view.now;
-    match (props.caps.reported, flight.due) {
+    match (props.caps.is_live(), flight.due) {
         (false, due) => html! { <>
             { fact(t!("inspector.sent"), format_time(flight.sent)) }
             { fact(if flight.lost { t!("inspector.dropped_by") } else { t!("inspector.arrives") },

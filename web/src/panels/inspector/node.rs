@@ -36,7 +36,7 @@ pub fn NodePane(props: &PanelProps) -> Html {
         return unknown(props, card);
     };
     // A live node has reset its timers since the report, so show them as of its clock at that time.
-    let now = if props.caps.reported {
+    let now = if props.caps.is_live() {
         view.clock
     } else {
         props.view.now
@@ -54,6 +54,7 @@ pub fn NodePane(props: &PanelProps) -> Html {
     changes.record(id, step, [&disk, &volatile_fields, &configuration]);
     html! { <>
         { header(props, card, view) }
+        // An excluded node takes no part in Raft, and reports why.
         if let Some(reason) = &view.exclusion { <p class="empty"><b>{ t!("inspector.excluded") }{ " " }</b>{ reason }</p> }
         <div class="two-columns">
             <div class="durable">
@@ -79,9 +80,9 @@ pub fn NodePane(props: &PanelProps) -> Html {
         if view.role == Role::Leader && is_running {
             { peers::table(props, view) }
         }
-        if props.caps.reported { { leader_reports(props, id) } }
+        if props.caps.is_live() { { leader_reports(props, id) } }
         if is_running {
-            <StorePane store={view.store.clone()} node={id} live={props.caps.reported} />
+            <StorePane store={view.store.clone()} node={id} live={props.caps.is_live()} />
         }
         <WhyPanel ..props.clone() />
         if is_running { { extensions(view) } }
@@ -105,7 +106,7 @@ fn header(props: &PanelProps, card: &NodeCard, view: &NodeView) -> Html {
                 if card.condition == NodeCondition::Frozen {
                     <p class="soft">{ t!("inspector.frozen") }</p>
                 }
-                if props.caps.reported {
+                if props.caps.is_live() {
                     <p class="source" data-age={card.age.to_string()}>
                         if props.past { { t!("inspector.as_was_then") } } else { { source_line(card) } }</p>
                 }
@@ -142,6 +143,7 @@ fn list(changes: &ChangeTracker, group: u8, fields: &[Field]) -> Html {
     html! { <dl class="facts">{ for fields.iter().map(row) }</dl> }
 }
 
+/// The node's fault buttons. Each turns into its opposite while the fault is active.
 fn buttons(props: &PanelProps, card: &NodeCard) -> Html {
     let view = &*props.view;
     let id = card.id;
@@ -203,6 +205,7 @@ fn membership_buttons(props: &PanelProps, id: u64) -> Html {
     }
 }
 
+/// Lists the optional Raft features that the node has enabled, such as pre-vote.
 fn extensions(view: &NodeView) -> Html {
     if view.switches.is_empty() {
         return html! { <p class="soft hint">{ t!("inspector.no_extensions_enabled") }</p> };

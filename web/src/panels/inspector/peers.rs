@@ -20,7 +20,7 @@ pub fn table(props: &PanelProps, view: &NodeView) -> Html {
     let row = |peer: &PeerView| {
         let last_contact = match peer.last_contact {
             None => t!("inspector.not_yet").to_string(),
-            Some(at) if props.caps.reported => format_duration(view.clock.saturating_sub(at)),
+            Some(at) if props.caps.is_live() => format_duration(view.clock.saturating_sub(at)),
             Some(at) => format_duration(props.view.now.saturating_sub(at)),
         };
         let count = peer.in_flight;
@@ -66,7 +66,7 @@ pub fn leader_reports(props: &PanelProps, id: u64) -> Html {
         leads.then_some((card, view.term, peer))
     });
     let line = |(card, term, peer): (&raftwerk_wire::view::NodeCard, u64, &PeerView)| {
-        let heard = peer.last_contact.map_or_else(
+        let last_contact = peer.last_contact.map_or_else(
             || t!("inspector.never_seen").to_string(),
             |at| {
                 t!(
@@ -77,7 +77,7 @@ pub fn leader_reports(props: &PanelProps, id: u64) -> Html {
         );
         html! {
             <li key={card.id}>
-                { t!("inspector.leader_report", node = card.id, term, matched = peer.matched, next = peer.next, heard) }{ " " }
+                { t!("inspector.leader_report", node = card.id, term, matched = peer.matched, next = peer.next, heard = last_contact) }{ " " }
                 <span class="source">{ t!("inspector.ago", time = format_coarse(card.age)) }</span>
             </li>
         }

@@ -64,6 +64,7 @@ impl Grid {
         } else {
             PITCH * scale
         };
+        // A lesson may shrink its columns to fit the whole log, and further if cells show only terms.
         let smallest = match (display.is_lesson, &display.key) {
             (false, _) => preferred,
             (true, Some(_)) => MIN_PITCH,
@@ -131,6 +132,7 @@ mod tests {
     use super::*;
     use crate::panels::logs::entry::tests::node;
 
+    /// The grid for one node with this many entries, in a 400 by 280 pixel panel.
     fn grid(entries: usize, is_lesson: bool) -> Grid {
         let view = ClusterView {
             nodes: vec![node(1, 0, &vec![1; entries])],

@@ -87,6 +87,7 @@ mod tests {
     use super::*;
     use crate::panels::logs::entry::tests::node;
 
+    /// Two nodes: S1 with five entries and S2 with three.
     fn view() -> ClusterView {
         ClusterView {
             nodes: vec![node(1, 0, &[1; 5]), node(2, 0, &[1; 3])],
@@ -96,11 +97,20 @@ mod tests {
 
     #[test]
     fn arrows_stay_inside_the_logs() {
-        let at = |node, index| Selection::Entry { node, index };
+        let entry = |node, index| Selection::Entry { node, index };
         let view = view();
-        assert_eq!(move_selection(&view, at(1, 5), "ArrowRight"), Some((1, 5)));
-        assert_eq!(move_selection(&view, at(1, 5), "ArrowDown"), Some((2, 3)));
-        assert_eq!(move_selection(&view, at(2, 1), "ArrowLeft"), Some((2, 1)));
+        assert_eq!(
+            move_selection(&view, entry(1, 5), "ArrowRight"),
+            Some((1, 5))
+        );
+        assert_eq!(
+            move_selection(&view, entry(1, 5), "ArrowDown"),
+            Some((2, 3))
+        );
+        assert_eq!(
+            move_selection(&view, entry(2, 1), "ArrowLeft"),
+            Some((2, 1))
+        );
         assert_eq!(
             move_selection(&view, Selection::Nothing, "ArrowUp"),
             Some((1, 5))
@@ -109,6 +119,6 @@ mod tests {
             move_selection(&view, Selection::Node(2), "ArrowUp"),
             Some((2, 3))
         );
-        assert_eq!(move_selection(&view, at(1, 1), "x"), None);
+        assert_eq!(move_selection(&view, entry(1, 1), "x"), None);
     }
 }

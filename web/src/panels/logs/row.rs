@@ -32,8 +32,9 @@ impl Rows<'_> {
         let tick = |index: u64| {
             let is_highlighted = self.props.display.highlights(&Mention::Index(index));
             // Label every other index if the numbers would overlap.
-            let is_labelled =
-                f64::from(index.ilog10() + 2) * 7.0 < self.grid.pitch || index.is_multiple_of(2);
+            // A digit is about 7 pixels wide, and one more is needed as a gap.
+            let label_width = f64::from(index.ilog10() + 2) * 7.0;
+            let is_labelled = label_width < self.grid.pitch || index.is_multiple_of(2);
             html! {
                 <span key={index} class={classes!("tick", is_highlighted.then_some("named"))} style={self.grid.at(index)}>
                     if is_labelled { { index } }</span>
@@ -52,13 +53,14 @@ impl Rows<'_> {
             .filter(|node| card.condition == NodeCondition::Up && node.role == Role::Leader);
         let is_highlighted = props.display.highlights(&Mention::Node(id))
             || leader.is_some() && props.display.highlights(&Mention::Leader);
+        // The node's name in a figure of the Raft paper, if the lesson follows one.
         let alias = props
             .names
             .get((id as usize).wrapping_sub(1))
             .filter(|name| !name.is_empty());
         html! {
             <button key={id} class={classes!("log-name", self.row_class(card), is_highlighted.then_some("named"))} tabindex="-1"
-                title={props.caps.reported.then(|| report_age(card))} onclick={props.on_click(Action::Select(Selection::Node(id)))}>
+                title={props.caps.is_live().then(|| report_age(card))} onclick={props.on_click(Action::Select(Selection::Node(id)))}>
                 <b>{ format!("S{id}") }</b>
                 if let Some(alias) = alias { <small>{ format!("({alias})") }</small> }
                 if let Some(node) = leader {
@@ -106,6 +108,7 @@ impl Rows<'_> {
             .committed
             .statuses(card, display)
             .filter(|(entry, _)| window.contains(&entry.index));
+        // A ghost is an entry that was just removed. It stays visible for a short animation.
         let ghost = |ghost: &Ghost| {
             let removed = &ghost.entry;
             html! {
@@ -117,12 +120,12 @@ impl Rows<'_> {
         // New entries slide in from the row of the node's leader.
         let position = |id: u64| self.props.view.nodes.iter().position(|card| card.id == id);
         let leader = card.view.as_ref().and_then(|node| position(node.leader?));
-        let from = leader
+        let row_offset = leader
             .zip(position(card.id))
             .map_or(0, |(leader, follower)| leader as i64 - follower as i64);
         html! {
             <div key={card.id} class={classes!("log-row", self.row_class(card))} data-row={card.id.to_string()}
-                style={format!("--from:{from}")}>
+                style={format!("--from:{row_offset}")}>
                 <span>{ for window.clone().map(slot) }</span>
                 if let Some(node) = &card.view {
                     { self.snapshot(node) }
@@ -226,7 +229,7 @@ impl Rows<'_> {
         let left = self.grid.index_at(self.offset);
         let last = node.log.last;
         (1..left).contains(&last).then(|| {
-            let text = match self.props.caps.reported {
+            let text = match self.props.caps.is_live() {
                 true => t!("logs.last_report", last, age = format_coarse(card.age)),
                 false => t!("logs.ends_at", last),
             };

@@ -10,6 +10,7 @@ use raftwerk_sim::{Action as SimAction, Landmark};
 use raftwerk_wire::view::{CommandView, EntryView};
 use std::collections::BTreeSet;
 
+/// How a sentence refers to a log entry.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Label<'a> {
     NoOp,
@@ -29,6 +30,7 @@ impl Label<'_> {
 }
 
 impl Narrator<'_> {
+    /// Names the entry with this index and term, by its contents if they are known.
     pub(super) fn label(&self, index: u64, term: u64) -> String {
         match self.labels.get(&(index, term)) {
             Some(Label::NoOp) => t!("narration.no_op", term),
@@ -42,6 +44,7 @@ impl Narrator<'_> {
     fn term_at_event(&self, at: usize, index: u64) -> Option<u64> {
         let Event { node, term, .. } = self.sources.events[at].event;
         // The node's current log is only valid evidence if it was not truncated after the event.
+        // `CutLog` is a truncation, and `mine` is the term of the first deleted entry.
         let later_events = self.sources.events[at + 1..]
             .iter()
             .filter(|view| view.event.node == node);
@@ -88,6 +91,7 @@ impl Narrator<'_> {
             Some(term) => self.label(index, term),
             None => t!("narration.entry", index),
         };
+        // List up to three entries by name, and summarize more.
         match last.saturating_sub(first) {
             0..=2 => join((first..=last).map(name).collect()),
             more => t!("narration.up_to", count = more + 1, entry = name(last)),

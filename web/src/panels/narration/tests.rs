@@ -3,6 +3,7 @@
 use super::*;
 use raftwerk_sim::{History, Setup};
 
+/// A simulated run whose narration the tests read.
 struct Run(History);
 
 impl Run {
@@ -57,6 +58,7 @@ impl Run {
         self.lines().iter().any(|line| line.text.contains(text))
     }
 
+    /// Steps the simulation until a sentence contains `text`.
     fn play_until(&mut self, text: &str) {
         while !self.has(text) {
             assert!(
@@ -119,6 +121,7 @@ fn stale_leader_is_rejected() {
     // Term 2 ends in a split vote.
     run.play_until("wins term 3");
     run.act(SimAction::Heal);
+    // `beat` fires the old leader's heartbeat timer.
     run.act(SimAction::parse(&format!("beat {old}")).unwrap());
     run.play_until(&format!("a message from S{old}, because term 1 is stale"));
 }

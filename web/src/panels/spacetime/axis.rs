@@ -160,6 +160,7 @@ mod tests {
 
     const HOUR: u64 = 3_600_000_000;
 
+    /// A two-hour run with notable events near its start and after one hour.
     fn axis(now: u64) -> Axis {
         let mut axis = Axis::default();
         for time in [200_000, 230_000, HOUR] {

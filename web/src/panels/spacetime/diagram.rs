@@ -51,9 +51,9 @@ pub struct Elements {
     /// The container's only child, which sets the scrollable height.
     pub sheet: HtmlElement,
     /// The overlay that dims the future. Its top edge marks the playhead.
-    pub cover: HtmlElement,
+    pub overlay: HtmlElement,
     /// The description of the hovered item.
-    pub about: Element,
+    pub description: Element,
     /// The search result count. Presentations have no search.
     pub count: Option<Element>,
 }
@@ -101,7 +101,7 @@ pub struct DiagramState {
     /// The scrollable height.
     sheet_height: f64,
     /// The overlay's last offset and the height of its dimmed part.
-    last_cover: (f64, f64),
+    last_overlay: (f64, f64),
     frames: u32,
     /// Whether a redraw is needed.
     stale: bool,
@@ -117,8 +117,8 @@ struct BranchData {
     timeline_updated_at: f64,
     clients: bool,
     position: u64,
-    /// The event up to which landmarks have been added to the axis.
-    landmarks_until: u64,
+    /// The event number up to which notable events have been added to the axis.
+    axis_covers_until: u64,
     /// The inputs of the last layout: end event, expanded period around the playhead, and scale.
     layout_key: Option<(u64, (u64, u64), f64)>,
 }
@@ -132,7 +132,7 @@ impl BranchData {
             timeline_updated_at: real_now(),
             clients: history.setup().clients > 0,
             position: history.position(),
-            landmarks_until: 0,
+            axis_covers_until: 0,
             layout_key: None,
         }
     }
@@ -186,7 +186,7 @@ impl Diagram {
             has_seeked: false,
             now: 0,
             sheet_height: 0.0,
-            last_cover: (f64::NAN, 0.0),
+            last_overlay: (f64::NAN, 0.0),
             frames: 0,
             stale: true,
             changed_at: 0.0,
@@ -300,7 +300,8 @@ impl DiagramState {
     /// Extends the layout with new events, and scrolls so that the visible content stays in place.
     fn lay_out(&mut self, branch: &mut BranchData, history: &History, playing: bool) {
         let end = history.end();
-        if branch.landmarks_until < end || branch.layout_key.is_none() {
+        // Add the new notable events to the axis, which draws the time around them at full scale.
+        if branch.axis_covers_until < end || branch.layout_key.is_none() {
             if !playing
                 || real_now() - branch.timeline_updated_at > TIMELINE_REFRESH_MS
                 || branch.layout_key.is_none()
@@ -309,10 +310,10 @@ impl DiagramState {
                 branch.timeline_updated_at = real_now();
                 self.stale = true;
             }
-            for (_, time) in history.landmarks(branch.landmarks_until) {
+            for (_, time) in history.landmarks(branch.axis_covers_until) {
                 branch.axis.add(time);
             }
-            branch.landmarks_until = end;
+            branch.axis_covers_until = end;
         }
         let key = Some((end, axis::around(self.now), self.scale));
         if self.dragged || branch.layout_key == key {
@@ -358,6 +359,7 @@ impl DiagramState {
         }
         let y = branch.axis.position(self.now as f64);
         let height = self.size.1;
+        // Scroll when the playhead leaves the middle of the viewport, unless the top is reached.
         let visible_band = 0.1 * height..0.88 * height;
         if !visible_band.contains(&(y - self.top)) && (y > self.top || self.top > 0.0) {
             let fraction = if playing { 0.4 } else { 0.6 };
@@ -393,6 +395,7 @@ impl DiagramState {
     /// Loads the visible messages and continues the search, within the frame's budget.
     fn load_events(&mut self, branch: &mut BranchData, history: &History) {
         let started_at = real_now();
+        // Load a little beyond the viewport, so that arrows that cross its edge are complete.
         let range = (self.top - 60.0, self.top + self.size.1 + 60.0);
         let segments = branch.axis.between(range.0, range.1);
         let times = (branch.axis.time(range.0), branch.axis.time(range.1));
@@ -443,7 +446,7 @@ impl DiagramState {
             None => Default::default(),
         };
         highlight(&selector);
-        self.elements.about.set_text_content(Some(&text));
+        self.elements.description.set_text_content(Some(&text));
     }
 
     fn draw(&mut self, branch: &BranchData) {
@@ -464,9 +467,9 @@ impl DiagramState {
         let recorded = ((end * self.unit).round() - y).max(0.0);
         let is_past = history.position() < history.end();
         let dimmed_height = if is_past { recorded } else { 0.0 };
-        if (y, dimmed_height) != self.last_cover {
-            self.last_cover = (y, dimmed_height);
-            let style = self.elements.cover.style();
+        if (y, dimmed_height) != self.last_overlay {
+            self.last_overlay = (y, dimmed_height);
+            let style = self.elements.overlay.style();
             let _ = style.set_property("transform", &format!("translateY({y}px)"));
             let _ = style.set_property("--known", &format!("{dimmed_height}px"));
         }

@@ -11,6 +11,7 @@ pub fn outline(content: &MessageView) -> (&'static str, &'static str) {
         "Append" if content.entries > 0 => (SQUARE, ""),
         "Append" => (DOT, ""),
         "AppendReply" => (SMALL_SQUARE, ""),
+        // `ReadMark` asks a peer for its last log index, for a quorum read.
         "ReadIndex" | "ReadIndexReply" | "ReadMark" | "ReadMarkReply" => (DISC, "R"),
         "SnapshotOffer" | "SnapshotReply" | "SnapshotChunk" | "SnapshotChunkReply" => (BAR, ""),
         "TimeoutNow" => (STAR, ""),

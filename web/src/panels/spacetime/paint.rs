@@ -164,13 +164,13 @@ impl Painter {
             let x = scene.x(lane.node);
             let last = lane.spans.len().saturating_sub(1);
             let first = lane.spans.partition_point(|span| scene.y(span.to) < 0.0);
-            for (at, span) in lane.spans.iter().enumerate().skip(first.min(last)) {
+            for (index, span) in lane.spans.iter().enumerate().skip(first.min(last)) {
                 let top = scene.y(span.from);
                 if top > scene.size.1 {
                     break;
                 }
                 // The last span is open-ended. An overlay hides the part after the playhead.
-                let bottom = if at == last {
+                let bottom = if index == last {
                     scene.size.1
                 } else {
                     scene.y(span.to)
@@ -194,6 +194,7 @@ impl Painter {
         let context = &self.context;
         let (fill, _) = self.colors.for_term(span.term);
         let is_up = span.condition == NodeCondition::Up;
+        // Half of the lane's width, in pixels.
         let half_width = match span.role {
             _ if !is_up => 5.0,
             Role::Leader => 7.0,
@@ -222,7 +223,9 @@ impl Painter {
         }
         // Outline every span except a follower's. Candidates and frozen nodes get a dashed outline.
         if half_width > 3.0 {
-            let dashed = !is_up && !crashed || is_up && span.role != Role::Leader;
+            let is_frozen = !is_up && !crashed;
+            let is_campaigning = is_up && span.role != Role::Leader;
+            let dashed = is_frozen || is_campaigning;
             if dashed {
                 let _ = context.set_line_dash(&self.dashes);
             }
@@ -290,6 +293,7 @@ impl Painter {
             .filter_map(|message| Some((message, scene.arrow(message)?)))
             .collect();
         let ink = self.colors.ink.clone();
+        // One stroke for all heartbeats and one for the other messages, each with its width and opacity.
         for (routine, width, alpha) in [(true, 1.0, 0.22), (false, 1.2, 0.75)] {
             self.begin_stroke(&ink, width, alpha);
             for (_, arrow) in visible
@@ -361,6 +365,7 @@ impl Painter {
         let content = message.content;
         let (outline, letter) = glyphs::outline(content);
         let mark = glyphs::mark(content);
+        // The shape's position along the arrow, from 0 at the sender to 1 at the tip.
         let fraction = if arrow.lost { 0.5 } else { 0.32 };
         let x = arrow.from.0 + (arrow.to.0 - arrow.from.0) * fraction;
         let y = arrow.from.1 + (arrow.to.1 - arrow.from.1) * fraction;

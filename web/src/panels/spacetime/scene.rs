@@ -84,6 +84,7 @@ fn entries(event: &Event) -> Option<(u64, u64)> {
         | Kind::AppendedMembership { id, .. } => Some((id.index.0, id.index.0)),
         Kind::AcceptedAppend { last, new, .. } => Some((last.0 + 1 - *new as u64, last.0)),
         Kind::Committed { from, to, .. } => Some((from.0 + 1, to.0)),
+        // A truncation that removed this many entries, starting at index `at`.
         Kind::CutLog { at, removed, .. } => Some((at.0, at.0 + removed - 1)),
         _ => None,
     }
@@ -141,6 +142,7 @@ impl Scene<'_> {
         let (from, to) = match message.endpoints {
             Endpoints::None => return None,
             Endpoints::Link(from, to) => (from, to),
+            // Lane 0 is the clients' lane.
             Endpoints::Request(_, node) => (0, node),
             Endpoints::Response(_, node) => (node, 0),
         };
@@ -259,6 +261,7 @@ impl Scene<'_> {
         let flight = |id: u64| format!("[data-flight='{id}']");
         let row = |step: u64| format!(".events [data-step='{step}']");
         let mut selectors = Vec::new();
+        // The diagram uses a range's replica IDs, but the other views use node IDs.
         let replicas = replicas::current_replicas();
         match target {
             HitTarget::Node(node) => {
@@ -305,8 +308,14 @@ impl Scene<'_> {
         match target {
             HitTarget::Node(node) => format!("S{}", replicas.node(node)),
             HitTarget::Entry { node, index } => {
-                let said = replicas.entry_text(history.entry_view(node, index).unwrap_or_default());
-                t!("spacetime.entry", index, node = replicas.node(node), said)
+                let content =
+                    replicas.entry_text(history.entry_view(node, index).unwrap_or_default());
+                t!(
+                    "spacetime.entry",
+                    index,
+                    node = replicas.node(node),
+                    said = content
+                )
             }
             HitTarget::Message(id) => match self.messages.get(id) {
                 Some(traced) => describe_message(traced),

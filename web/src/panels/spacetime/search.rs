@@ -116,6 +116,7 @@ mod tests {
     #[test]
     fn words_and_written_values_are_found() {
         let mut history = History::new(Setup::playground(3, 7));
+        // Elect a leader and write x=1.
         while history.world().committed() < 2 && history.forward() {}
         let leader = history.world().newest_leader().expect("a leader exists");
         let op = Op::Put {
@@ -131,6 +132,7 @@ mod tests {
             .act(request, history.now())
             .expect("the client is idle");
         history.run_until(history.now() + 200_000, 10_000);
+        // Scan in small batches, as successive frames would.
         let found = |text: &str| {
             let mut search = Search::new(text);
             while search.scan(&history, 7) {}

@@ -2,7 +2,7 @@
 
 use super::{Driver, Model, Undo};
 use crate::app::settings::preset;
-use crate::text::t;
+use crate::text::{UserError, t};
 use raftwerk_core::Switches;
 use raftwerk_sim::scenario::{Advance, Lesson};
 use raftwerk_sim::{Action as SimAction, Claim, History, Landmark, MAX_POSITION, Setup, World};
@@ -39,11 +39,11 @@ impl Model for Group {
         driver.playing &= driver.limit_notice().is_none();
     }
 
-    fn next_landmark(driver: &mut Driver) -> bool {
+    fn next_notable_event(driver: &mut Driver) -> bool {
         driver.step_forward()
     }
 
-    fn previous_landmark(driver: &mut Driver) -> bool {
+    fn previous_notable_event(driver: &mut Driver) -> bool {
         driver.step_back()
     }
 
@@ -71,7 +71,7 @@ impl Model for Group {
         driver.complete_view()
     }
 
-    fn intervene(driver: &mut Driver, action: SimAction) -> Result<Option<Undo>, String> {
+    fn intervene(driver: &mut Driver, action: SimAction) -> Result<Option<Undo>, UserError> {
         driver.act(action)
     }
 }
@@ -99,15 +99,17 @@ impl Driver {
         limit_notice(self.history.position())
     }
 
-    /// The setup of this run with other optional rules. A preset also selects its kind of log.
+    /// The setup of this run with other optional rules. Choosing the paper's preset also selects the
+    /// paper's simpler log, and choosing the production preset deselects it.
     #[must_use]
     pub fn setup_with(&self, switches: Switches) -> Setup {
         let mut setup = self.history.setup().clone();
         setup.switches = switches;
-        // The `false` preset is the paper's rules, and the `true` preset enables the extensions.
-        if switches == preset(switches, false) {
+        let paper_rules = preset(switches, false);
+        let production_rules = preset(switches, true);
+        if switches == paper_rules {
             setup.paper_log = true;
-        } else if switches == preset(switches, true) {
+        } else if switches == production_rules {
             setup.paper_log = false;
         }
         setup
@@ -123,6 +125,7 @@ impl Driver {
     /// violation found by the built-in checks takes precedence.
     fn with_reported_violation(&self, view: ClusterView) -> ClusterView {
         let position = self.history.position();
+        // A `Claim` names the violated check and the event at which it failed.
         let is_reached = |claim: &&Claim| claim.event <= position;
         match self.reported_violation().filter(is_reached) {
             Some(claim) if view.violation.is_none() => ClusterView {
@@ -174,17 +177,18 @@ impl Driver {
     ///
     /// # Errors
     /// Returns a message for the user if the lesson or the simulator rejects the action.
-    pub fn act(&mut self, action: SimAction) -> Result<Option<Undo>, String> {
+    pub fn act(&mut self, action: SimAction) -> Result<Option<Undo>, UserError> {
         let undo_point = self.undo_point();
         let mut leaves_lesson = false;
         if let Some(lesson) = &mut self.model.lesson {
             if !lesson.allows(&action) {
-                return Err(t!("challenge.forbidden").to_string());
+                return Err(UserError::new(t!("challenge.forbidden")));
             }
             if lesson.accepts(&self.history, &action) {
                 self.play(true);
                 return Ok(None);
             }
+            // At the end of the lesson's branch, an action would otherwise extend the script itself.
             leaves_lesson = !lesson.is_challenge() && lesson.is_at_its_end(&self.history);
         }
         let now = (self.playhead as u64).max(self.history.now());
@@ -203,7 +207,8 @@ impl Driver {
         }
         self.clamp_playhead();
         self.refresh();
-        outcome.map_err(|err| crate::ranges::replicas::current_replicas().error_text(err))?;
+        let replicas = crate::ranges::replicas::current_replicas();
+        outcome.map_err(|err| UserError::new(replicas.error_text(err)))?;
         Ok((self.history.branch() != undo_point.branch).then_some(undo_point))
     }
 }

@@ -4,7 +4,7 @@
 use super::Driver;
 use crate::app::action::LessonCommand;
 use crate::learn::lessons;
-use crate::text;
+use crate::text::{self, UserError};
 use raftwerk_sim::Setup;
 use raftwerk_sim::scenario::{Advance, Lesson, LessonView, ScenarioFile};
 use std::sync::Arc;
@@ -18,7 +18,7 @@ impl Driver {
     ///
     /// # Errors
     /// The lesson is unknown or invalid.
-    pub fn of_lesson(id: &str) -> Result<Driver, String> {
+    pub fn of_lesson(id: &str) -> Result<Driver, UserError> {
         let mut driver = Driver::new(Setup::playground(1, 0));
         driver.begin_lesson(lessons::find(id)?).map(|()| driver)
     }
@@ -27,7 +27,7 @@ impl Driver {
     ///
     /// # Errors
     /// The lesson or fork is unknown or invalid.
-    pub fn handle_lesson_command(&mut self, command: &LessonCommand) -> Result<(), String> {
+    pub fn handle_lesson_command(&mut self, command: &LessonCommand) -> Result<(), UserError> {
         match command {
             LessonCommand::Start(id) => self.begin_lesson(lessons::find(id)?)?,
             LessonCommand::ChooseAnswer(choice) => self.choose_answer(*choice),
@@ -45,8 +45,8 @@ impl Driver {
     ///
     /// # Errors
     /// The lesson is invalid.
-    pub fn begin_lesson(&mut self, file: Arc<ScenarioFile>) -> Result<(), String> {
-        let (lesson, history) = Lesson::begin(file)?;
+    pub fn begin_lesson(&mut self, file: Arc<ScenarioFile>) -> Result<(), UserError> {
+        let (lesson, history) = Lesson::begin(file).map_err(UserError::new)?;
         self.restart(history.setup().clone());
         self.history = history;
         self.model.lesson = Some(lesson);
@@ -90,9 +90,11 @@ impl Driver {
     }
 
     /// Rewinds to a fork in the lesson and plays the named alternative.
-    fn take_fork(&mut self, name: &str) -> Result<(), String> {
+    fn take_fork(&mut self, name: &str) -> Result<(), UserError> {
         if let Some(lesson) = &mut self.model.lesson {
-            lesson.take_fork(&mut self.history, name)?;
+            lesson
+                .take_fork(&mut self.history, name)
+                .map_err(UserError::new)?;
         }
         self.sync_playhead();
         self.play(true);

@@ -54,7 +54,7 @@ impl Driver {
         if result == Advance::Stop {
             self.playing = false;
         }
-        self.stop_at_remark(start_position);
+        self.stop_at_annotation(start_position);
         self.stop_at_violation();
         self.sync_playhead();
         played || result == Advance::Stop

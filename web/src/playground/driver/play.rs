@@ -59,7 +59,7 @@ impl<M: Model> Driver<M> {
         }
         self.clamp_playhead();
         if played > 0 || lesson_paused {
-            self.stop_at_remark(start_position);
+            self.stop_at_annotation(start_position);
             M::after_playback(self);
             self.refresh();
         }
@@ -77,9 +77,8 @@ impl<M: Model> Driver<M> {
         (limit, false)
     }
 
-    /// Pauses at the first remark (a user's annotation) that playback has passed since
-    /// `start_position`.
-    pub(super) fn stop_at_remark(&mut self, start_position: u64) {
+    /// Pauses at the first user annotation that playback has passed since `start_position`.
+    pub(super) fn stop_at_annotation(&mut self, start_position: u64) {
         let next = self.history.remark_after(start_position);
         if let Some(at) = next.filter(|at| *at <= self.history.position()) {
             self.playing = false;

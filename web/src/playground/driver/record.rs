@@ -2,12 +2,12 @@
 
 use super::Driver;
 use crate::learn::lessons;
-use crate::text::t;
+use crate::text::{UserError, t};
 use raftwerk_sim::scenario::Lesson;
 use raftwerk_sim::{History, Recording};
 
 impl Driver {
-    /// Captures the run's setup, actions and remarks, and the playhead position.
+    /// Captures the run's setup, actions and annotations, and the playhead position.
     #[must_use]
     pub fn recording(&self) -> Recording {
         let mut recording = self.history.recording();
@@ -18,12 +18,12 @@ impl Driver {
         recording
     }
 
-    /// Attaches a remark to the current position. Empty text removes it.
+    /// Attaches a user's note to the current position. Empty text removes it.
     ///
     /// # Errors
-    /// Fails if the remark is too long or the run has too many.
-    pub fn remark(&mut self, text: &str) -> Result<(), String> {
-        Ok(self.history.remark(text)?)
+    /// Fails if the note is too long or the run has too many.
+    pub fn annotate(&mut self, text: &str) -> Result<(), UserError> {
+        self.history.remark(text).map_err(UserError::new)
     }
 
     /// Opens a recording, paused at its saved position. Returns a notice for the user, if any.
@@ -36,7 +36,8 @@ impl Driver {
         let at = position.event.map_or(self.history.now(), |_| position.at);
         self.playhead = at as f64;
         self.clamp_playhead();
-        // Keep the reported violation only if the replay reaches the same state hash.
+        // A claim is a violation that an external checker reported. Keep it only if the replay
+        // reaches the same state hash.
         let claim = recording.claim.as_ref();
         let claim = claim.filter(|claim| self.history.hash_at(0, claim.event) == claim.hash);
         self.model.reported_violation = claim.cloned();

@@ -1,4 +1,4 @@
-//! Seeking: by event, by landmark (notable event), by time, and between branches.
+//! Seeking: by event, by notable event, by time, and between branches.
 
 use super::{Driver, Model, Undo};
 use raftwerk_sim::scenario::Advance;
@@ -22,15 +22,15 @@ impl<M: Model> Driver<M> {
     }
 
     /// Seeks to the previous notable event. Returns false if there is none.
-    pub fn previous_landmark(&mut self) -> bool {
-        let moved = M::previous_landmark(self);
+    pub fn previous_notable_event(&mut self) -> bool {
+        let moved = M::previous_notable_event(self);
         self.sync_playhead();
         moved
     }
 
     /// Seeks to the next notable event. Returns false if there is none soon.
-    pub fn next_landmark(&mut self) -> bool {
-        let moved = M::next_landmark(self);
+    pub fn next_notable_event(&mut self) -> bool {
+        let moved = M::next_notable_event(self);
         self.sync_playhead();
         moved
     }

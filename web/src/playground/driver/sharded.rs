@@ -4,7 +4,7 @@ use super::{Driver, Model, Undo};
 use crate::app::action::LessonCommand;
 use crate::playground::speed::rate;
 use crate::ranges::{Link, MAX_ACTIONS, MAX_RECORDED_TICKS, Operation, Scene, State, split_main};
-use crate::text::t;
+use crate::text::{UserError, t};
 use raftwerk_sim::ranges::{Event, TICK};
 use raftwerk_sim::scenario::{Advance, LessonView};
 use raftwerk_sim::{Action as SimAction, History};
@@ -47,26 +47,27 @@ impl Model for Sharded {
         Advance::Played
     }
 
-    fn next_landmark(driver: &mut Driver<Self>) -> bool {
+    fn next_notable_event(driver: &mut Driver<Self>) -> bool {
+        // A tick is notable if it produced a timeline marker.
         driver.step_until(|driver| !driver.state().notes.is_empty())
     }
 
     fn stage_view(driver: &mut Driver<Self>) -> ClusterView {
-        driver.state().outline()
+        driver.state().minimal_view()
     }
 
     fn full_view(driver: &Driver<Self>) -> ClusterView {
-        driver.state().outline()
+        driver.state().minimal_view()
     }
 
-    fn intervene(driver: &mut Driver<Self>, action: SimAction) -> Result<Option<Undo>, String> {
+    fn intervene(driver: &mut Driver<Self>, action: SimAction) -> Result<Option<Undo>, UserError> {
         driver.change(match action {
             SimAction::Crash(node) => Event::Crash(node),
             SimAction::Freeze(node) => Event::Freeze(node),
             SimAction::Restart(node) | SimAction::Thaw(node) => Event::Start(node),
             SimAction::Isolate(node) => Event::CutOff(vec![node]),
             SimAction::Reconnect(_) | SimAction::Heal => Event::CutOff(Vec::new()),
-            _ => return Err(t!("ranges.one-group").to_string()),
+            _ => return Err(UserError::new(t!("ranges.one-group"))),
         })
     }
 }
@@ -100,8 +101,8 @@ impl Driver<Sharded> {
 
     pub fn scene(&self) -> Scene {
         let tick_ms = TICK as f64 / 1_000.0 / rate(self.speed);
-        let pace = if self.playing { tick_ms as u32 } else { 0 };
-        self.state().scene(pace, self.is_over())
+        let animation_step_ms = if self.playing { tick_ms as u32 } else { 0 };
+        self.state().scene(animation_step_ms, self.is_over())
     }
 
     /// Describes the last notable event.
@@ -128,6 +129,7 @@ impl Driver<Sharded> {
             >= MAX_RECORDED_TICKS
     }
 
+    /// Whether playback must stop: the run has ended, or it cannot record another tick.
     fn is_over(&self) -> bool {
         self.state().is_final() || self.history.position() == self.history.end() && self.is_full()
     }
@@ -136,14 +138,14 @@ impl Driver<Sharded> {
     ///
     /// # Errors
     /// Why the action is impossible. The run is unchanged.
-    pub fn change(&mut self, mut event: Event) -> Result<Option<Undo>, String> {
+    pub fn change(&mut self, mut event: Event) -> Result<Option<Undo>, UserError> {
         let branches = self.history.recording_with(()).branches;
         let actions: u64 = branches
             .iter()
             .map(|branch| branch.actions.len() as u64)
             .sum();
         if actions >= MAX_ACTIONS || self.is_full() {
-            return Err(t!("ranges.full").to_string());
+            return Err(UserError::new(t!("ranges.full")));
         }
         // A new range takes over the existing keys. In links and lessons, `Add` makes an empty one.
         if let Event::Change(RangeChange::Add { name, from, to }) = &event
@@ -152,10 +154,11 @@ impl Driver<Sharded> {
             event = split_main(name, from, to);
         }
         // Validate on a copy, so that a rejected action is not recorded.
-        self.state().clone().apply(&event)?;
+        self.state().clone().apply(&event).map_err(UserError::new)?;
         let before = self.undo_point();
         self.history
-            .act(Operation(event), self.history.now() + TICK)?;
+            .act(Operation(event), self.history.now() + TICK)
+            .map_err(UserError::new)?;
         self.record_rejection();
         self.playing |= self.model.in_lesson;
         self.sync_playhead();
@@ -175,7 +178,7 @@ impl Driver<Sharded> {
     ///
     /// # Errors
     /// The error message for the user, if the control cannot be applied.
-    pub fn handle_lesson_command(&mut self, command: &LessonCommand) -> Result<(), String> {
+    pub fn handle_lesson_command(&mut self, command: &LessonCommand) -> Result<(), UserError> {
         let progress = self.state().progress;
         match command {
             LessonCommand::Continue => {
@@ -190,12 +193,14 @@ impl Driver<Sharded> {
                     None => {}
                 }
             }
+            // Skip only works once the step's task is done. It plays until the lesson pauses again.
             LessonCommand::Skip if progress.completed_at.is_some() => {
                 self.playing = !self.step_until(|_| false);
                 self.sync_playhead();
             }
             LessonCommand::Previous => {
                 self.play(false);
+                // Go to the start of this step, or of the previous one if its task is still pending.
                 if progress.completed_at.is_none() {
                     self.seek(progress.started_at.saturating_sub(1));
                 }
@@ -205,7 +210,7 @@ impl Driver<Sharded> {
                 // Branch at the tick where the reader left the lesson's script.
                 if let Some(tick) = progress.detour_tick {
                     self.seek(tick);
-                    self.history.branch_here()?;
+                    self.history.branch_here().map_err(UserError::new)?;
                     self.play(progress.completed_at.is_some());
                 }
             }

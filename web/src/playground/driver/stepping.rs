@@ -15,11 +15,12 @@ impl Driver {
         let history = &self.history;
         let position = self.history.position();
         let events = history.recent_events(EVENTS_PER_STEP);
-        events
+        let has_narrated_event = events
             .iter()
-            .any(|view| view.step == position && is_narrated(&view.event.kind))
-            || position > 0 && history.action_at(position - 1).is_some()
-            || self.operation_ends().any(|time| time == history.now())
+            .any(|view| view.step == position && is_narrated(&view.event.kind));
+        let follows_action = || position > 0 && history.action_at(position - 1).is_some();
+        let ends_operation = || self.operation_ends().any(|time| time == history.now());
+        has_narrated_event || follows_action() || ends_operation()
     }
 
     /// Returns false, and stays where it is, if nothing is narrated soon.

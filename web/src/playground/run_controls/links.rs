@@ -92,6 +92,7 @@ pub fn LinkControls(props: &LinkControlsProps) -> Html {
             <button id={format!("{prefix}-back")} class="small" disabled={!props.changed} onclick={reset}>
                 { reset_label }</button>
         </div>
+        // Changing the delay keeps the jitter, which is the difference between maximum and minimum.
         <div class="fields">
             { choice("delay", t!("knobs.delay"), times(&DELAYS), (current.delay_min, ms(current.delay_min)), |current, delay| LinkQuality {
                 delay_min: delay,

@@ -20,7 +20,7 @@ const MEMBER_KINDS: [(MemberKind, &str); 3] = [
 #[derive(Clone, Properties)]
 pub struct MemberControlsProps {
     /// Each node's current membership.
-    pub parts: Vec<(u64, MemberKind)>,
+    pub member_kinds: Vec<(u64, MemberKind)>,
     /// Used to find the leader.
     pub view: Rc<ClusterView>,
     /// Receives the membership change.
@@ -30,7 +30,7 @@ pub struct MemberControlsProps {
 impl PartialEq for MemberControlsProps {
     fn eq(&self, other: &MemberControlsProps) -> bool {
         let leader = |props: &MemberControlsProps| membership::leader(&props.view);
-        self.parts == other.parts && leader(self) == leader(other)
+        self.member_kinds == other.member_kinds && leader(self) == leader(other)
     }
 }
 
@@ -49,16 +49,16 @@ pub fn MemberControls(props: &MemberControlsProps) -> Html {
     };
     let options: Vec<(u64, String)> = (0..)
         .zip(MEMBER_KINDS)
-        .map(|(at, (_, name))| (at, text::get(name).to_string()))
+        .map(|(index, (_, name))| (index, text::get(name).to_string()))
         .collect();
     let node_choice = |node: &(u64, MemberKind)| {
         let id = node.0;
         let current = option_index(staged_kind(node));
         let on_change = {
             let staged = staged.clone();
-            Callback::from(move |at: u64| {
+            Callback::from(move |index: u64| {
                 let kind = MEMBER_KINDS
-                    .get(at as usize)
+                    .get(index as usize)
                     .map_or(MemberKind::NonMember, |(kind, _)| *kind);
                 let mut updated = (*staged).clone();
                 updated.insert(id, kind);
@@ -71,12 +71,15 @@ pub fn MemberControls(props: &MemberControlsProps) -> Html {
         }
     };
     let nodes_with = |kind: MemberKind| -> Vec<u64> {
-        let nodes = props.parts.iter().filter(|node| staged_kind(node) == kind);
+        let nodes = props
+            .member_kinds
+            .iter()
+            .filter(|node| staged_kind(node) == kind);
         nodes.map(|(id, _)| *id).collect()
     };
     // Changing more than one voter needs joint consensus, which the hint explains.
     let is_voter = |kind: MemberKind| kind == MemberKind::Voter;
-    let nodes = || props.parts.iter();
+    let nodes = || props.member_kinds.iter();
     let voter_changes = nodes()
         .filter(|node| is_voter(staged_kind(node)) != is_voter(node.1))
         .count();
@@ -112,7 +115,7 @@ pub fn MemberControls(props: &MemberControlsProps) -> Html {
         })
     };
     html! { <>
-        <div class="seats">{ for props.parts.iter().map(node_choice) }</div>
+        <div class="seats">{ for props.member_kinds.iter().map(node_choice) }</div>
         <p class="soft hint" role="status">{ hint }</p>
         <div class="row">
             <button id="members-change" class="small" disabled={is_unchanged} onclick={change}>

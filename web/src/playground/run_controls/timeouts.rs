@@ -44,6 +44,7 @@ pub fn TimeoutControls(props: &TimeoutControlsProps) -> Html {
         let fields = fields.clone();
         Callback::from(move |event: SubmitEvent| {
             event.prevent_default();
+            // The fields are in milliseconds, and the simulator uses microseconds.
             let read = |field: &NodeRef| {
                 let text = field.cast::<HtmlInputElement>()?.value();
                 text.parse::<u64>().ok()?.checked_mul(1_000)

@@ -107,6 +107,7 @@ fn rewrite_configuration(members: &mut Members, replicas: &Replicas) {
     member_ids_mut(members).for_each(|id| id.0 = replicas.node(id.0));
 }
 
+/// Rewrites the replica IDs in the error for a rejected action.
 pub fn rewrite_error(err: &mut ActionError, replicas: &Replicas) {
     use ActionError as E;
     let ids = match err {
@@ -171,6 +172,7 @@ fn rewrite_node(view: &mut NodeView, replicas: &Replicas) {
     for entry in &mut view.log.entries {
         rewrite_entry(entry, replicas);
     }
+    // Messages that wait for an fsync name their receiver, so rebuild their descriptions too.
     for (held, text) in view.held_messages.iter_mut().zip(&mut view.held) {
         if let Held::Vote(id) | Held::Acknowledgement { to: id, .. } = held {
             id.0 = replicas.node(id.0);
@@ -186,6 +188,8 @@ pub fn rewrite_event(event: &mut Event, replicas: &Replicas) {
     if let Cause::Message { from: id } | Cause::Link(id) = &mut event.cause {
         ids.push(id);
     }
+    // Collect the replica IDs in each kind of event. The arms are grouped by the field's type: an
+    // optional ID, a single ID, or a list.
     match &mut event.kind {
         Kind::Booted { vote: id, .. }
         | Kind::ElectionTimedOut { leader: id, .. }
@@ -218,6 +222,7 @@ pub fn rewrite_event(event: &mut Event, replicas: &Replicas) {
         | Kind::ChangeAborted {
             why: Abort::NotCaughtUp(id) | Abort::CalledOff(id),
         }
+        // Events with one direct reference to a peer.
         | Kind::GrantedVote { to: id, .. }
         | Kind::CountedVote { from: id, .. }
         | Kind::FoundLeader { leader: id }

@@ -4,6 +4,7 @@ use raftwerk_core::trace::Role;
 use raftwerk_sim::Lane;
 use raftwerk_wire::view::NodeCondition;
 
+/// The cluster's leadership during one period of the timeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
     /// Real nodes did not report.
@@ -84,6 +85,7 @@ mod tests {
     use super::*;
     use raftwerk_sim::Span;
 
+    /// One node's history. Each span is its start time, term and role.
     fn lane(node: u64, spans: &[(u64, u64, Role)]) -> Lane {
         let span = |&(from, term, role): &(u64, u64, Role)| Span {
             from,
@@ -100,6 +102,7 @@ mod tests {
     #[test]
     fn only_a_winning_campaign_interrupts_a_term() {
         use Role::{Candidate, Follower, Leader};
+        // S1 wins term 1 and S2 wins term 2. S3 campaigns in between, but never wins.
         let lanes = [
             lane(1, &[(0, 0, Follower), (1, 1, Candidate), (2, 1, Leader)]),
             lane(2, &[(0, 0, Follower), (5, 2, Candidate), (6, 2, Leader)]),

@@ -93,6 +93,7 @@ impl DiagramState {
                 };
                 // Seek to a time at which the message is in flight, so that the stage shows it.
                 let sent = Message::from(&traced.message).sent;
+                // The last moment in flight: just before delivery or loss, or else the end of the run.
                 let last = traced
                     .outcome
                     .map_or(branch.timeline.end_time, |end| end.time - 1);

@@ -6,6 +6,7 @@ fn wait(driver: &mut Driver<Sharded>, ticks: u64) {
     (0..ticks).for_each(|_| assert!(driver.forward()));
 }
 
+/// A run in which a node joins, a range is added, and nodes 1 and 4 are partitioned off.
 fn sample_run() -> Driver<Sharded> {
     let mut driver = Driver::of_link(&Link::start(""));
     driver.change(Event::Join).unwrap();
@@ -33,6 +34,7 @@ fn seeking_and_links_reproduce_the_state() {
     let mut driver = sample_run();
     let last = driver.history.hash();
     driver.seek(140);
+    // A link warns if its replay ends at a state hash other than the recorded one.
     assert!(driver.link().warning(last).is_some());
     for mut driver in [reopened(&driver), driver] {
         driver.seek(0);
@@ -46,10 +48,12 @@ fn an_action_in_the_past_starts_a_branch_that_links_keep() {
     let mut driver = sample_run();
     let original = driver.history.hash();
     driver.seek(90);
+    // There is no node 9, and a rejected action starts no branch.
     assert!(driver.change(Event::Crash(9)).is_err());
     assert_eq!(driver.history.branches().len(), 1);
     let undo = driver.change(Event::Crash(2)).unwrap().unwrap();
     wait(&mut driver, 130);
+    // The range "zoo" was added after tick 90, so the new branch lacks it.
     assert!(driver.state().cluster.map().named("zoo").is_none());
     let mut opened = reopened(&driver);
     opened.undo(undo);
@@ -58,7 +62,7 @@ fn an_action_in_the_past_starts_a_branch_that_links_keep() {
 }
 
 #[test]
-fn landmark_steps_visit_every_mark_in_both_directions() {
+fn stepping_visits_every_timeline_marker_in_both_directions() {
     let mut driver = sample_run();
     let mut marks = Vec::from_iter(
         driver
@@ -72,11 +76,11 @@ fn landmark_steps_visit_every_mark_in_both_directions() {
     assert!(marks.len() > 3);
     driver.seek(0);
     for position in &marks {
-        assert!(driver.next_landmark());
+        assert!(driver.next_notable_event());
         assert_eq!(driver.history.position(), *position);
     }
     for position in marks.iter().rev().skip(1) {
-        assert!(driver.previous_landmark());
+        assert!(driver.previous_notable_event());
         assert_eq!(driver.history.position(), *position);
     }
 }
@@ -109,13 +113,15 @@ fn a_run_at_the_action_limit_still_has_a_link() {
         driver.change(Event::CutOff(Vec::new())).unwrap();
     }
     driver.seek(10);
-    assert!(driver.change(Event::Join).unwrap_err().contains("limit"));
+    let err = driver.change(Event::Join).unwrap_err();
+    assert!(err.to_string().contains("limit"));
     reopened(&driver);
 }
 
 #[test]
 fn a_lesson_step_can_be_repeated_and_resumed_after_a_detour() {
     let mut driver = Driver::of_link(&Link::start("scaling"));
+    // Do the first task, skip to step 2, go back, and redo the task. That must not branch.
     for command in [
         LessonCommand::Continue,
         LessonCommand::Skip,
@@ -125,6 +131,7 @@ fn a_lesson_step_can_be_repeated_and_resumed_after_a_detour() {
         driver.handle_lesson_command(&command).unwrap();
     }
     assert_eq!((driver.history.position(), driver.history.branch()), (1, 0));
+    // An action outside the script leaves the lesson, and Return resumes it.
     driver.change(Event::Crash(2)).unwrap();
     assert!(!driver.lesson_view().unwrap().is_on_branch);
     driver
