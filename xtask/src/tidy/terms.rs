@@ -15,7 +15,8 @@ pub fn check(workspace: &Workspace) -> Result<Vec<String>> {
     let mut grep = Command::new("git");
     grep.args("grep --no-color --no-column --line-number --ignore-case".split(' '));
     for (word, _) in rejected_words(LIST) {
-        grep.args(["-e", word]);
+        // Without a final "y", the pattern also matches a plural in "ies".
+        grep.args(["-e", word.strip_suffix('y').unwrap_or(word)]);
     }
     let output = grep
         .args(["--", "*.rs", ":!*/generated/*"])
@@ -51,7 +52,7 @@ fn problems(list: &str, candidates: &str) -> Vec<String> {
         }
         let words = lowercase_words(&text);
         for (word, advice) in rejected_words(list) {
-            if words.split(' ').any(|found| found == word) {
+            if words.split(' ').any(|found| is_form_of(found, word)) {
                 problems.push(format!(
                     "{path}:{number}: write \"{advice}\" instead of \"{word}\"; see xtask/terms.txt"
                 ));
@@ -59,6 +60,18 @@ fn problems(list: &str, candidates: &str) -> Vec<String> {
         }
     }
     problems
+}
+
+/// Whether `found` is `word` or its regular plural.
+fn is_form_of(found: &str, word: &str) -> bool {
+    if let Some(suffix) = found.strip_prefix(word) {
+        let takes_es = ["s", "x", "z", "ch", "sh"]
+            .iter()
+            .any(|end| word.ends_with(end));
+        return suffix.is_empty() || suffix == if takes_es { "es" } else { "s" };
+    }
+    word.strip_suffix('y')
+        .is_some_and(|stem| found.strip_prefix(stem) == Some("ies"))
 }
 
 /// Separates the words of prose and identifiers with spaces: `MAX_TERM` and `MaxTerm` both become
@@ -92,6 +105,19 @@ mod tests {
         let expected = ["a.rs:7: write \"sleep\" instead of \"nap\"; see xtask/terms.txt"];
         for text in ["// Nap first.", "time::nap()", "MAX_NAP", "ShortNapTimer"] {
             assert_eq!(check_line(text), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn plurals_are_found() {
+        for text in ["// Two naps.", "MAX_NAPS", "NapsTaken"] {
+            assert_eq!(check_line(text).len(), 1, "{text}");
+        }
+        for (plural, word) in [("boxes", "box"), ("copies", "copy"), ("keys", "key")] {
+            assert!(is_form_of(plural, word), "{plural}");
+        }
+        for (other, word) in [("napes", "nap"), ("napkins", "nap"), ("cop", "copy")] {
+            assert!(!is_form_of(other, word), "{other}");
         }
     }
 
