@@ -6,7 +6,7 @@
 mod callers;
 mod kubernetes;
 mod latencies;
-mod rude;
+mod overload;
 mod secure;
 
 use std::net::SocketAddr;
@@ -25,7 +25,7 @@ give the nodes, as 127.0.0.1:7001,127.0.0.1:7002, and one of these loads:
   objects                       stores what the next two need
   updates CALLERS SECONDS
   pages CALLERS SECONDS
-  rude HABIT,... API,... SECONDS
+  overload WORKLOAD,... API,... SECONDS
 for TLS, set BENCH_CA to a CA file, and optionally BENCH_TOKEN to a token";
 
 fn main() -> Result<()> {
@@ -59,7 +59,10 @@ async fn run(nodes: &[SocketAddr], load: &[&str]) -> Result<Value> {
             kubernetes::update(connect(count).await?, time(seconds)?).await
         }
         ["pages", count, seconds] => kubernetes::list(connect(count).await?, time(seconds)?).await,
-        ["rude", habits, apis, seconds] => rude::run(nodes, habits, apis, time(seconds)?).await,
+        // `rude` is a released alias.
+        ["overload" | "rude", workloads, apis, seconds] => {
+            overload::run(nodes, workloads, apis, time(seconds)?).await
+        }
         _ => bail!(USAGE),
     }
 }

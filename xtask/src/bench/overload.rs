@@ -89,7 +89,7 @@ fn measure(
     let before = leader_changes()?;
     let mut result = drive(clients.command(
         &cluster.endpoints(),
-        &format!("rude {workloads} {apis} {seconds}"),
+        &format!("overload {workloads} {apis} {seconds}"),
     ))?;
     result["elections"] = (leader_changes()? - before).into();
     result["peak_mib"] = (cluster.memory("VmHWM:")? as u64).into();

@@ -270,7 +270,7 @@ fn fall_behind(nodes: &mut Nodes, _: f64) -> Result<Column> {
 /// Runs the abusive workloads. This must come last, because it enables authentication.
 fn measure_overload(nodes: &mut Nodes, clients: &Clients) -> Result<Column> {
     nodes.kill_last();
-    let load = format!("rude {},crowd grpc,gateway,http 8", overload::ALL);
+    let load = format!("overload {},crowd grpc,gateway,http 8", overload::ALL);
     let result = drive(clients.command(&nodes.all[0].address.to_string(), &load))?;
     let rows = [
         ("overload: baseline p99, ms", "/alone/p99_ms"),

@@ -1,4 +1,4 @@
-//! The abusive workloads that the rude clients run in a loop.
+//! The abusive workloads that the abusive clients run in a loop.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::Cluster;
-use super::client::{Client, Work};
+use super::client::{Client, Operation};
 use super::link::Link;
 use crate::callers::put_all;
 
@@ -26,7 +26,7 @@ const WATCHED_PAUSE: Duration = Duration::from_millis(100);
 
 /// One kind of abusive workload.
 #[derive(Clone, Copy, Debug)]
-pub enum Habit {
+pub enum Workload {
     Lists,
     SlowReaders,
     /// Requests the large list and never reads the response.
@@ -43,41 +43,41 @@ pub enum Habit {
     BusyCores,
 }
 
-impl Habit {
-    pub fn named(name: &str) -> Result<Habit> {
+impl Workload {
+    pub fn named(name: &str) -> Result<Workload> {
         Ok(match name {
-            "lists" => Habit::Lists,
-            "slow" => Habit::SlowReaders,
-            "vanished" => Habit::VanishedReaders,
-            "bursts" => Habit::Bursts,
-            "deletions" => Habit::Deletions,
-            "watchers" => Habit::Watchers,
-            "crowd" => Habit::Crowd,
-            "passwords" => Habit::Passwords,
-            "cores" => Habit::BusyCores,
-            _ => bail!("unknown habit {name:?}"),
+            "lists" => Workload::Lists,
+            "slow" => Workload::SlowReaders,
+            "vanished" => Workload::VanishedReaders,
+            "bursts" => Workload::Bursts,
+            "deletions" => Workload::Deletions,
+            "watchers" => Workload::Watchers,
+            "crowd" => Workload::Crowd,
+            "passwords" => Workload::Passwords,
+            "cores" => Workload::BusyCores,
+            _ => bail!("unknown workload {name:?}"),
         })
     }
 
     /// How many concurrent clients run this workload.
     fn clients(self) -> usize {
         match self {
-            Habit::Lists | Habit::Deletions => 9,
-            Habit::SlowReaders | Habit::VanishedReaders => 36,
-            Habit::Bursts | Habit::Passwords => 72,
+            Workload::Lists | Workload::Deletions => 9,
+            Workload::SlowReaders | Workload::VanishedReaders => 36,
+            Workload::Bursts | Workload::Passwords => 72,
             // Plus one client that writes the watched key.
-            Habit::Watchers => 200 + 1,
-            Habit::Crowd => 1_000 + 1,
-            Habit::BusyCores => std::thread::available_parallelism().map_or(1, usize::from),
+            Workload::Watchers => 200 + 1,
+            Workload::Crowd => 1_000 + 1,
+            Workload::BusyCores => std::thread::available_parallelism().map_or(1, usize::from),
         }
     }
 
     /// Runs one client. Returns only if it cannot connect.
     async fn client(self, number: usize, cluster: &Cluster, counts: &Counts) -> Result<()> {
-        let (node, api) = cluster.pair(number);
+        let (node, api) = cluster.node_and_api(number);
         let address = match self {
-            Habit::SlowReaders => Link::Slow.to(node).await?,
-            Habit::VanishedReaders => Link::Dead.to(node).await?,
+            Workload::SlowReaders => Link::Slow.to(node).await?,
+            Workload::VanishedReaders => Link::Dead.to(node).await?,
             _ => node,
         };
         let client = Client::new(address, api, &cluster.token).await?;
@@ -88,11 +88,11 @@ impl Habit {
                     count.served.fetch_add(1, Relaxed);
                 }
                 Err(error) => {
-                    count.refused.fetch_add(1, Relaxed);
-                    count.first_refusal.get_or_init(|| format!("{error:#}"));
+                    count.rejected.fetch_add(1, Relaxed);
+                    count.first_error.get_or_init(|| format!("{error:#}"));
                 }
             }
-            if let Habit::Bursts = self {
+            if let Workload::Bursts = self {
                 sleep(BURST_PAUSE).await;
             }
         }
@@ -102,27 +102,27 @@ impl Habit {
     async fn run_once(self, number: usize, client: &Client, count: &Count) -> Result<()> {
         let prefix = format!("{self:?}/{number}/");
         match self {
-            Habit::Lists | Habit::SlowReaders | Habit::VanishedReaders => {
-                client.ask(Work::List("list/")).await
+            Workload::Lists | Workload::SlowReaders | Workload::VanishedReaders => {
+                client.send(Operation::List("list/")).await
             }
-            Habit::Bursts => client.ask(Work::Put(&prefix, 1_000_000)).await,
-            Habit::Deletions => {
+            Workload::Bursts => client.send(Operation::Put(&prefix, 1_000_000)).await,
+            Workload::Deletions => {
                 put_all(
                     client.kv(),
                     (0..KEYS).map(|index| format!("{prefix}{index}")),
                     3,
                 )
                 .await?;
-                client.ask(Work::Delete(&prefix)).await
+                client.send(Operation::Delete(&prefix)).await
             }
-            Habit::Watchers => write_or_watch("watched", 100_000, number, client, count).await,
-            Habit::Crowd => write_or_watch("crowd", 256, number, client, count).await,
-            Habit::Passwords => {
+            Workload::Watchers => write_or_watch("watched", 100_000, number, client, count).await,
+            Workload::Crowd => write_or_watch("crowd", 256, number, client, count).await,
+            Workload::Passwords => {
                 // Vary the password, because Raftwerk caches failed logins and would skip the hash.
-                let guess = format!("{prefix}{}", count.refused.load(Relaxed));
-                client.ask(Work::LogIn(&guess)).await
+                let guess = format!("{prefix}{}", count.rejected.load(Relaxed));
+                client.send(Operation::LogIn(&guess)).await
             }
-            Habit::BusyCores => {
+            Workload::BusyCores => {
                 std::thread::spawn(|| {
                     loop {
                         std::hint::spin_loop();
@@ -144,12 +144,12 @@ async fn write_or_watch(
 ) -> Result<()> {
     if number == 0 {
         sleep(WATCHED_PAUSE).await;
-        return client.ask(Work::Put(key, bytes)).await;
+        return client.send(Operation::Put(key, bytes)).await;
     }
     let received = |bytes| {
         count.event_bytes.fetch_add(bytes, Relaxed);
     };
-    client.ask(Work::Watch(key, &received)).await
+    client.send(Operation::Watch(key, &received)).await
 }
 
 /// Stores 20 MB. Half of it is in the first 1,000 keys, because that is the HTTP API's page limit.
@@ -160,10 +160,12 @@ pub async fn store_list(client: &Client) -> Result<()> {
 }
 
 /// Runs all clients of these workloads.
-pub async fn run(habits: Vec<Habit>, cluster: Cluster, counts: Counts) -> Result<()> {
+pub async fn run(workloads: Vec<Workload>, cluster: Cluster, counts: Counts) -> Result<()> {
     let mut clients = Vec::new();
-    for habit in habits {
-        clients.extend((0..habit.clients()).map(|number| habit.client(number, &cluster, &counts)));
+    for workload in workloads {
+        clients.extend(
+            (0..workload.clients()).map(|number| workload.client(number, &cluster, &counts)),
+        );
     }
     try_join_all(clients).await.map(drop)
 }
@@ -176,9 +178,9 @@ pub struct Counts(Arc<Mutex<BTreeMap<String, Arc<Count>>>>);
 #[derive(Default)]
 struct Count {
     served: AtomicUsize,
-    refused: AtomicUsize,
+    rejected: AtomicUsize,
     event_bytes: AtomicUsize,
-    first_refusal: OnceLock<String>,
+    first_error: OnceLock<String>,
 }
 
 impl Counts {
@@ -191,8 +193,8 @@ impl Counts {
         let all = self.0.lock().expect("no panic under this lock");
         let counts = all.iter().map(|(name, count)| {
             let count = json!({
-                "served": count.served, "refused": count.refused,
-                "event_bytes": count.event_bytes, "first_refusal": count.first_refusal.get(),
+                "served": count.served, "refused": count.rejected,
+                "event_bytes": count.event_bytes, "first_refusal": count.first_error.get(),
             });
             (name.clone(), count)
         });

@@ -35,7 +35,7 @@ impl Api {
 
 /// A request. `List` and `Delete` take a prefix.
 #[derive(Clone, Copy)]
-pub enum Work<'a> {
+pub enum Operation<'a> {
     /// Writes a value of this many bytes.
     Put(&'a str, usize),
     List(&'a str),
@@ -75,11 +75,11 @@ impl Client {
     }
 
     /// Sends a request over this client's API, and reads the whole response.
-    pub async fn ask(&self, work: Work<'_>) -> Result<()> {
+    pub async fn send(&self, operation: Operation<'_>) -> Result<()> {
         let ((method, path, body), token) = match self.api {
-            Api::Grpc => return self.send_grpc(work).await,
-            Api::Gateway => (gateway_request(work), self.token.clone()),
-            Api::Http => (http_request(work), format!("Bearer {}", self.token)),
+            Api::Grpc => return self.send_grpc(operation).await,
+            Api::Gateway => (gateway_request(operation), self.token.clone()),
+            Api::Http => (http_request(operation), format!("Bearer {}", self.token)),
         };
         let request = Request::builder()
             .method(method)
@@ -92,29 +92,32 @@ impl Client {
             bail!("{status}: {}", String::from_utf8_lossy(&body));
         }
         while let Some(frame) = response.frame().await {
-            if let (Some(data), Work::Watch(_, received)) = (frame?.data_ref(), work) {
+            if let (Some(data), Operation::Watch(_, received)) = (frame?.data_ref(), operation) {
                 received(data.len());
             }
         }
-        ensure!(!matches!(work, Work::Watch(..)), "the watch has ended");
+        ensure!(
+            !matches!(operation, Operation::Watch(..)),
+            "the watch has ended"
+        );
         Ok(())
     }
 
     /// Sends a request over gRPC.
-    async fn send_grpc(&self, work: Work<'_>) -> Result<()> {
-        match work {
-            Work::Put(key, bytes) => {
+    async fn send_grpc(&self, operation: Operation<'_>) -> Result<()> {
+        match operation {
+            Operation::Put(key, bytes) => {
                 self.kv().put(key, vec![b'x'; bytes], None).await?;
             }
-            Work::List(prefix) => {
+            Operation::List(prefix) => {
                 let options = GetOptions::new().with_prefix();
                 self.kv().get(prefix, Some(options)).await?;
             }
-            Work::Delete(prefix) => {
+            Operation::Delete(prefix) => {
                 let options = DeleteOptions::new().with_prefix();
                 self.kv().delete(prefix, Some(options)).await?;
             }
-            Work::Watch(key, received) => {
+            Operation::Watch(key, received) => {
                 let watches = self.grpc.watch_client();
                 let mut watches = watches.max_decoding_message_size(usize::MAX);
                 let mut watch = watches.watch(key, None).await?;
@@ -126,7 +129,7 @@ impl Client {
                 }
                 bail!("the watch has ended");
             }
-            Work::LogIn(password) => {
+            Operation::LogIn(password) => {
                 let mut auth = self.grpc.auth_client();
                 auth.authenticate("root".into(), password.into()).await?;
             }
@@ -138,19 +141,21 @@ impl Client {
 /// Method, path and body.
 type RequestParts = (&'static str, String, String);
 
-fn gateway_request(work: Work) -> RequestParts {
+fn gateway_request(operation: Operation) -> RequestParts {
     let base64 = |text: &str| BASE64_STANDARD.encode(text);
+    // The byte 0x7f sorts after every character in the benchmark's keys.
     let prefix_range =
         |first| json!({"key": base64(first), "range_end": base64(&format!("{first}\x7f"))});
-    let (path, body) = match work {
-        Work::Put(key, bytes) => {
+    let (path, body) = match operation {
+        Operation::Put(key, bytes) => {
+            // Three bytes encode without padding, so their encoding can be repeated.
             let value = base64("xxx").repeat(bytes / 3);
             ("kv/put", json!({"key": base64(key), "value": value}))
         }
-        Work::List(prefix) => ("kv/range", prefix_range(prefix)),
-        Work::Delete(prefix) => ("kv/deleterange", prefix_range(prefix)),
-        Work::Watch(key, _) => ("watch", json!({"create_request": {"key": base64(key)}})),
-        Work::LogIn(password) => (
+        Operation::List(prefix) => ("kv/range", prefix_range(prefix)),
+        Operation::Delete(prefix) => ("kv/deleterange", prefix_range(prefix)),
+        Operation::Watch(key, _) => ("watch", json!({"create_request": {"key": base64(key)}})),
+        Operation::LogIn(password) => (
             "auth/authenticate",
             json!({"name": "root", "password": password}),
         ),
@@ -158,17 +163,17 @@ fn gateway_request(work: Work) -> RequestParts {
     ("POST", format!("/v3/{path}"), body.to_string())
 }
 
-fn http_request(work: Work) -> RequestParts {
+fn http_request(operation: Operation) -> RequestParts {
     let get = |path| ("GET", path, String::new());
-    match work {
-        Work::Put(key, bytes) => ("PUT", format!("/v1/kv/{key}"), "x".repeat(bytes)),
-        Work::List(prefix) => get(format!("/v1/kv?prefix={prefix}&limit=1000")),
-        Work::Delete(prefix) => {
+    match operation {
+        Operation::Put(key, bytes) => ("PUT", format!("/v1/kv/{key}"), "x".repeat(bytes)),
+        Operation::List(prefix) => get(format!("/v1/kv?prefix={prefix}&limit=1000")),
+        Operation::Delete(prefix) => {
             let txn = json!({"then": [{"do": "delete_prefix", "prefix": prefix}]});
             ("POST", "/v1/txn".into(), txn.to_string())
         }
-        Work::Watch(key, _) => get(format!("/v1/watch?key={key}")),
-        Work::LogIn(password) => {
+        Operation::Watch(key, _) => get(format!("/v1/watch?key={key}")),
+        Operation::LogIn(password) => {
             let login = json!({"user": "root", "password": password});
             ("POST", "/v1/tokens".into(), login.to_string())
         }
