@@ -68,7 +68,7 @@ const MAX_HEADER_BYTES: usize = 2 << 20;
 /// The size of a key record without its key and value.
 const RECORD_BYTES: usize = 41;
 
-/// Set in a lease's `seconds` field if its [`Copies`] follow.
+/// Set in a lease's `seconds` field if it is shared with other groups, so its [`Copies`] follow.
 const HAS_COPIES: u64 = 1 << 63;
 
 /// The size of the end marker and checksum.
@@ -394,6 +394,8 @@ impl<R: Read> Reader<R> {
         Ok(())
     }
 
+    /// Reads the links of a lease that is shared between groups: the ID that all its copies have in
+    /// common (`mark`), and one key that routes to each group (`anchors`).
     fn copies(&mut self) -> Result<Copies, BackupError> {
         let mark = u64::from_le_bytes(self.take()?);
         let mut anchors = Vec::new();
@@ -409,6 +411,7 @@ impl<R: Read> Reader<R> {
     /// # Errors
     /// The backup is corrupt or truncated. Keys that were returned earlier may be corrupt too.
     pub fn next_key(&mut self) -> Result<Option<KeyValue>, BackupError> {
+        // A tag byte precedes each key record (1) and the end of the store (0).
         match self.take()? {
             [1] => self.record().map(Some),
             [0] => self.end().map(|()| None),

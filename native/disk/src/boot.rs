@@ -104,6 +104,7 @@ pub fn load<F: Files>(
         log = repair(Repair::DiscardFrom(id.index))?;
         repairs_made.push(truncation_message(id));
     }
+    // Drop a corrupt entry that the snapshot covers, so that it is never sent to a follower.
     let kept = log.entries.partition_point(|entry| !is_needed(&entry.id));
     if entries::first_corrupt(&log.entries[..kept]).is_some() {
         log.compact_to(covered);

@@ -37,7 +37,7 @@ pub enum DiskReport {
 pub trait LogQueue: Send {
     /// Queues a write. It is dropped if the WAL has already reported a failure.
     fn write(&self, write: Write);
-    /// Records that a suspect group has recovered all its lost entries.
+    /// Records that the group has recovered all the entries that it lost to corruption.
     fn clear_suspicion(&self);
 }
 
@@ -292,6 +292,7 @@ impl<F: Files> Worker<F> {
             let GroupHooks {
                 report, last_seq, ..
             } = &self.groups[group];
+            // Acknowledgments are cumulative, so each group needs only one.
             if write.seq == *last_seq {
                 report(DiskReport::Synced(*last_seq));
                 self.wal.evict(*group);
@@ -328,13 +329,15 @@ impl<F: Files> Worker<F> {
         }
         let group = self.wal.needs_snapshot();
         let group = group.filter(|group| self.groups.contains_key(group));
-        if std::mem::replace(&mut self.asked_for_snapshot, group) != group
+        let already_asked = std::mem::replace(&mut self.asked_for_snapshot, group);
+        if already_asked != group
             && let Some(group) = group
         {
             (self.groups[&group].report)(DiskReport::SnapshotNeeded);
         }
     }
 
+    /// Notifies every group when the disk becomes full, or has space again.
     fn report_space(&mut self) {
         let is_low_on_space = self.wal.is_low_on_space();
         if std::mem::replace(&mut self.is_low_on_space, is_low_on_space) != is_low_on_space {

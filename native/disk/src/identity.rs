@@ -358,7 +358,7 @@ pub fn check_layout(path: &Path) -> Result<(), NewerVersionError> {
 pub fn generate_id() -> Result<u64, RandomError> {
     let mut bytes = [0; 8];
     getrandom::fill(&mut bytes).map_err(RandomError)?;
-    Ok((u64::from_le_bytes(bytes) >> 11) | 1)
+    Ok((u64::from_le_bytes(bytes) >> (64 - 53)) | 1)
 }
 
 #[cfg(test)]

@@ -239,6 +239,7 @@ impl Inspection {
                 );
             }
         }
+        // These files are read only to report corruption.
         let _disk_ids: Option<BTreeMap<u64, String>> = self.read(path, "peers.json");
         let _data_loss_reports: Option<Vec<u64>> = self.read(path, "forgot.json");
     }
@@ -260,10 +261,10 @@ impl Inspection {
         let is_corrupt = matches!(log.end, Ending::Corruption { .. });
         // The identity exists, so the log must exist too, and belong to the same node.
         let what = match log.owner {
-            Some(opening) if !owns(found, &opening) => format!(
+            Some(owner) if !owns(found, &owner) => format!(
                 "does not match the log, which belongs to node {} of cluster {}: the node \
                  refuses to start",
-                opening.node, opening.cluster
+                owner.node, owner.cluster
             ),
             _ if *state == State::default() && !is_corrupt => {
                 "the node has run before, but the log is empty, so it was removed: the node \
@@ -373,7 +374,7 @@ impl Inspection {
             let kept = names.iter().filter(|name| name.starts_with("damaged-"));
             self.kept.extend(kept.map(|name| format!("{part}/{name}")));
         }
-        let cluster = log.owner.map(|opening| opening.cluster);
+        let cluster = log.owner.map(|owner| owner.cluster);
         let cluster = cluster.or_else(|| self.identity.as_ref().and_then(Identity::cluster_id));
         let cluster = cluster.unwrap_or(ClusterId(0));
         let (all, newest) = self.verify(path, "snapshots", cluster, log.main())?;

@@ -292,16 +292,17 @@ impl Survivor {
         let new_dir = switch::begin(&self.path).map_err(|err| RecoverError::Write(err.into()))?;
         let revisions = self.replicas.values().map(|state| state.store.revision());
         let clock = RevisionClock::covering(revisions.fold(self.main.store.revision(), u64::max));
+        // Continue above every revision that clients of the old cluster may have seen.
         let next_revision =
             |revision| clock.after_loss(revision, settings.revision_lead.unwrap_or(0));
         let mut write_new_files = || -> Result<(), Box<dyn Error + Send + Sync>> {
             let files = DirFiles::new(&new_dir.join("log"))?;
-            let opening = FileIdentity {
+            let owner = FileIdentity {
                 format: record::FORMAT,
                 cluster,
                 node,
             };
-            let (mut log, _) = Wal::open(files, opening, Sizes::default())?;
+            let (mut log, _) = Wal::open(files, owner, Sizes::default())?;
             let first = self
                 .main
                 .bootstrap(&new_dir, cluster, MAIN, node, next_revision)?;
@@ -312,6 +313,7 @@ impl Survivor {
                 let Some(state) = self.replicas.get_mut(&range.group) else {
                     continue;
                 };
+                // `recover_all_on` gave the range a single new replica, which has this ID.
                 let id = range.last_initial_replica;
                 log.set_replica(
                     range.group,

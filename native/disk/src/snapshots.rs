@@ -285,17 +285,20 @@ impl<F: Files, H: SnapshotObserver> Worker<F, H> {
         let group = chunk.group;
         let lane = chunk.lane;
         let last = chunk.meta.last;
-        let ack = |upto, staged| ChunkAck {
+        // `lane` identifies the leader's replication session. `staged` tells the leader that the
+        // transfer is complete.
+        let ack = |received_bytes, staged| ChunkAck {
             group,
             lane,
             last,
-            received_bytes: upto,
+            received_bytes,
             staged,
         };
         if last.index.0 <= self.commit.load(SeqCst) {
             // The node already has these entries, and the core tells the leader so.
             return self.observer.acknowledge(from, ack(chunk.meta.bytes, true));
         }
+        // This snapshot was already received in full, so repeat the acknowledgment and the report.
         if self.staged.contains(&chunk.meta) {
             self.observer.acknowledge(from, ack(chunk.meta.bytes, true));
             let meta = chunk.meta.into();
@@ -308,7 +311,9 @@ impl<F: Files, H: SnapshotObserver> Worker<F, H> {
             self.observer.store()
         }) {
             ChunkOutcome::Ignored => {}
-            ChunkOutcome::Received(upto) => self.observer.acknowledge(from, ack(upto, false)),
+            ChunkOutcome::Received(received_bytes) => {
+                self.observer.acknowledge(from, ack(received_bytes, false))
+            }
             ChunkOutcome::Discarded(reason) => {
                 self.observer.report(SnapshotEvent::Warning(reason));
                 self.observer.acknowledge(from, ack(0, false));

@@ -294,6 +294,7 @@ pub struct Wal<F: Files> {
     offset: u64,
     /// The active segment's length, including the preallocated zeros after `offset`.
     length: u64,
+    /// The file that holds the number of the last durable record.
     watermark: F::File,
     encoder: Encoder,
     /// Whether the next write should start a new segment.
@@ -417,6 +418,7 @@ impl<F: Files> Wal<F> {
             SPARE_SEGMENTS
         };
         let slack = self.sizes.segment.saturating_mul(slack_segments);
+        // A group with more entries than that is asked for a snapshot instead.
         let Some((group, ..=COPY_BYTES)) = self.encoder.content.pinning_group(slack) else {
             return;
         };
@@ -430,9 +432,10 @@ impl<F: Files> Wal<F> {
         }
     }
 
-    /// Seals the buffered batch, writes and syncs it, and advances the watermark.
+    /// Ends the buffered batch with a seal (a record that repeats recent terms and votes), writes
+    /// and syncs it, and records the last durable record number in the watermark file.
     fn flush(&mut self) -> Result<(), WalError> {
-        // When space is low, skip block padding and preallocation.
+        // When space is low, skip preallocation, and pad only to the 8-byte record alignment.
         let block = if self.is_low_on_space {
             8
         } else {

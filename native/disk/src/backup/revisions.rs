@@ -73,7 +73,8 @@ impl RevisionClock {
         )
     }
 
-    /// The lead that a backup records, or an estimate if its revision shows that the lead was larger.
+    /// How far the backed-up cluster's revision was ahead of this clock: the recorded lead, or an
+    /// estimate if the backup's revision shows that it was larger.
     #[must_use]
     pub fn lead_of(self, backup: &BackupHeader) -> u64 {
         let lead_at = |time| {
@@ -141,19 +142,21 @@ mod tests {
         }
     }
 
+    /// Restoring the same backup a second later must give a higher revision, even if the backup's
+    /// revision is ahead of the clock.
     #[test]
     fn repeated_restores_increase_when_backup_is_ahead_of_clock() {
         let just_ahead = revision_after_loss_at(7, NOW) + 1_000_000;
         for created in [0, NOW.as_secs() - 1] {
             for revision in [7, just_ahead, ROUNDED_BY_LUA / 2, 1 << 60] {
-                let head = BackupHeader {
+                let header = BackupHeader {
                     revision,
                     created,
                     ..BackupHeader::default()
                 };
                 let after = |seconds| {
-                    RevisionClock::for_backup(&head).after_restore(
-                        &head,
+                    RevisionClock::for_backup(&header).after_restore(
+                        &header,
                         revision,
                         NOW + Duration::from_secs(seconds),
                     )
@@ -165,6 +168,7 @@ mod tests {
         }
     }
 
+    /// Each restore continues above the previous one, whichever of a cluster's backups it uses.
     #[test]
     fn backups_ahead_of_clock_restore_in_any_order() {
         const DAY: u64 = 86_400;
@@ -183,8 +187,8 @@ mod tests {
         // By day 5, the clock has overtaken the cluster.
         let days = [0, 1, 5, 0, 5, 1];
         for backups in [days.map(etcd), days.map(native)] {
-            let restores = backups.iter().zip(6 * DAY..).map(|(head, seconds)| {
-                clock.after_restore(head, head.revision, NOW + Duration::from_secs(seconds))
+            let restores = backups.iter().zip(6 * DAY..).map(|(header, seconds)| {
+                clock.after_restore(header, header.revision, NOW + Duration::from_secs(seconds))
             });
             assert!(restores.is_sorted_by(|previous, next| previous + 100_000 <= *next));
         }
@@ -200,7 +204,7 @@ mod tests {
             ("0.4.0", 7, false),
             ("", 7, false),
         ] {
-            let head = BackupHeader {
+            let header = BackupHeader {
                 version: version.into(),
                 ranges: vec![SavedRange {
                     revision,
@@ -209,7 +213,7 @@ mod tests {
                 ..BackupHeader::default()
             };
             assert_eq!(
-                RevisionClock::for_backup(&head).reading(NOW) > earlier,
+                RevisionClock::for_backup(&header).reading(NOW) > earlier,
                 uses_unix_micros
             );
         }

@@ -16,7 +16,7 @@ pub struct BackupSource {
     pub store: Store,
     /// Empty after a linearizable read.
     pub unapplied: Unapplied,
-    /// For the source of a key migration: whether it has sealed the keys.
+    /// For the source of a key migration: whether it has sealed the keys (made them read-only).
     is_sealed: Option<bool>,
 }
 
@@ -56,13 +56,13 @@ impl BackupSource {
         }
     }
 
-    /// Returns the store to save, and `head` with the fields that a recovery needs.
+    /// Returns the store to save, and `header` with the fields that a recovery needs.
     #[must_use]
     pub fn finish(
         mut self,
         map: &RangeMap,
         group: u32,
-        head: BackupHeader,
+        header: BackupHeader,
     ) -> (BackupHeader, Store) {
         // The intervals in which this store is known to have every migrated key.
         let complete = match (self.is_sealed, map.group(group)) {
@@ -75,17 +75,18 @@ impl BackupSource {
             }
             (None, None) => None,
         };
+        // The source of a migration also keeps the keys that are moving out.
         let owns = |key: &[u8]| self.is_sealed.is_some() || map.group_of(key) == group;
         keep_owned_keys(&mut self.store, owns, min_revision(map, group));
         let last = self.unapplied.last();
-        let head = BackupHeader {
+        let header = BackupHeader {
             complete_intervals: map.groups().next().map(|_| Vec::from_iter(complete)),
             omitted_entries: self.unapplied.count(),
             last_term: last.map(|last| last.term.0),
             last_index: last.map(|last| last.index.0),
-            ..head
+            ..header
         };
-        (head, self.store)
+        (header, self.store)
     }
 }
 

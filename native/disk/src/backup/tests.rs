@@ -14,12 +14,12 @@ fn store(items: &[(Vec<u8>, Vec<u8>)]) -> Store {
 }
 
 fn copy(store: &Store, prefix: &[u8]) -> StoreBackup {
-    let head = BackupHeader {
+    let header = BackupHeader {
         cluster: "feed".to_string(),
         node: 3,
         ..BackupHeader::default()
     };
-    StoreBackup::new(store.clone(), prefix.into(), head, b"{}".to_vec())
+    StoreBackup::new(store.clone(), prefix.into(), header, b"{}".to_vec())
 }
 
 fn backup(store: &Store, prefix: &[u8]) -> Vec<u8> {
@@ -71,27 +71,20 @@ fn backup_holds_keys_revisions_leases_and_users() {
     let store = sample();
     let (
         Preamble {
-            header: head,
+            header,
             users,
             leases,
         },
         found,
     ) = read(&backup(&store, b"")).unwrap();
-    assert_eq!((head.revision, head.keys, head.node), (6, 4, 3));
+    assert_eq!((header.revision, header.keys, header.node), (6, 4, 3));
     assert_eq!(found, store.range(b"", None, 10).items);
     assert_eq!((users, leases), (b"{}".to_vec(), store.leases().collect()));
-    let (
-        Preamble {
-            header: head,
-            leases,
-            ..
-        },
-        found,
-    ) = read(&backup(&store, b"a/")).unwrap();
-    assert_eq!((head.keys, found.len(), &*head.prefix), (3, 3, "a/"));
+    let (Preamble { header, leases, .. }, found) = read(&backup(&store, b"a/")).unwrap();
+    assert_eq!((header.keys, found.len(), &*header.prefix), (3, 3, "a/"));
     assert_eq!(leases, [Lease::new(-3, 9)]);
-    let (Preamble { header: head, .. }, found) = read(&backup(&Store::new(), b"")).unwrap();
-    assert_eq!((head.revision, found.len()), (1, 0));
+    let (Preamble { header, .. }, found) = read(&backup(&Store::new(), b"")).unwrap();
+    assert_eq!((header.revision, found.len()), (1, 0));
 }
 
 #[test]
@@ -116,9 +109,10 @@ fn formats_are_stable() {
     let store = store(&[(b"k".to_vec(), b"v".to_vec())]);
     // Builds the expected file by hand, for a store with the single key `k`.
     let written = |format: u8, users_and_leases: &[u8], lease: &[u8]| {
-        let head = br#"{"cluster":"feed","node":3,"revision":2,"prefix":"","keys":1,"version":""}"#;
-        let start = [format, 0, head.len() as u8, 0, 0, 0];
-        let mut bytes = [&b"RWBACKUP"[..], &start, head, users_and_leases, &[1]].concat();
+        let header =
+            br#"{"cluster":"feed","node":3,"revision":2,"prefix":"","keys":1,"version":""}"#;
+        let start = [format, 0, header.len() as u8, 0, 0, 0];
+        let mut bytes = [&b"RWBACKUP"[..], &start, header, users_and_leases, &[1]].concat();
         for number in [2_u8, 2, 1] {
             bytes.extend([number, 0, 0, 0, 0, 0, 0, 0]);
         }
@@ -184,7 +178,7 @@ fn missing_or_mismatched_range_is_detected() {
 
 #[test]
 fn survivors_rank_by_last_term_then_index() {
-    let head = |term, index, keys| BackupHeader {
+    let header = |term, index, keys| BackupHeader {
         last_term: Some(term),
         last_index: Some(index),
         revision: keys,
@@ -192,9 +186,9 @@ fn survivors_rank_by_last_term_then_index() {
         ..BackupHeader::default()
     };
     let saved = [
-        (head(1, 20, 18), "deposed leader"),
-        (head(2, 6, 1), "up to date"),
-        (head(2, 5, 2), "lagging"),
+        (header(1, 20, 18), "deposed leader"),
+        (header(2, 6, 1), "up to date"),
+        (header(2, 5, 2), "lagging"),
     ];
     assert_eq!(best_survivor(&saved).unwrap().1, "up to date");
 }

@@ -35,6 +35,7 @@ impl<W: Write> Writer<W> {
 
     /// Writes a key. Keys must be written in ascending order.
     pub fn push(&mut self, item: &KeyValue) -> io::Result<()> {
+        // Tag 1 starts a key record, and tag 0 ends the store.
         self.write(&[1])?;
         for number in [item.create_revision, item.mod_revision, item.version] {
             self.write(&number.to_le_bytes())?;
@@ -92,6 +93,8 @@ impl Preamble {
                 bytes.extend(lease.seconds.to_le_bytes());
                 continue;
             };
+            // The lease is shared between groups. Its copies have the same `mark`, and each anchor
+            // is a key that routes to one of those groups.
             bytes.extend((lease.seconds | HAS_COPIES).to_le_bytes());
             bytes.extend(copies.mark.to_le_bytes());
             bytes.extend(length(&copies.anchors));
@@ -126,14 +129,14 @@ impl StoreBackup {
     pub fn new(
         store: Store,
         prefix: Payload,
-        mut head: BackupHeader,
+        mut header: BackupHeader,
         users: Vec<u8>,
     ) -> StoreBackup {
-        head.revision = store.revision();
-        head.prefix = String::from_utf8_lossy(&prefix).into_owned();
+        header.revision = store.revision();
+        header.prefix = String::from_utf8_lossy(&prefix).into_owned();
         let mut record_bytes = 0;
         for item in items(&store, &prefix) {
-            head.keys += 1;
+            header.keys += 1;
             record_bytes += record_size(&item);
         }
         let is_needed = |lease: &Lease| {
@@ -142,7 +145,7 @@ impl StoreBackup {
         };
         let leases = store.leases().filter(is_needed).collect();
         let preamble = Preamble {
-            header: head,
+            header,
             users,
             leases,
         };
@@ -164,6 +167,7 @@ impl StoreBackup {
     /// The size of the encoded backup in bytes.
     #[must_use]
     pub fn length(&self) -> u64 {
+        // Format 1 records have no lease ID, so they are shorter than `record_bytes` assumes.
         let lease_ids = match self.format {
             1 => self.preamble.header.keys * size_of::<i64>() as u64,
             _ => 0,

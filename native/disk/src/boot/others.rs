@@ -99,6 +99,7 @@ mod tests {
         }
     }
 
+    /// Node 1's knowledge: the content of `members.json`, and whether it has any peer address.
     fn others(recorded: Option<Membership>, addresses: bool) -> OtherNodes {
         let me = NodeId(1);
         OtherNodes {

@@ -17,12 +17,12 @@ const SIZES: Sizes = Sizes {
 
 /// Opens a WAL with `main` and one range.
 fn open(files: &MemFiles) -> Wal<MemFiles> {
-    let opening = FileIdentity {
+    let owner = FileIdentity {
         format: FORMAT,
         cluster: ClusterId(1),
         node: NodeId(1),
     };
-    let (mut wal, _) = Wal::open(files.clone(), opening, SIZES).unwrap();
+    let (mut wal, _) = Wal::open(files.clone(), owner, SIZES).unwrap();
     let replica = Replica {
         id: 1,
         destroyed: false,

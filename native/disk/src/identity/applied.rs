@@ -299,6 +299,8 @@ fn run_writer(path: &Path, mailbox: &Mailbox, initial: &Applied) {
 mod tests {
     use super::*;
 
+    /// Each run reads what the previous one wrote. A flipped bit or a truncation loses a record,
+    /// but never yields a wrong one.
     #[test]
     fn latest_records_survive_and_corrupt_ones_are_ignored() {
         let temp = tempfile::tempdir().unwrap();

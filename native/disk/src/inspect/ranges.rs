@@ -104,7 +104,7 @@ impl Inspection {
         log: &LogContent,
         holds_main: bool,
     ) -> Result<(), InspectError> {
-        let cluster = log.owner.map_or(ClusterId(0), |opening| opening.cluster);
+        let cluster = log.owner.map_or(ClusterId(0), |owner| owner.cluster);
         let groups = log.groups.iter();
         let live = groups.filter(|(group, state)| **group != MAIN && !state.replica.destroyed);
         let replicas = live.map(|(group, state)| self.replica(path, cluster, *group, state));
@@ -116,6 +116,7 @@ impl Inspection {
         Ok(())
     }
 
+    /// Summarizes a range's replica, and reports corruption if no snapshot reaches its log.
     fn replica(
         &mut self,
         path: &Path,

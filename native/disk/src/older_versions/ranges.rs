@@ -198,6 +198,7 @@ fn read<F: Files>(root: &F, log: &F, nested_dir: &F) -> Result<Nested, WalError>
     let outer = found.groups.remove(&MAIN).unwrap_or_default();
     let unknown = WalError::Unconvertible("it contains an entry of an unknown kind");
     let (mut groups, mut applied) = replay(&outer).ok_or(unknown)?;
+    // Every nested log starts with an empty sentinel group, so its absence means lost segments.
     let has_sentinel = groups.remove(&SENTINEL).is_some();
     let main = groups.remove(&NESTED_MAIN).filter(|_| holds_main);
     applied.retain(|group, _| groups.contains_key(group));

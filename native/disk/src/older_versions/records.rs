@@ -14,11 +14,12 @@ pub const FORMAT: u16 = 2;
 /// The body of a format 2 segment header: the owner, the term and vote, and the last log index.
 type StartBody = (FileIdentity, HardState, Index);
 
-/// Decodes a segment's header record, which has this record number. Format 1 yields no heads.
+/// Decodes a segment's header record, which has this record number. In format 1 it has no
+/// term, vote or last index.
 #[must_use]
 pub fn read_start(number: u64, body: &[u8]) -> Option<FileStart> {
-    let opening = record::read_identity(body)?;
-    let heads = if opening.format == FORMAT {
+    let identity = record::read_identity(body)?;
+    let heads = if identity.format == FORMAT {
         let (_, hard_state, end): StartBody = record::read_body(body)?;
         vec![main_head(number, hard_state, end)]
     } else {
@@ -26,7 +27,7 @@ pub fn read_start(number: u64, body: &[u8]) -> Option<FileStart> {
         Vec::new()
     };
     Some(FileStart {
-        identity: opening,
+        identity,
         replaces: false,
         heads,
     })
@@ -69,7 +70,7 @@ pub(crate) fn fixture(
     writes: &[raftwerk_core::Write],
 ) -> crate::wal::faulty::MemFiles {
     use crate::wal::{Files, Sizes, Wal, faulty::MemFiles, segment_name};
-    let opening = FileIdentity {
+    let identity = FileIdentity {
         format: FORMAT,
         ..owner
     };
@@ -80,7 +81,7 @@ pub(crate) fn fixture(
     for segment in writes.chunks(5) {
         let name = segment_name(number);
         let mut bytes = Vec::new();
-        let start: StartBody = (opening, hard_state, end);
+        let start: StartBody = (identity, hard_state, end);
         record::push(
             &mut bytes,
             record::RecordKind::Open,

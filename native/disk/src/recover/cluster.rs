@@ -22,7 +22,7 @@ pub fn reconcile(map: &mut RangeMap, stores: &mut Stores) -> Vec<String> {
     let mut lost = advance_map(map, stores);
     relink(map, stores);
     // Once the map has switched, the source's keys belong to the target. If the source has not
-    // dropped them yet, it is the donor.
+    // dropped them yet, it is the donor: the store from which the target's missing keys are taken.
     let migration = map
         .migration
         .clone()
@@ -35,7 +35,8 @@ pub fn reconcile(map: &mut RangeMap, stores: &mut Stores) -> Vec<String> {
     {
         let mut role = Role::Sealed;
         if source.last_migration_id() < migration.id {
-            // The source never sealed the keys, so it may have missed the latest writes.
+            // The source never sealed the keys (made them read-only for the migration), so it may
+            // have missed the latest writes.
             source.clear_migrations(|key| {
                 [migration.source, migration.target].contains(&map.group_of(key))
             });
@@ -80,6 +81,7 @@ fn rebuild(
     let mut own_store = store.as_deref().cloned().unwrap_or_default();
     let mut planner = Planner::new(map, group);
     let mut last_finished_id = own_store.last_finished_migration_id();
+    // A migration into this group that its store has not finished.
     let incoming = map
         .incoming_migration(group)
         .filter(|migration| migration.id > last_finished_id);
@@ -141,6 +143,8 @@ fn rebuild(
         store.skip_to(plan.revision().max(migration.revision) + 1);
         store.adopt(leases.expect("the stores are in memory"), items);
     }
+    // Bring the store's migration state in line with the map, so that it rejects keys that have
+    // moved away.
     if let Some(range) = map.group(group) {
         store.recover_migrations(map.migration_count, range.fenced_keys());
     }
@@ -175,6 +179,7 @@ fn advance_map(map: &mut RangeMap, stores: &Stores) -> Vec<String> {
         }
     }
     if has_switched {
+        // The source's key count and revision at the switch are unknown.
         let keys = 0;
         let revision = 0;
         record(map, MigrationEvent::Switch { keys, revision });
@@ -209,6 +214,7 @@ fn with_staged_keys(store: &Store) -> Store {
     store
 }
 
+/// Advances the map's migration by this event, if it applies to the current phase.
 fn record(map: &mut RangeMap, progress: MigrationEvent) {
     if let Some(decision) = map.migration_decision(progress) {
         map.apply(&decision);

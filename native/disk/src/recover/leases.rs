@@ -30,6 +30,7 @@ impl LeaseCopies {
         group: u32,
         mut leases_of: impl AsyncFnMut(u32) -> Vec<Lease>,
     ) -> LeaseCopies {
+        // Visit every range, then `main` (group 0).
         let mut copies = LeaseCopies::default();
         let groups = view.map.ranges.iter().map(|range| range.group).chain([0]);
         for other in groups.filter(|other| *other != group) {
@@ -125,7 +126,8 @@ impl<'a> NewLeases<'a> {
             Ok(())
         })?;
         let renewal_group = renewal_key.as_ref().map(|key| map.group_of(key));
-        // Every group that is recovered from this store derives the same mark.
+        // The mark is the ID that all copies of a shared lease have in common. Every group that is
+        // recovered from this store derives the same one.
         let hash = Sha256::digest(&renewal_key.unwrap_or_default()[..]);
         let mark = u64::from_le_bytes(std::array::from_fn(|index| hash[index])) ^ store.revision();
         for lease in leases {
@@ -147,6 +149,7 @@ impl<'a> NewLeases<'a> {
                 .iter()
                 .filter(has_copy)
                 .chain([&self.group]);
+            // An anchor is a key that routes to a group with a copy.
             let anchors = Vec::from_iter(groups.map(|group| map.key_of(*group)));
             let candidates = self.by_id.entry(lease.id).or_default();
             candidates
@@ -175,7 +178,8 @@ impl Candidates {
         let current = &self.current;
         let seconds = saved.iter().chain(current).map(|lease| lease.seconds);
         let mut lease = Lease::new(id, seconds.fold(0, u64::max));
-        // The first link determines the mark.
+        // The first link determines the mark (the ID shared by all copies), so start with the
+        // running groups' copies that match a saved lease.
         let known = current.iter().filter(|copy| {
             saved
                 .iter()

@@ -117,7 +117,7 @@ impl<'a, S: SavedStore> Planner<'a, S> {
     }
 
     /// Adds a backup of one group or of a cluster. `ranges` are the stores that its header lists.
-    pub fn add_backup(&mut self, head: &BackupHeader, store: &'a S, ranges: &'a [S]) {
+    pub fn add_backup(&mut self, header: &BackupHeader, store: &'a S, ranges: &'a [S]) {
         let own_name = self.map.name_of(self.group);
         let role_of = |name: &str| {
             if name == own_name {
@@ -127,18 +127,21 @@ impl<'a, S: SavedStore> Planner<'a, S> {
             }
         };
         let listed = Vec::from_iter(
-            head.ranges
+            header
+                .ranges
                 .iter()
                 .map(|range| range_keys(&range.from, &range.to)),
         );
-        let keys = match &head.complete_intervals {
+        // The first store is either one group with recorded intervals, or `main`, which has every
+        // key outside the listed ranges.
+        let keys = match &header.complete_intervals {
             Some(bounds) => {
                 Vec::from_iter(bounds.iter().flat_map(|(from, to)| range_keys(from, to)))
             }
             None => subtract(&[Keys::all()], &listed.concat()),
         };
-        self.add(role_of(&head.range), keys, store);
-        for ((range, keys), store) in head.ranges.iter().zip(listed).zip(ranges) {
+        self.add(role_of(&header.range), keys, store);
+        for ((range, keys), store) in header.ranges.iter().zip(listed).zip(ranges) {
             self.add(role_of(&range.name), keys, store);
         }
     }
@@ -148,10 +151,10 @@ impl<'a, S: SavedStore> Planner<'a, S> {
     pub fn add_migration_source(
         &mut self,
         migration: &KeyMigration,
-        head: &BackupHeader,
+        header: &BackupHeader,
         store: &'a S,
     ) {
-        let role = if head.is_sealed() {
+        let role = if header.is_sealed() {
             Role::Sealed
         } else {
             Role::Partial
@@ -190,8 +193,8 @@ impl<'a, S: SavedStore> Planner<'a, S> {
         let mut uncovered = subtract(&bounds, &complete);
         // Keep keys that were never within the range's bounds: a client wrote them by selecting the
         // range explicitly.
-        let fence = self.map.group(self.group).map(KeyRange::fenced_keys);
-        let given_away = [fence.unwrap_or_default(), subtract(&complete, &bounds)].concat();
+        let moved_out = self.map.group(self.group).map(KeyRange::fenced_keys);
+        let given_away = [moved_out.unwrap_or_default(), subtract(&complete, &bounds)].concat();
         let mut from_own_store = subtract(&[Keys::all()], &given_away);
         let mut parts = Vec::new();
         let mut missing = Vec::new();
@@ -245,6 +248,7 @@ impl<S: SavedStore> Plan<'_, S> {
     /// # Errors
     /// Reading or the visitor fails.
     pub fn scan(&self, visit: Visitor) -> Result<(), BackupError> {
+        // An interval may be listed for two stores. The second supplies only the keys after `last`.
         let mut last = Payload::default();
         for (keys, source) in &self.parts {
             source.store.scan(&mut |item| {
@@ -315,6 +319,7 @@ pub fn owned_keys(map: &RangeMap, group: u32) -> Vec<Keys> {
 /// migrations up to ID `last_finished`.
 #[must_use]
 pub fn complete_keys(map: &RangeMap, group: u32, last_finished: u64) -> Vec<Keys> {
+    // A replica that missed the range's last incoming migration may lack keys anywhere.
     if map
         .group(group)
         .is_some_and(|range| last_finished < range.received)

@@ -77,6 +77,7 @@ fn map(phase: Option<MigrationPhase>) -> RangeMap {
     map
 }
 
+/// A target that aborted the migration but has keys of its own has not taken over the source's.
 #[test]
 fn unrelated_keys_in_target_do_not_imply_switch() {
     let step = MigrationStep::Drop { fence: false };
@@ -172,6 +173,8 @@ fn migrated_keys_are_kept_or_reported_missing() {
     }
 }
 
+/// Range 1 now owns `b..m`. Its saved store had other bounds, so other groups' stores (donors) fill
+/// the gaps.
 #[test]
 fn each_key_comes_from_its_previous_owner() {
     let mut map = map(None);
@@ -236,7 +239,8 @@ fn leased() -> Vec<Command> {
     ]
 }
 
-/// Lease 7 with this mark, and space-separated anchor keys.
+/// Lease 7, shared between groups. `mark` is the ID that its copies have in common, and `anchors`
+/// has one key of each group, separated by spaces.
 fn shared_lease(mark: u64, anchors: &str) -> Lease {
     let anchors = anchors
         .split(' ')
@@ -274,6 +278,8 @@ fn saved_leases_are_linked_with_current_copies() {
     }
 }
 
+/// Two ranges that are recovered from one backup from before their split get linked copies of its
+/// lease.
 #[test]
 fn both_halves_of_split_share_restored_lease() {
     let map = map(None);
@@ -292,6 +298,8 @@ fn both_halves_of_split_share_restored_lease() {
     assert_eq!(low, high);
 }
 
+/// The source's lease is linked with the target's copy only if the source missed the migration that
+/// made the copy. A lease that was granted again afterward is unrelated.
 #[test]
 fn survivor_links_leases_only_for_missed_migrations() {
     let step = |step| Command::Migration { id: 1, step };
@@ -323,6 +331,7 @@ fn survivor_links_leases_only_for_missed_migrations() {
     }
 }
 
+/// A key that the target had before the migration is not mistaken for progress of the copy.
 #[test]
 fn old_key_in_target_does_not_hide_unsealed_keys() {
     let mut source = store_after(&leased());

@@ -167,10 +167,10 @@ pub async fn recover<D: Driver>(
     }
     // Keys that were migrating into the range may exist only in the migration's source.
     if let Some(migration) = planner.pending_migration()
-        && let Some((head, store)) = save_source(driver, view, migration).await?
+        && let Some((header, store)) = save_source(driver, view, migration).await?
     {
         donor = store;
-        planner.add_migration_source(migration, &head, &donor);
+        planner.add_migration_source(migration, &header, &donor);
     }
     let plan = planner.plan();
     if !plan.missing.is_empty() {
@@ -196,6 +196,7 @@ async fn survivors<D: Driver>(
     view: &RangesView,
     range: &KeyRange,
 ) -> Result<Vec<u64>, RangeRecoveryError<D::Error>> {
+    // An interrupted recovery has already replaced the group, so no old replica is left.
     if view.awaits_keys(range) {
         return Ok(Vec::new());
     }
@@ -208,6 +209,7 @@ async fn survivors<D: Driver>(
             "main has no leader; if it has permanently lost quorum, use `raftwerk recover`";
         return Err(RangeRecoveryError::Rejected(reason.to_string()));
     }
+    // Check that a new group can be placed. The result is not applied yet.
     view.recover(range)
         .map_err(|err| RangeRecoveryError::<D::Error>::Rejected(err.to_string()))?;
     let members = driver.members().await?.into_iter();
@@ -238,12 +240,12 @@ async fn save_source<D: Driver>(
     for node in driver.members().await? {
         if view.health(node).is_alive()
             && source.is_none_or(|range| range.replica_on(node).is_some())
-            && let Ok((head, file)) = driver.save(node, Some(migration)).await?
+            && let Ok((header, file)) = driver.save(node, Some(migration)).await?
         {
-            if head.is_sealed() {
-                return Ok(Some((head, driver.open(&file)?)));
+            if header.is_sealed() {
+                return Ok(Some((header, driver.open(&file)?)));
             }
-            saved.push((head, file));
+            saved.push((header, file));
         }
     }
     open_best(driver, &saved)
@@ -255,13 +257,13 @@ fn open_best<D: Driver>(
     saved: &[(BackupHeader, D::File)],
 ) -> Result<Option<(BackupHeader, D::Backup)>, D::Error> {
     // A corrupt log may have been the most up to date, so the operator must accept each one.
-    for (head, _) in saved {
-        if let Some(lost) = &head.suspect {
-            driver.accept(Loss::Corrupt(head.node, lost))?;
+    for (header, _) in saved {
+        if let Some(lost) = &header.suspect {
+            driver.accept(Loss::Corrupt(header.node, lost))?;
         }
     }
     best_survivor(saved)
-        .map(|(head, file)| Ok((head.clone(), driver.open(file)?)))
+        .map(|(header, file)| Ok((header.clone(), driver.open(file)?)))
         .transpose()
 }
 

@@ -23,12 +23,12 @@ fn survivor(path: &Path, keys: u64) {
     };
     let entries = std::iter::once(membership).chain((2..2 + keys).map(command));
     let files = DirFiles::new(&path.join("log")).unwrap();
-    let opening = FileIdentity {
+    let owner = FileIdentity {
         format: record::FORMAT,
         cluster: OLD,
         node: NodeId(2),
     };
-    let (mut log, _) = Wal::open(files, opening, Sizes::default()).unwrap();
+    let (mut log, _) = Wal::open(files, owner, Sizes::default()).unwrap();
     let write = Write {
         seq: WriteSeq(0),
         install: None,
@@ -173,9 +173,10 @@ fn corruption_is_reported() {
     // The second block holds the batch with all entries, and the watermark covers it.
     let log = path.join("log").join(crate::wal::segment_name(1));
     let mut bytes = std::fs::read(&log).unwrap();
+    let two_blocks = 2 * 4096;
     let last = bytes
         .iter()
-        .take(2 << 12)
+        .take(two_blocks)
         .rposition(|byte| *byte != 0)
         .unwrap();
     bytes[last] ^= 1;

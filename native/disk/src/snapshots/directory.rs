@@ -127,10 +127,10 @@ impl<F: Files> SnapshotDir<F> {
         state: impl FnOnce(&mut dyn FnMut(&[u8])),
     ) -> io::Result<()> {
         let name = active_name(meta.last);
-        let head = self.head(meta)?;
+        let header = self.header(meta)?;
         let mut file = self.create(&temp_name(&name))?;
-        file.write_at(0, &head)?;
-        let mut offset = head.len() as u64;
+        file.write_at(0, &header)?;
+        let mut offset = header.len() as u64;
         let mut written = Ok(());
         state(&mut |chunk| {
             if written.is_ok() {
@@ -145,10 +145,10 @@ impl<F: Files> SnapshotDir<F> {
     /// Creates the temporary file for an incoming snapshot. Returns it with the offset at which the
     /// state starts.
     pub fn create_incoming(&self, meta: &SnapshotMeta) -> io::Result<(F::File, u64)> {
-        let head = self.head(meta)?;
+        let header = self.header(meta)?;
         let mut file = self.create(&temp_name(&staged_name(meta.last)))?;
-        file.write_at(0, &head)?;
-        Ok((file, head.len() as u64))
+        file.write_at(0, &header)?;
+        Ok((file, header.len() as u64))
     }
 
     /// Stages a received snapshot, which is complete, synced and verified.
@@ -238,8 +238,8 @@ impl<F: Files> SnapshotDir<F> {
         self.files.sync_dir()
     }
 
-    fn head(&self, meta: &SnapshotMeta) -> io::Result<Vec<u8>> {
-        let head = SnapshotHeader::new(self.cluster, meta.clone()).encode();
-        head.map_err(|_| io::Error::other("a snapshot with too many members"))
+    fn header(&self, meta: &SnapshotMeta) -> io::Result<Vec<u8>> {
+        let header = SnapshotHeader::new(self.cluster, meta.clone()).encode();
+        header.map_err(|_| io::Error::other("a snapshot with too many members"))
     }
 }

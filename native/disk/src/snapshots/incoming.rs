@@ -13,6 +13,7 @@ use raftwerk_wire::frame::Chunk;
 
 /// A partially received snapshot.
 pub struct Incoming<F: Files> {
+    /// The replication session of the latest sender. Sessions are ordered by term.
     lane: Lane,
     meta: SnapshotMeta,
     file: F::File,

@@ -32,8 +32,8 @@ pub(super) fn load(
     let length = file.length()?;
     let mut prefix = vec![0; length.min(2 * MAX_HEADER_BYTES as u64) as usize];
     file.read_at(0, &mut prefix)?;
-    let (head, start) = match SnapshotHeader::read(&prefix) {
-        Ok((head, start)) if length - start as u64 == head.meta.bytes => (head, start as u64),
+    let (header, start) = match SnapshotHeader::read(&prefix) {
+        Ok((header, start)) if length - start as u64 == header.meta.bytes => (header, start as u64),
         Ok(_) => return Ok(Err(unusable(SnapshotFileError::BadLength))),
         Err(err) => return Ok(Err(unusable(err))),
     };
@@ -52,23 +52,23 @@ pub(super) fn load(
     };
     let store = Store::decode_chunked(&mut next, older);
     // Check the hash first, so that corruption is not mistaken for a newer version's format.
-    if blocks.finish()? != head.meta.hash {
+    if blocks.finish()? != header.meta.hash {
         return Ok(Err(unusable(SnapshotFileError::BadHash)));
     }
-    Ok(check(head, cluster, store))
+    Ok(check(header, cluster, store))
 }
 
 /// Validates a snapshot whose hash is correct. A decoding error then means a newer format.
 fn check(
-    head: SnapshotHeader,
+    header: SnapshotHeader,
     cluster: ClusterId,
     store: Result<Store, DecodeError>,
 ) -> Result<(SnapshotMeta, Store), SnapshotError> {
-    if head.cluster != cluster {
+    if header.cluster != cluster {
         return Err(SnapshotError::Foreign(format!(
             "it belongs to cluster {}. Either the data directory belongs to another cluster, or \
              the file was put there by mistake",
-            head.cluster
+            header.cluster
         )));
     }
     let store = store.map_err(|error| {
@@ -76,14 +76,14 @@ fn check(
             DecodeError::Version { found } => format!("store format {found}"),
             other => format!("in its store: {other}"),
         };
-        let what = format!("the snapshot up to {}", head.meta.last);
+        let what = format!("the snapshot up to {}", header.meta.last);
         SnapshotError::Newer(NewerVersionError::new(what, unknown))
     })?;
-    if store.applied() > head.meta.last.index.0 {
+    if store.applied() > header.meta.last.index.0 {
         let reason = "its state is newer than its last entry".to_string();
         return Err(SnapshotError::Corrupt(reason));
     }
-    Ok((head.meta, store))
+    Ok((header.meta, store))
 }
 
 /// Reads a snapshot's state in blocks while hashing it.

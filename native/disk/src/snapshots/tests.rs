@@ -77,6 +77,7 @@ fn startup_snapshot(files: &MemFiles, log: &State) -> (Option<u64>, usize) {
     (found, corrupt_files.len())
 }
 
+/// Startup skips corrupt snapshots, and uses an older one only if it reaches the start of the log.
 #[test]
 fn s4_newest_readable_snapshot_without_gap_is_used() {
     let files = MemFiles::default();
@@ -336,6 +337,7 @@ fn harness() -> Harness {
     }
 }
 
+/// The replication session of the leader of this term.
 fn lane(term: u64) -> Lane {
     Lane {
         term: Term(term),
@@ -357,7 +359,8 @@ impl Harness {
         );
     }
 
-    /// Sends a chunk. Returns how much has arrived then, and whether the snapshot is staged.
+    /// Sends a chunk as the leader of `term`. Returns the acknowledged byte count, and whether the
+    /// snapshot is staged (complete and verified).
     fn exchange(&self, term: u64, meta: &SnapshotMeta, offset: usize, bytes: &[u8]) -> (u64, bool) {
         self.send(term, meta, offset, bytes);
         let ack = self.acks.recv_timeout(Duration::from_secs(20));

@@ -91,8 +91,9 @@ impl Content {
         self.segments.len()
     }
 
-    /// Adds a segment whose header has these `heads`. The first segment initializes the groups from
-    /// them. For later segments, returns false if they contradict the replayed state.
+    /// Adds a segment. `heads` is each group's term, vote and last index in its header. The first
+    /// segment initializes the groups from them. For later segments, returns false if they
+    /// contradict the replayed state.
     pub fn add_segment(&mut self, name: &str, heads: &[GroupState]) -> bool {
         if self.segments.is_empty() {
             for head in heads {
@@ -210,6 +211,8 @@ impl Content {
         true
     }
 
+    /// Updates a group's base in every segment: the index after which all its entries are in that
+    /// segment or a newer one.
     fn update_bases(&mut self, group: u32, update: impl Fn(Index) -> Index) {
         let segments = self.segments.iter_mut();
         for base in segments.filter_map(|segment| segment.bases.get_mut(&group)) {

@@ -57,8 +57,8 @@ pub(super) fn repair<F>(
     Some(())
 }
 
-/// Scans past the corruption, and returns each group's final head. Returns `None` if that cannot be
-/// established.
+/// Scans past the corruption, and returns each group's head: its final term, vote and last index.
+/// Returns `None` if those cannot be established.
 fn scan_after_corruption<F>(
     segments: &[Segment<F>],
     intact: &Scan,
@@ -66,10 +66,10 @@ fn scan_after_corruption<F>(
     lost_from: u64,
 ) -> Option<BTreeMap<u32, GroupState>> {
     let first = segments.get(corruption.segment)?;
-    let opening = first_record(&first.bytes).and_then(record::read_identity);
+    let stored_owner = first_record(&first.bytes).and_then(record::read_identity);
     let mut tail = TailScan {
         intact,
-        format: opening.map_or(FORMAT, |opening| opening.format),
+        format: stored_owner.map_or(FORMAT, |stored_owner| stored_owner.format),
         next: corruption.record,
         gap: Some(lost_from),
         heads: intact
@@ -152,8 +152,10 @@ impl TailScan<'_> {
         Some(())
     }
 
-    /// Updates the heads from an intact record, and closes the gap if the record covers it.
+    /// Takes each group's term, vote and last index (its head) from an intact record. Closes the
+    /// gap of lost records if this record reflects all of them.
     fn read_heads(&mut self, kind: RecordKind, body: &[u8]) -> Option<()> {
+        // `heads` includes every group that record number `from` or a later one changed.
         let (from, heads) = match kind {
             RecordKind::Open => {
                 let start = read_start(self.next, body)?;
@@ -185,7 +187,7 @@ impl TailScan<'_> {
         Some(())
     }
 
-    /// Updates the head of the group that this record changes.
+    /// Updates the term, vote and last index of the group that this record changes.
     fn track_record(&mut self, record: Record) {
         match record {
             Record::Change { group, change } => self.track_change(group, &change),

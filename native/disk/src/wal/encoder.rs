@@ -10,8 +10,9 @@ use serde::Serialize;
 /// The maximum total [`Entry::size`] per record. A larger entry gets a record of its own.
 const CHUNK_BYTES: u64 = 1 << 20;
 
-/// A seal includes the heads of all groups that this many preceding records changed, so that votes
-/// survive the corruption of several consecutive batches.
+/// A seal, the record that ends a batch, repeats the term, vote and last index of all groups that
+/// this many preceding records changed. Votes thus survive the corruption of several consecutive
+/// batches.
 const SEAL_REACH: u64 = 64;
 
 /// Builds the next batch of records.
@@ -138,7 +139,8 @@ impl Encoder {
         self.first_unsealed - 1
     }
 
-    /// Builds a seal with the heads of all groups that record `first` or a later one changed.
+    /// Builds a seal with the term, vote and last index of each group that record `first` or a
+    /// later one changed.
     fn seal_since(&self, first: u64) -> Record {
         let mut from = 0;
         let mut heads = Vec::<GroupState>::new();

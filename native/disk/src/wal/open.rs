@@ -104,7 +104,7 @@ impl<F: Files> Wal<F> {
             closed: false,
         };
         // Records that survived from an incomplete batch are now part of the log, so they need a
-        // seal.
+        // seal: the record that ends a batch and repeats its terms and votes.
         if offset == 0 || (wal.encoder.is_sealed_format() && !scan.ends_with_seal) {
             wal.flush()?;
         } else {

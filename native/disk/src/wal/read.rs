@@ -52,7 +52,7 @@ pub(super) fn read<F: Files>(
     let mut headers = segments
         .iter()
         .filter_map(|segment| first_record(&segment.bytes));
-    let opening = headers.find_map(record::read_identity);
+    let stored_owner = headers.find_map(record::read_identity);
     let unknown_owner = FileIdentity {
         format: FORMAT,
         cluster: ClusterId(0),
@@ -60,7 +60,7 @@ pub(super) fn read<F: Files>(
     };
     let first = segments.first().map_or(1, |segment| segment.first);
     let mut scan = Scan::new(
-        owner.or(opening).unwrap_or(unknown_owner),
+        owner.or(stored_owner).unwrap_or(unknown_owner),
         last_synced,
         first,
     );
@@ -70,7 +70,7 @@ pub(super) fn read<F: Files>(
         Err(ScanError::Error(error)) => return Err(error),
     };
     Ok(RecoveredWal {
-        owner: opening,
+        owner: stored_owner,
         segments,
         replaced,
         scan,
@@ -92,8 +92,8 @@ impl<F> RecoveredWal<F> {
     /// A term or vote may have been lost.
     pub fn groups(&self) -> Result<Groups, WalError> {
         let mut groups = self.scan.content.to_groups();
-        // Version 0.1.0 may have saved the term and vote in its `suspect` file, so no head is
-        // needed.
+        // Version 0.1.0 may have saved the term and vote in its `suspect` file, so no later record
+        // has to repeat them.
         let has_saved_vote =
             groups.len() == 1 && self.suspect_file.is_some_and(SuspectFile::has_latest_vote);
         if let Err(corruption) = &self.end
@@ -111,6 +111,7 @@ impl<F> RecoveredWal<F> {
     /// The torn write at the end of the log, if any.
     pub fn torn_tail(&self) -> Option<TornTail> {
         let end = self.end.as_ref().ok()?.as_ref()?;
+        // The torn bytes follow the last record, or else are in a segment that was being created.
         let (segment, offset) = if end.dirty {
             (&self.segments[end.segment], end.offset)
         } else {

@@ -39,7 +39,7 @@ impl<F: Files> Wal<F> {
         self.write_replica(group, replica, None, change)
     }
 
-    /// Records that a suspect group has recovered all its lost entries.
+    /// Records that a group has recovered all the entries that it lost to corruption.
     pub fn clear_suspicion(&mut self, group: u32) -> Result<(), WalError> {
         let replica = self.group(group).replica;
         self.write_replica(group, replica, None, Change::default())

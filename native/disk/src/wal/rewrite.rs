@@ -45,6 +45,7 @@ pub(crate) fn rewrite<F: Files>(
     watermark_file.sync().map_err(what)
 }
 
+/// Encodes the new segment: a header with each group's term, vote and empty log, then the entries.
 fn encode(name: &str, first: u64, identity: FileIdentity, groups: &Groups) -> Encoder {
     let heads = groups.iter().map(|(group, state)| GroupState {
         end: state.base,

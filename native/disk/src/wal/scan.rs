@@ -68,18 +68,18 @@ pub(super) struct Scan {
     pub format: u16,
     /// The number of the next expected record.
     pub next: u64,
-    /// Whether the last record was a seal.
+    /// Whether the last record was a seal, which ends a batch.
     pub ends_with_seal: bool,
 }
 
 impl Scan {
     /// Prepares to scan a WAL whose first record has the number `next`.
-    pub fn new(opening: FileIdentity, last_synced: u64, next: u64) -> Scan {
+    pub fn new(owner: FileIdentity, last_synced: u64, next: u64) -> Scan {
         Scan {
-            owner: opening,
+            owner,
             last_synced,
             content: Content::default(),
-            format: opening.format,
+            format: owner.format,
             next,
             ends_with_seal: false,
         }
@@ -197,6 +197,7 @@ impl Scan {
         kind: RecordKind,
         body: &[u8],
     ) -> Result<bool, ScanError> {
+        // A segment starts with an `Open` record. The kind of all others depends on its format.
         let record = match (kind, offset, self.format) {
             (RecordKind::Open, 0, _) => {
                 let start = read_start(self.next, body);
@@ -226,7 +227,8 @@ impl Scan {
         }
         self.format = found.format;
         self.ends_with_seal = false;
-        // A format 1 segment has no heads, so it is unusable without the segments before it.
+        // A format 1 header has no term, vote or last index (`heads`), so its segment is unusable
+        // without the segments before it.
         let is_known =
             !start.heads.is_empty() || self.content.segment_count() > 0 || self.next == 1;
         Ok(is_known && self.content.add_segment(name, &start.heads))

@@ -44,7 +44,7 @@ impl State {
         self.base = self.base.max(last);
     }
 
-    /// Creates a state from a head, with no entries.
+    /// Creates a state with no entries from a segment header's summary of the group.
     pub(super) fn from_head(head: &GroupState) -> State {
         State {
             replica: head.replica,
@@ -69,8 +69,8 @@ impl State {
         }
     }
 
-    /// Returns the current suspicion, widened to include the lost entries `from..=to`. `to` is
-    /// `None` if the log's former end is unknown.
+    /// Returns the range of entries that were lost to corruption, widened to include `from..=to`.
+    /// `to` is `None` if the log's former end is unknown.
     pub(crate) fn suspicion_of(&self, mut from: Index, mut to: Option<Index>) -> Suspicion {
         if let Some(earlier) = self.suspicion {
             from = from.min(earlier.from);

@@ -8,7 +8,7 @@ use raftwerk_core::{
 };
 use raftwerk_wire::record::{FORMAT, FileIdentity, Header};
 
-const OPENING: FileIdentity = FileIdentity {
+const OWNER: FileIdentity = FileIdentity {
     format: FORMAT,
     cluster: ClusterId(77),
     node: NodeId(1),
@@ -68,6 +68,7 @@ fn script(count: u64) -> Vec<Write> {
     writes
 }
 
+/// Applies a write to the expected state.
 fn perform(state: &mut State, write: &Write) {
     let change = raftwerk_wire::record::Change {
         hard_state: write.hard_state,
@@ -97,7 +98,7 @@ struct Recovered {
 }
 
 fn open(files: &MemFiles, sizes: Sizes) -> Result<(Wal<MemFiles>, Recovered), WalError> {
-    let (wal, torn) = Wal::open(files.clone(), OPENING, sizes)?;
+    let (wal, torn) = Wal::open(files.clone(), OWNER, sizes)?;
     let state = wal.group(MAIN).clone();
     Ok((wal, Recovered { state, torn }))
 }
@@ -288,7 +289,7 @@ fn corruption_never_yields_wrong_data() {
                 }
             }
         }
-        // Corruption in any record body before the last batch makes the group suspect.
+        // Corruption in any record body before the last batch is reported as lost entries.
         assert!(suspects * 8 > bytes, "{suspects} of {bytes}");
     }
 }
@@ -388,13 +389,13 @@ fn wal_of_another_node_is_rejected() {
     drop(open(&files, SMALL).unwrap());
     let other = FileIdentity {
         node: NodeId(2),
-        ..OPENING
+        ..OWNER
     };
     let error = Wal::open(files, other, SMALL)
         .err()
         .expect("opening should fail");
     assert!(
-        matches!(error, WalError::Foreign { found } if found == OPENING),
+        matches!(error, WalError::Foreign { found } if found == OWNER),
         "{error}"
     );
 }

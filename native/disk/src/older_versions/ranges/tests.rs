@@ -120,6 +120,7 @@ fn opened(log: &MemFiles) -> Groups {
     groups.collect()
 }
 
+/// After an I/O error at any point and any kind of crash, a second attempt converts every group.
 #[test]
 fn conversion_resumes_after_any_failure() {
     for main_is_nested in [false, true] {
@@ -151,6 +152,7 @@ fn conversion_resumes_after_any_failure() {
     }
 }
 
+/// Interrupted conversions leave nothing behind that would fill the disk on the next attempt.
 #[test]
 fn d7_conversion_needs_space_for_one_copy() {
     for main_is_nested in [false, true] {
@@ -191,6 +193,7 @@ fn corrupt_or_incomplete_log_is_not_converted() {
     bytes[HEADER_BYTES] ^= 1;
     dirs[2].set_bytes(&segment_name(1), bytes);
     assert!(error_message(&dirs).contains("the log is damaged"));
+    // Delete the content of `log` (directory 1), then that of the nested log (directory 2).
     for (deleted, expected) in [(1, "the log of main is empty"), (2, "were deleted")] {
         let (mut dirs, _) = directory(true);
         dirs[deleted] = MemFiles::default();

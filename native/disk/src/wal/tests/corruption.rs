@@ -6,6 +6,7 @@ use raftwerk_core::Suspicion;
 use raftwerk_wire::entries;
 use raftwerk_wire::record::{self, GroupState, Record, RecordKind};
 
+/// The files of a WAL to which these writes were appended, two per batch.
 fn written(sizes: Sizes, writes: &[Write]) -> MemFiles {
     let files = MemFiles::default();
     let (mut wal, _) = open(&files, sizes).unwrap();
@@ -16,7 +17,8 @@ fn written(sizes: Sizes, writes: &[Write]) -> MemFiles {
 }
 
 /// Asserts that recovery kept the latest term and vote and an earlier version of the log, and that
-/// the suspicion covers every missing entry. `expected_states` has the state after each write.
+/// the range reported as lost (`suspicion`) covers every missing entry. `expected_states` has the
+/// state after each write.
 pub(super) fn assert_loss_reported(found: &Recovered, expected_states: &[State]) {
     let last = expected_states.last().unwrap();
     let Some(Suspicion { from, to, since }) = found.state.suspicion else {
@@ -185,8 +187,9 @@ fn second_corruption_widens_suspicion() {
     );
 }
 
-/// A client value contains forged seals for a later term, and the header of the enclosing record is
-/// corrupt. The search for the next record must not accept the forgeries.
+/// A client value contains forged seals (the records that repeat the term and vote after a batch)
+/// for a later term, and the header of the enclosing record is corrupt. The search for the next
+/// record must not accept the forgeries.
 #[test]
 fn forged_records_in_values_are_ignored() {
     let mut forged = Vec::new();

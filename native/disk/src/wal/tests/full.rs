@@ -31,6 +31,8 @@ fn append_all(wal: &mut Wal<MemFiles>, writes: &[Write]) -> (usize, usize) {
     (acknowledged, while_low)
 }
 
+/// Writes continue after the disk fills up. Once the reserve is used up too, the WAL closes without
+/// losing an acknowledged write.
 #[test]
 fn d7_full_disk_uses_reserve_then_closes_wal() {
     let writes = script(400);

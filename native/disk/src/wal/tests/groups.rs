@@ -181,10 +181,10 @@ fn assert_repaired(
             assert_eq!(state, last, "{case}");
             continue;
         };
-        let head = |state: &State| (state.replica, state.hard_state);
+        let replica_and_vote = |state: &State| (state.replica, state.hard_state);
         assert_eq!(
-            (head(state), lost.since),
-            (head(last), last.hard_state.term),
+            (replica_and_vote(state), lost.since),
+            (replica_and_vote(last), last.hard_state.term),
             "{case}"
         );
         assert!(
@@ -264,7 +264,7 @@ fn d3_lost_vote_prevents_startup() {
     let workload = Workload::new(3, 1, 200, false);
     let files = workload.written(ONE_FILE);
     let name = only_file(&files);
-    // Corrupt records 6 to 99. Later seals no longer repeat the idle group's head.
+    // Corrupt records 6 to 99. Later batches no longer repeat the idle group's vote.
     let mut bytes = files.bytes(&name);
     let mut offset = 0;
     while let Some(header) = Header::read(&bytes[offset..]) {
@@ -434,6 +434,7 @@ fn idle_group_and_destroyed_replica_do_not_pin_segments() {
     }
 }
 
+/// An idle group with too many entries to copy is asked for a snapshot once it pins old segments.
 #[test]
 fn large_idle_group_is_asked_for_snapshot() {
     let sizes = Sizes {
@@ -463,6 +464,7 @@ fn large_idle_group_is_asked_for_snapshot() {
     assert_eq!(wal.needs_snapshot(), Some(1));
 }
 
+/// An idle group's entries are copied out of an old segment only once the copy fits on the disk.
 #[test]
 fn d7_copy_forward_waits_for_disk_space() {
     let files = MemFiles::default();

@@ -39,6 +39,7 @@ fn unsynced(writes: &[Write], sizes: Sizes) -> Unsynced {
         offset += header.record_bytes();
         offsets.push(offset);
     }
+    // The seal is the record that ends a batch.
     assert_eq!(offsets.len(), 6, "one record for each write, and a seal");
     Unsynced {
         files,

@@ -1,6 +1,6 @@
 //! Kills a real process while it writes a WAL on the real file system.
 
-use super::{OPENING, append, entry, write};
+use super::{OWNER, append, entry, write};
 use crate::wal::{DirFiles, MAIN, Sizes, Wal};
 
 /// The child process of [`acknowledged_writes_survive_sigkill`]. Appends in a loop, and prints each
@@ -17,7 +17,7 @@ fn writer_to_be_killed() {
         growth: 16 << 10,
         ..Sizes::default()
     };
-    let (mut wal, _) = Wal::open(files, OPENING, sizes).unwrap();
+    let (mut wal, _) = Wal::open(files, OWNER, sizes).unwrap();
     let mut last = wal.group(MAIN).entries.len() as u64;
     loop {
         let text = "y".repeat(usize::try_from(last % 3_000).unwrap());
@@ -71,7 +71,7 @@ fn acknowledged_writes_survive_sigkill() {
             growth: 16 << 10,
             ..Sizes::default()
         };
-        let (wal, _) = Wal::open(files, OPENING, sizes).unwrap();
+        let (wal, _) = Wal::open(files, OWNER, sizes).unwrap();
         assert!(
             wal.group(MAIN).entries.len() as u64 >= last,
             "round {round}: {last} was acknowledged"

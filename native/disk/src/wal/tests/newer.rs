@@ -103,12 +103,12 @@ fn unknown_records_are_not_treated_as_corruption() {
 #[test]
 fn wal_with_newer_segment_is_not_repaired() {
     let (files, name, next) = written();
-    let opening = FileIdentity {
+    let identity = FileIdentity {
         format: FORMAT + 1,
-        ..OPENING
+        ..OWNER
     };
     let start = FileStart {
-        identity: opening,
+        identity,
         replaces: false,
         heads: Vec::new(),
     };
@@ -131,6 +131,7 @@ fn wal_with_newer_segment_is_not_repaired() {
     assert_rejected_unchanged(&files, &newer);
 }
 
+/// Asserts that opening and inspecting both blame a newer version, and change no file.
 fn assert_rejected_unchanged(files: &MemFiles, file_name: &str) {
     let content = || -> Vec<(String, Vec<u8>)> {
         let names = files.names().unwrap().into_iter();
@@ -139,7 +140,7 @@ fn assert_rejected_unchanged(files: &MemFiles, file_name: &str) {
             .collect()
     };
     let before = content();
-    let opened = Wal::open(files.clone(), OPENING, ONE_FILE).err();
+    let opened = Wal::open(files.clone(), OWNER, ONE_FILE).err();
     for error in [opened, inspect_log(files).err()] {
         let error = error.expect("this version cannot read it").to_string();
         let is_explained =

@@ -8,9 +8,10 @@ use raftwerk_core::Suspicion;
 use raftwerk_wire::record::{self, Header, RecordKind};
 
 fn written(writes: &[Write]) -> MemFiles {
-    crate::older_versions::records::fixture(OPENING, writes)
+    crate::older_versions::records::fixture(OWNER, writes)
 }
 
+/// The formats of the segments, oldest first and without consecutive repeats.
 fn formats(files: &MemFiles) -> Vec<u16> {
     let format = |name: &String| {
         let bytes = files.bytes(name);
@@ -112,6 +113,8 @@ fn d3_suspect_file_is_merged_crash_safely() {
     }
 }
 
+/// An unfinished repair's `suspect` file with a lower term than the log belongs to another log. An
+/// unreadable file means that an unknown number of entries was lost.
 #[test]
 fn d3_suspect_file_is_used_unless_corrupt_or_foreign() {
     let open_with_suspect_file = |bytes: &[u8]| {
@@ -139,11 +142,8 @@ fn format_1_continues_in_current_format() {
     let files = MemFiles::default();
     // Build a format 1 segment by hand from the first ten writes.
     let mut bytes = Vec::new();
-    let opening = FileIdentity {
-        format: 1,
-        ..OPENING
-    };
-    record::push(&mut bytes, RecordKind::Open, 1, 0, &opening);
+    let identity = FileIdentity { format: 1, ..OWNER };
+    record::push(&mut bytes, RecordKind::Open, 1, 0, &identity);
     for (number, write) in (2..).zip(&all[..10]) {
         let body = (write.hard_state, write.cut_from, write.append.to_vec());
         record::push(&mut bytes, RecordKind::Change, number, number - 1, &body);
@@ -176,7 +176,7 @@ fn format_1_continues_in_current_format() {
     let second = "log-0000000000000007.rwl";
     lost.create(second).unwrap();
     let mut bytes = Vec::new();
-    record::push(&mut bytes, RecordKind::Open, 7, 6, &opening);
+    record::push(&mut bytes, RecordKind::Open, 7, 6, &identity);
     let term = (all[0].hard_state, Some(Index(1)), Vec::<Entry>::new());
     record::push(&mut bytes, RecordKind::Change, 8, 7, &term);
     lost.set_bytes(second, bytes);

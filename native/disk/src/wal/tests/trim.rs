@@ -77,6 +77,8 @@ fn is_suffix(found: &State, expected: &State, covered: Index) -> bool {
     same && ends && found.base >= expected.base && found.base <= covered.max(expected.base)
 }
 
+/// Reopens the WAL after every batch. Old segments are deleted, but only entries that a snapshot
+/// covers may be missing.
 #[test]
 fn compaction_deletes_only_covered_entries() {
     let script = writes();
