@@ -189,10 +189,12 @@ impl Budget {
     }
 
     /// Waits for more memory. A caller that already holds some may take the overdraft instead.
+    /// `is_capped` says whether the per-connection limit applies.
     async fn additional(&self, bytes: usize, held: &Reservation, is_capped: bool) -> Permits {
         tokio::select! {
             biased;
             permits = self.permits(bytes, is_capped) => permits,
+            // Two of the three permits, so that only one caller holds the overdraft.
             overdraft = acquire(Arc::clone(&self.overdraft), 2), if held.is_counted() => Permits {
                 units: acquire(self.pools.for_size(bytes), 0).await,
                 connection_units: None,
@@ -207,6 +209,7 @@ impl Budget {
     async fn permits(&self, bytes: usize, is_capped: bool) -> Permits {
         let units = bytes.div_ceil(UNIT);
         let counted = u32::try_from(units.min(self.quarter)).unwrap_or(u32::MAX);
+        // A connection may use half of the budget.
         let half = || Pools::new(self.quarter / 2);
         let share_pool = |find: fn(&Share) -> &OnceLock<Pools>| {
             share::with(|share| find(share).get_or_init(half).for_size(bytes))
@@ -220,6 +223,7 @@ impl Budget {
         {
             connection_units = Some(acquire(semaphore, counted).await);
         }
+        // Two of the three permits, so that only one oversized message is admitted at a time.
         if units > self.quarter {
             excess = Some(acquire(Arc::clone(&self.excess), 2).await);
         }

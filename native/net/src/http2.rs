@@ -102,6 +102,7 @@ pub async fn serve(
         }
         // Read frames and start new requests, until the socket is drained or this turn is used up.
         let mut received = 0;
+        // `has_more` is true if reading stopped early, so the task must be polled again.
         let has_more = loop {
             let opened = reader.next_request(&mut input, &mut streams.lock());
             match opened {
@@ -148,6 +149,7 @@ pub async fn serve(
         while !exchanges.is_empty() && exchanges.poll_next_unpin(context).is_ready() {}
         streams.lock().limit_unread();
         let is_idle = calls.is_empty() && exchanges.is_empty();
+        // Report a change between busy and idle.
         if busy == is_idle {
             busy = !busy;
             service.set_busy(busy);

@@ -130,6 +130,7 @@ async fn timeout(limit: Duration, must_yield: impl Fn(Instant, Instant) -> bool)
     }
 }
 
+/// Whether a pause in reading is too long while others wait. A write's response is exempt.
 fn is_stalled(pause: Duration, is_write: bool) -> bool {
     pause >= SLOW_TIME_SHORT && !is_write
 }

@@ -201,6 +201,7 @@ mod tests {
     /// A connection's share fits exactly one response of this size.
     const LARGE: usize = OUTBOUND_BYTES / 5;
 
+    /// Whether another large response would get its memory immediately.
     fn has_capacity() -> bool {
         OUTBOUND.wait(LARGE).now_or_never().is_some()
     }

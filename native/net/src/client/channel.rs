@@ -93,7 +93,8 @@ impl Channel {
             HeaderValue::from_static("application/grpc"),
         );
         headers.insert(header::TE, HeaderValue::from_static("trailers"));
-        let (head, requests) = self.start(node, head, false).await?;
+        let end_of_stream = false;
+        let (head, requests) = self.start(node, head, end_of_stream).await?;
         let responses = Responses {
             head,
             started: None,
@@ -126,6 +127,7 @@ impl Channel {
         Ok(response.map(|body| Body::from_stream(try_unfold(body, next))))
     }
 
+    /// Opens a stream on the cached connection, or on a new one if that has closed.
     async fn start(
         &self,
         node: &PeerUrl,
@@ -290,6 +292,7 @@ impl Responses {
     }
 }
 
+/// Converts a call's trailers to its result.
 fn status(trailers: &HeaderMap) -> Result<(), CallError> {
     let text = |name| trailers.get(name).and_then(|value| value.to_str().ok());
     match text("grpc-status").and_then(|code| code.parse().ok()) {

@@ -147,6 +147,7 @@ impl Streams {
         while data.has_remaining()
             && let Some(stream) = self.open.get_mut(&id)
         {
+            // `credit` is the stream's window updates minus the bytes sent on it.
             let send_window = self.stream_window + stream.credit;
             if send_window <= 0 {
                 stream.writer = Some(waker.clone());

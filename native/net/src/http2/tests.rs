@@ -107,10 +107,13 @@ async fn read_with_trailers(mut body: h2::RecvStream) -> (Vec<u8>, HeaderMap) {
     (all, body.trailers().await.unwrap().unwrap())
 }
 
+/// Adds the five-byte gRPC prefix: a zero compression flag and the length.
 fn framed(message: &[u8]) -> Vec<u8> {
     [&(message.len() as u64).to_be_bytes()[3..], message].concat()
 }
 
+/// Echoes messages around the frame and window sizes, until more than the connection window has
+/// been sent.
 #[tokio::test]
 async fn concurrent_calls_of_all_sizes_exceed_every_window() {
     let _guard = UNREAD_LOCK.lock().await;

@@ -312,6 +312,8 @@ impl Context {
     /// Admits a request of either HTTP version, and passes it to the routes.
     async fn handle(&self, mut request: Request<Body>) -> Response<Body> {
         request.extensions_mut().insert(Arc::clone(&self.remote));
+        // A connection over the client limit holds a reserved permit, which serves only cluster and
+        // operator requests.
         let is_admitted = !self.state.is_reserved()
             || is_reserved_for(&request)
             || self.permits.acquire_client_permit(&self.state).await;

@@ -159,6 +159,7 @@ impl Permits {
         if state.is_reserved() {
             return None;
         }
+        // The table counts connections with watches, so only the first watch adds one.
         self.lock().streams += usize::from(state.streams.fetch_add(1, Relaxed) == 0);
         self.freed.notify_waiters();
         let permits = Arc::clone(self);
@@ -227,8 +228,8 @@ impl ConnectionState {
     /// Whether the connection can be evicted. A client that sends requests back to back is never
     /// idle.
     fn is_idle(&self) -> bool {
-        let last_activity_ms = Duration::from_millis(self.last_activity_ms.load(Relaxed));
-        let idle_time = self.epoch.elapsed().saturating_sub(last_activity_ms);
+        let last_activity = Duration::from_millis(self.last_activity_ms.load(Relaxed));
+        let idle_time = self.epoch.elapsed().saturating_sub(last_activity);
         let is_exempt = self.is_reserved() || self.evicted.load(Relaxed);
         !self.is_active() && !is_exempt && idle_time >= IDLE_CLOSED_AFTER
     }
@@ -278,6 +279,7 @@ mod tests {
         }))
     }
 
+    /// With one client permit and an allowance of one stream, only the first watch frees a permit.
     #[tokio::test]
     async fn watch_frees_client_permit_up_to_stream_limit() {
         let permits = permits(1, 0);
@@ -299,6 +301,7 @@ mod tests {
 
     #[tokio::test]
     async fn idle_client_is_evicted_for_new_one() {
+        // Two client permits and one reserved permit.
         let permits = permits(2, 1);
         let first = permits.acquire().await;
         let second = permits.acquire().await;

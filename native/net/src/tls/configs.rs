@@ -190,9 +190,10 @@ impl TlsOptions {
 
 /// Builds the configuration for a CLI command. Returns `None` without `--cacert`.
 pub fn client_config(options: &ClientTlsOptions) -> Result<Option<Arc<ClientConfig>>, TlsError> {
-    let (Some(ca), mut files) = (&options.cacert, Files::default()) else {
+    let Some(ca) = &options.cacert else {
         return Ok(None);
     };
+    let mut files = Files::default();
     let identity = match (&options.cert, &options.cert_key) {
         (Some(cert), Some(key)) => Some(files.identity(cert, key)?),
         _ => None,
@@ -200,6 +201,7 @@ pub fn client_config(options: &ClientTlsOptions) -> Result<Option<Arc<ClientConf
     Ok(Some(Arc::new(dial_config(identity, ca, &mut files)?)))
 }
 
+/// The peer certificate from the flags, or else a new one from the built-in CA.
 fn node_identity(sources: &Sources, files: &mut Files) -> Result<Arc<CertifiedKey>, TlsError> {
     match (&sources.options.peer_cert, &sources.options.peer_key) {
         (Some(cert), Some(key)) => files.identity(cert, key),

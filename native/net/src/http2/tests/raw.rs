@@ -222,6 +222,7 @@ async fn malformed_request_fails_only_its_stream() {
         ("content-length", "3"),
         ("content-length", "5"),
     ];
+    // Each request has one invalid extra header, or lacks one of the four pseudo-headers.
     let malformed = added.map(with).into_iter().chain((0..4).map(without));
     let requests = malformed.map(|fields| (fields, "400"));
     let requests = requests.chain([(with(("content-length", "4")), "200")]);
@@ -242,10 +243,12 @@ async fn expect_header_gets_100_continue() {
     assert_eq!(raw.header(0, 1, ":status").await, "200");
 }
 
+/// The newest stream's body is dropped at the limit on unread input, which is reported as overload.
 #[tokio::test]
 async fn body_dropped_for_memory_returns_503() {
     let _guard = UNREAD_LOCK.lock().await;
-    let (shared, window) = (SharedStreams::new(usize::MAX), vec![0; INITIAL_WINDOW]);
+    let shared = SharedStreams::new(usize::MAX);
+    let window = vec![0; INITIAL_WINDOW];
     let newest = (HTTP2_UNREAD_BYTES / INITIAL_WINDOW) as u32;
     for id in 1..=newest {
         let mut streams = shared.lock();
@@ -263,6 +266,7 @@ async fn body_dropped_for_memory_returns_503() {
     assert_eq!(error.into_response().status(), 503);
 }
 
+/// The connection window opens one byte at a time, and three blocked responses get two bytes each.
 #[test]
 fn responses_take_turns_regardless_of_poll_order() {
     let shared = SharedStreams::new(3);
@@ -285,6 +289,7 @@ fn responses_take_turns_regardless_of_poll_order() {
     assert_eq!(responses.map(|(_, rest)| long.len() - rest.len()), [2; 3]);
 }
 
+/// A `/v1/` handler runs to its end even if the client resets its stream or disconnects.
 #[tokio::test]
 async fn api_handler_survives_reset_and_disconnect() {
     for resets in [true, false] {
