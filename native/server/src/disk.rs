@@ -109,7 +109,7 @@ impl Disk {
         })
     }
 
-    /// This node's handshake message.
+    /// This node's handshake message. `boot` is a random ID for this run of the process.
     pub fn hello(&self, options: &NodeOptions, checked: &ValidOptions, boot: u64) -> PeerHello {
         PeerHello {
             cluster: options.cluster,
@@ -127,16 +127,15 @@ impl Disk {
     /// Logs a summary of the loaded state.
     pub fn log_summary(&self) {
         let durable = &self.main.loaded.durable;
-        let hard = durable.hard_state;
+        let term = durable.hard_state.term;
         let entries = durable.entries.len();
         let snapshot = match &durable.snapshot {
             Some(meta) => format!("a snapshot up to {}", meta.last),
             None => "no snapshot".to_string(),
         };
         info!(
-            "raftwerk {}: {snapshot}, {entries} log entries, term {}; log: {}",
+            "raftwerk {}: {snapshot}, {entries} log entries, term {term}; log: {}",
             env!("CARGO_PKG_VERSION"),
-            hard.term,
             self.main.condition
         );
         self.dir

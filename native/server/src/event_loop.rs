@@ -212,6 +212,7 @@ impl EventLoop {
         }
     }
 
+    /// Runs the replica at this position in `groups`, and schedules its next run.
     fn run_replica(&mut self, position: usize, batch: VecDeque<PriorityEvent>) {
         let driver = &mut self.groups[position];
         let group = driver.group;
@@ -224,6 +225,7 @@ impl EventLoop {
             settings: &self.channels.settings,
         };
         iteration.run(batch);
+        // A replica that hit its limit of keys per iteration has more to apply at once.
         driver.due = match driver.host.budget.is_exhausted() {
             true => Time(0),
             false => self.node[group].deadline().min(driver.publisher.view_due()),

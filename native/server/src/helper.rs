@@ -26,7 +26,7 @@ pub async fn run(mut work: UnboundedReceiver<Work>, replicas: Replicas, node: Ar
     while let Some(next) = work.recv().await {
         while steps.try_join_next().is_some() {}
         match next {
-            Work::Free(remains) => stopped = Some(remains),
+            Work::Free(resources) => stopped = Some(resources),
             Work::Replica(range, step) => {
                 let replicas = Arc::clone(&replicas);
                 let node = Arc::clone(&node);

@@ -134,7 +134,8 @@ async fn deciding_status(
     Err(UnconfirmedOwner(taken))
 }
 
-/// With `--expect`, the leader removes a dead owner.
+/// Checks that no other member has this node's URL. With `--expect` that is allowed, because the
+/// leader removes the URL's dead owner.
 fn check_own_url(options: &NodeOptions, status: &Status) -> Result<(), UrlTaken> {
     if options.placement.expect.is_some() {
         return Ok(());
@@ -143,6 +144,8 @@ fn check_own_url(options: &NodeOptions, status: &Status) -> Result<(), UrlTaken>
     check_url(Some(options.id), own_url, &status.members)
 }
 
+/// Extracts the members from the status of the node at `url`, after checking the cluster ID and
+/// that this node's ID and URL are free.
 fn cluster_info(
     options: &NodeOptions,
     url: &str,
@@ -186,6 +189,7 @@ pub async fn join_cluster(
     };
     let body = serde_json::to_vec(&change).unwrap_or_default();
     loop {
+        // `Unconfirmed` means a restarted node that may already be a member.
         if joining == JoinRequest::Unconfirmed && peers.roster.is_member() {
             return Ok(());
         }
@@ -281,6 +285,7 @@ async fn check_cluster(
     )))
 }
 
+/// Sends the request to add this node to one `--join` address.
 async fn add(client: &Client, seed: &Seed, id: u64, body: Vec<u8>) -> Result<(), AddError> {
     let response = seed
         .request(client, Method::POST, "/v1/cluster/members", &body)

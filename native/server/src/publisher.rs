@@ -220,6 +220,7 @@ impl Publisher {
 
     /// Records an outgoing message. Returns its serial number, or 0 if sampling omits it.
     pub fn sent(&mut self, message: &Message) -> u64 {
+        // With subscribers, only messages whose number grows with the load are sampled.
         let is_recorded =
             self.sampler.take(self.is_observed) || self.is_observed && !is_routine(&message.body);
         if self.is_observed && !is_recorded {

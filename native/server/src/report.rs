@@ -48,11 +48,11 @@ pub const LOST_ENTRIES_MESSAGE: &str = "it has lost entries that it acknowledged
 /// The current members. The caller fills in their URLs.
 fn member_list(raft: &Raft) -> Vec<MemberStatus> {
     let membership = raft.view().membership();
-    let broken = raft.view().broken();
+    let with_data_loss = raft.view().broken();
     let mut members = membership.map_or_else(Vec::new, |config| members::list(&config.members));
     for member in &mut members {
-        let is_broken = broken.contains(&NodeId(member.id));
-        member.last_error = is_broken.then(|| LOST_ENTRIES_MESSAGE.to_string());
+        let has_lost_entries = with_data_loss.contains(&NodeId(member.id));
+        member.last_error = has_lost_entries.then(|| LOST_ENTRIES_MESSAGE.to_string());
     }
     members
 }

@@ -87,7 +87,7 @@ impl RunningNode {
         options.check_data()?;
         let tls = options.certificates(&checked)?;
         let listeners = listeners::open(&mut options, listener, tls.as_ref())?;
-        let listens: Vec<ListenUrl> = options.all_urls().collect();
+        let listen_urls: Vec<ListenUrl> = options.all_urls().collect();
         let dns = options
             .names
             .dns
@@ -95,6 +95,7 @@ impl RunningNode {
             .transpose()?;
         // Recover the log, and restore what this node knows about its peers.
         let disk = Disk::open(&options, &checked)?;
+        // Identifies this run of the process to peers and observers.
         let boot = generate_id()?;
         let seed = generate_id()?;
         disk.log_summary();
@@ -128,7 +129,7 @@ impl RunningNode {
         let main = disk
             .main
             .boot(config, &writers, &state.inbox, &peers, &state.settings)?;
-        let joins = join_request(&main.raft, removed).filter(|_| !options.join.is_empty());
+        let pending_join = join_request(&main.raft, removed).filter(|_| !options.join.is_empty());
         let (helper_sender, helper_receiver) = mpsc::unbounded_channel();
         let (send_booted, booted) = mpsc::unbounded_channel();
         let replicas = state.replicas(&options, boot, &peers, writers, send_booted);
@@ -164,15 +165,15 @@ impl RunningNode {
                 let _ = join_error_sender.send(err);
             }
         };
-        let joining = joins.map(|joining| tokio::spawn(run_join(joining).in_current_span()));
-        for url in &listens {
+        let joining = pending_join.map(|joining| tokio::spawn(run_join(joining).in_current_span()));
+        for url in &listen_urls {
             info!("listening on {url}");
         }
         if removed {
             warn!("{REMOVED}");
         }
         Ok(RunningNode {
-            listen_urls: listens,
+            listen_urls,
             inbox: state.inbox,
             end,
             event_loop,

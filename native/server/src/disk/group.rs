@@ -129,6 +129,7 @@ impl GroupDisk {
         loaded.repairs.iter().for_each(|note| warn!("{note}"));
         let mut raft = Raft::boot(config, loaded.durable, clock::now())
             .map_err(|error| NodeError::Data(error.to_string()))?;
+        // A suspect log has lost acknowledged entries, which only another voter can restore.
         if raft.view().suspect().is_some() {
             if loaded.is_sole_voter || raft.view().suspect_alone() {
                 return Err(unrecoverable_error(&self.data, &self.condition));
@@ -136,6 +137,7 @@ impl GroupDisk {
             warn!("not voting until the lost log entries are recovered");
         }
         let snapshot_dir = self.snapshots.dir.clone();
+        // `levels` tracks the feature levels of the nodes, and the level that the log requires.
         let levels = Arc::clone(&peers.levels);
         let settings = Arc::clone(settings);
         // Runs on the WAL thread for each write.
@@ -156,6 +158,7 @@ impl GroupDisk {
             links: Arc::clone(&peers.links),
         };
         let replaying = progress::logged("replaying the log", raft.view().applied().0, "entries");
+        // Tell the core what the previous run had applied, so that it can replay without a leader.
         let applied = writers.applied.tracker(group, |entry| raft.recall(entry));
         Ok(Booted {
             applied: applied.with_progress(replaying),

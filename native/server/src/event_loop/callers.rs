@@ -28,6 +28,7 @@ impl Iteration<'_> {
         let _ = pending.reply.send(Ok(completion));
     }
 
+    /// Updates the metrics for a rejected request.
     fn count(&self, reply: &Reply) {
         match reply {
             Reply::Write(WriteOutcome::Corrupt) => {
@@ -52,6 +53,7 @@ impl Iteration<'_> {
         self.driver.metrics.reads.inc();
         let store = self.node[self.group].store();
         ReadResult {
+            // Set if this group cannot serve the keys, such as after a key migration.
             missing: query.keys().and_then(|keys| store.check_keys(&keys).err()),
             result: self.look_up(query),
             revision: store.revision(),
@@ -60,6 +62,7 @@ impl Iteration<'_> {
         }
     }
 
+    /// Executes a read on the replica's store.
     fn look_up(&self, query: ReadQuery) -> QueryResult {
         let store = self.node[self.group].store();
         match query {

@@ -29,7 +29,7 @@ fn corrupt_entry_error(entry: LogId) -> String {
 }
 
 impl Iteration<'_> {
-    /// For `main` only: updates the roster with the membership in `output`.
+    /// For `main` only: updates the recorded membership and used node IDs from `output`.
     pub(super) fn track_membership(&mut self, output: &Output) {
         if !self.is_main() {
             return;
@@ -80,16 +80,16 @@ impl Iteration<'_> {
 
     /// Warns once about each data loss, on this node or another member.
     pub(super) fn warn_about_data_loss(&mut self) {
-        let broken = self.node[self.group].raft().view().broken();
-        if broken != self.driver.members_with_data_loss {
-            for id in broken
+        let with_data_loss = self.node[self.group].raft().view().broken();
+        if with_data_loss != self.driver.members_with_data_loss {
+            for id in with_data_loss
                 .iter()
                 .filter(|id| !self.driver.members_with_data_loss.contains(id))
             {
                 let node = self.peers.groups.node_of(self.group, *id);
                 warn!("node {node}: {LOST_ENTRIES_MESSAGE}");
             }
-            self.driver.members_with_data_loss = broken;
+            self.driver.members_with_data_loss = with_data_loss;
         }
         if !self.driver.status.disk_gone && self.driver.applied.is_data_dir_missing() {
             self.driver.status.disk_gone = true;
@@ -123,6 +123,7 @@ impl Iteration<'_> {
     pub(super) fn on_fenced(&mut self, fence: Fence) {
         self.driver.metrics.fenced.set(1);
         if fence == Fence::Forgot {
+            // A peer has reported that this node lost its data.
             // Keep the process running, so that it can tell clients and operators why it is
             // excluded.
             let not_admitted = self.peers.records.not_admitted();

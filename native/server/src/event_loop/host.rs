@@ -31,8 +31,10 @@ pub(super) struct ServerHost {
     metrics: Arc<Metrics>,
     pub watches: Watches,
     inbox: Arc<Inbox>,
+    /// Limits the keys that one loop iteration's commands may touch.
     pub budget: ApplyBudget,
     pub large_command: LargeCommand,
+    /// A handler's request for a copy of the store at a given log index.
     pub capture: Capture<oneshot::Sender<Box<Store>>>,
     pub disk_full: bool,
 
@@ -92,7 +94,8 @@ impl Host for ServerHost {
 
     fn is_connected(&self, member: NodeId) -> bool {
         let node = self.peers.groups.node_of(self.group, member);
-        self.peers.connection_state(node).0
+        let (is_connected, _) = self.peers.connection_state(node);
+        is_connected
     }
 
     fn is_used(&self, id: u64) -> bool {
@@ -103,6 +106,7 @@ impl Host for ServerHost {
         self.peers.levels.is_too_old(node)
     }
 
+    /// Encodes a command in a format that every node that may apply it can read.
     fn negotiate_format(
         &mut self,
         command: Payload,
@@ -127,6 +131,7 @@ impl Host for ServerHost {
             .encode_for_members(command, members, format)
     }
 
+    /// Whether the entry can be applied now. A large command is started on another thread instead.
     fn can_execute(
         &mut self,
         store: &Store,

@@ -91,6 +91,7 @@ impl Iteration<'_> {
         let raft = self.node[self.group].raft();
         let store = self.node[self.group].store();
         match event {
+            // Until this node is admitted to the cluster, the node drops Raft messages.
             PriorityEvent::Message(frame) if !self.node.admission().is_open() => {
                 self.driver
                     .metrics
@@ -125,6 +126,7 @@ impl Iteration<'_> {
             PriorityEvent::Store(reply) => {
                 let _ = reply.send(store.clone());
             }
+            // A snapshot transfer has ended. `lane` identifies its replication session.
             PriorityEvent::Streamed {
                 to,
                 lane,
@@ -279,6 +281,7 @@ impl Iteration<'_> {
             }
             // The range map decides when a range replica is destroyed.
             Output::Removed => {}
+            // The log had lost entries to corruption, and has now recovered them.
             Output::Trusted => {
                 self.driver.flusher.clear_suspicion();
                 info!(
@@ -288,6 +291,7 @@ impl Iteration<'_> {
             }
             Output::Fenced(reason) => self.on_fenced(reason),
             Output::Install { meta } => self.driver.installing = Some(self.take_staged(&meta)),
+            // Send a snapshot to a follower, within the replication session `lane`.
             Output::Stream { to, meta, lane } => {
                 let paths = self.driver.snapshots.paths(meta.last);
                 self.peers
@@ -298,6 +302,7 @@ impl Iteration<'_> {
                 self.drop_staged(&meta);
                 self.driver.snapshots.discard(*meta);
             }
+            // The replica state machine has already handled these.
             Output::Settled { .. }
             | Output::ReadAt { .. }
             | Output::ReadFailed { .. }

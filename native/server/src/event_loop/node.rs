@@ -28,7 +28,8 @@ struct Server<'a> {
 
 impl Environment for Server<'_> {
     fn is_reachable(&self, node: u64) -> bool {
-        self.peers.connection_state(node).0
+        let (is_connected, _) = self.peers.connection_state(node);
+        is_connected
     }
 
     fn is_disk_full(&self) -> bool {
@@ -109,6 +110,7 @@ impl EventLoop {
         }
     }
 
+    /// Performs the I/O for one node-wide output.
     fn output(&mut self, output: Output<ReplyChannel>) {
         let peers = &self.channels.peers;
         match output {
@@ -169,6 +171,7 @@ impl EventLoop {
         }
     }
 
+    /// Sends a request to another node, unless its caller has gone.
     fn forward(&mut self, attempt: Attempt) {
         let envelope = match self.node.caller(attempt.id) {
             Some(ReplyChannel::Call(pending)) => Some(pending.envelope.clone()),
@@ -188,6 +191,8 @@ impl EventLoop {
         self.forwarder.forward(attempt, envelope);
     }
 
+    /// Passes a replica's creation, start or destruction to the helper task. A replica is stopped
+    /// before it is destroyed.
     fn replica_step(&mut self, range: Box<KeyRange>, step: ReplicaStep) {
         let position = self
             .groups

@@ -25,6 +25,8 @@ impl Iteration<'_> {
                 self.input(now, Input::SnapshotFailed);
                 self.driver.metrics.snapshots_failed.inc();
             }
+            // A received snapshot is verified and on disk. Keep its store until the core installs
+            // or discards it. `lane` is the replication session in which it arrived.
             SnapshotEvent::Staged { lane, meta, store } => {
                 if let Some(store) = store {
                     self.drop_staged(&meta);

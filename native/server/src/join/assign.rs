@@ -40,7 +40,7 @@ pub async fn complete(options: &mut NodeOptions, socket: &TcpListener) -> Result
     let Assignment {
         id,
         cluster,
-        founders,
+        founders: initial_members,
         urls,
     } = assignment;
     if is_new {
@@ -53,18 +53,20 @@ pub async fn complete(options: &mut NodeOptions, socket: &TcpListener) -> Result
         // `raftwerk recover` has created a new cluster from this data.
         return Ok(());
     }
-    if founders.contains(&id) {
+    // An initial member need not ask to be added. It uses `--join` only to find its peers.
+    if initial_members.contains(&id) {
         options.names.bootstrap_seeds = std::mem::take(&mut options.join);
     }
     let has_stored_urls = options.data.join("addresses.json").exists();
     let urls = if has_stored_urls { Vec::new() } else { urls };
     options.cluster_info = Some(ClusterInfo {
-        initial_members: founders,
+        initial_members,
         urls,
     });
     Ok(())
 }
 
+/// Runs discovery until this node has an ID, while a temporary server responds on `socket`.
 async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignment, NodeError> {
     // Certificates identify a node's address, so a placeholder ID is enough.
     let with_id = NodeOptions {
@@ -167,11 +169,14 @@ impl Driver<'_> {
         }
     }
 
+    /// Polls the `--join` addresses once, and acts on the result.
     async fn round(&mut self) -> Result<Round, NodeError> {
         let (survey, seeds) = discovery::survey(self.options, &self.client).await;
         let random_id = ClusterId(generate_id()?.into());
         Ok(match self.search.decide(&survey, random_id) {
             JoinDecision::Wait(waiting_for) => Err(Waiting(waiting_for)),
+            // The plan for bootstrapping a new cluster has changed. Persist it before others see
+            // it.
             JoinDecision::Plan(plan, line) => {
                 self.search.record.plan = plan;
                 record::write(&self.search.record, &self.options.data)?;
@@ -202,6 +207,7 @@ impl Driver<'_> {
             return Ok(None);
         }
         // A member that any node has seen may have voted, so its ID cannot go to an empty disk.
+        // A feature level of 0 means that the member has never connected.
         let added = |status: &Status| {
             let mut unstarted = status
                 .members

@@ -5,6 +5,7 @@ use raftwerk_disk::identity::{JOINING_FILE, generate_id, read_json, write_json};
 use raftwerk_node::admission::joining::JoinState;
 use std::path::Path;
 
+/// A state with a new random token, which identifies the node until it has an ID.
 pub fn new(was_member: bool) -> Result<JoinState, NodeError> {
     let token = generate_id()?;
     Ok(JoinState {

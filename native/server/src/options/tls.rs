@@ -27,6 +27,7 @@ impl NodeOptions {
             protocols: self.tls.protocols.clone(),
             ..TlsOptions::default()
         };
+        // Find the setting to blame, if any implies TLS.
         let needs_tls = match urls.values().cloned().chain(join).find(|url| url.tls) {
             Some(url) => format!("a cluster with the node {url}"),
             None if self.tls.peer_cert.is_some() => "--peer-cert".to_string(),

@@ -42,6 +42,7 @@ fn execute<const N: usize>(harness: &Harness, commands: [Command; N]) -> [Comman
     })
 }
 
+/// Each read nearly uses up an iteration's key budget, so the later commands must be deferred.
 #[test]
 fn commands_near_the_iteration_budget_all_execute() {
     let harness = start();
@@ -59,6 +60,7 @@ fn commands_near_the_iteration_budget_all_execute() {
     harness.end().expect("a clean shutdown");
 }
 
+/// A delete that exceeds the key budget runs on another thread, between its neighbors in the log.
 #[test]
 fn large_commands_execute_once_and_in_order() {
     let harness = start();
