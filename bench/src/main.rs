@@ -9,14 +9,14 @@
 //! `--quick` shortens the rounds, `--rounds N` sets their number, `--only NAME` runs one library,
 //! and `--cell 16x256` runs one case (command bytes and batch size).
 
-mod contest;
+mod harness;
 #[cfg(feature = "peers")]
 mod openraft;
 mod ours;
 #[cfg(feature = "peers")]
 mod tikv;
 
-use contest::{Case, Round, best, round};
+use harness::{Case, Round, best, round};
 use serde_json::{Value, json};
 use std::process::ExitCode;
 
@@ -84,7 +84,7 @@ fn main() -> ExitCode {
     let rounds = options.rounds;
     println!("entries committed and applied on three replicas, per second (best of {rounds})");
     let wanted = |case: &Case| {
-        let name = format!("{}x{}", case.payload, case.per_drain);
+        let name = format!("{}x{}", case.payload, case.batch_size);
         options.cell.as_ref().is_none_or(|cell| *cell == name)
     };
     let cells: Vec<Value> = Case::all()
@@ -138,7 +138,10 @@ fn options(args: impl Iterator<Item = String>) -> Result<Options, String> {
 
 /// Runs one case for all libraries, prints the results and returns them as JSON.
 fn cell(options: &Options, candidates: &[&Candidate], case: Case) -> Value {
-    let Case { payload, per_drain } = case;
+    let Case {
+        payload,
+        batch_size,
+    } = case;
     let entries = case.entries(options.quick);
     let mut rounds: Vec<Vec<Round>> = vec![Vec::new(); candidates.len()];
     for _ in 0..options.rounds {
@@ -157,7 +160,7 @@ fn cell(options: &Options, candidates: &[&Candidate], case: Case) -> Value {
         let ratio = first.per_second / best.per_second;
         let nanoseconds = 1e9 / best.per_second;
         println!(
-            "{payload:>5} B {per_drain:>4} per drain  {:<9} {:>10.0}/s {nanoseconds:>7.0} ns \
+            "{payload:>5} B {batch_size:>4} per drain  {:<9} {:>10.0}/s {nanoseconds:>7.0} ns \
              {:>7.2} allocations {:>7.3} messages  x{ratio:.2}",
             candidate.name, best.per_second, best.allocations, best.messages,
         );
@@ -175,7 +178,7 @@ fn cell(options: &Options, candidates: &[&Candidate], case: Case) -> Value {
     println!("      digest {digest} on all replicas of all");
     json!({
         "payload": payload,
-        "per_drain": per_drain,
+        "per_drain": batch_size,
         "entries": entries,
         "digest": digest,
         "contestants": results,
@@ -190,7 +193,7 @@ mod tests {
     #[test]
     fn all_libraries_reach_the_expected_digest() {
         for case in Case::all() {
-            let entries = case.per_drain * 3;
+            let entries = case.batch_size * 3;
             let expected = case.digest(entries);
             for candidate in CANDIDATES {
                 let digest = (candidate.round)(case, entries).digest;

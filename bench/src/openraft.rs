@@ -4,7 +4,7 @@
 
 mod host;
 
-use crate::contest::{COMPACT_EVERY, Digest, RETAINED_ENTRIES, RaftCluster};
+use crate::harness::{COMPACT_EVERY, Digest, RETAINED_ENTRIES, RaftCluster};
 use futures_util::TryStreamExt;
 use host::{Command, Connection, Log, Router, StateMachine, Types};
 use openraft::async_runtime::watch::WatchReceiver;

@@ -1,6 +1,6 @@
 //! The benchmark driver for `raftwerk-core`, with a queue as its network and a vector as its disk.
 
-use crate::contest::{COMPACT_EVERY, Digest, RETAINED_ENTRIES, RaftCluster};
+use crate::harness::{COMPACT_EVERY, Digest, RETAINED_ENTRIES, RaftCluster};
 use raftwerk_core::trace::{Role, Timer};
 use raftwerk_core::*;
 use std::collections::VecDeque;
@@ -39,8 +39,9 @@ pub struct Ours {
     replicas: Vec<Replica>,
     network: VecDeque<Message>,
     messages: u64,
-    /// The number of proposals made, and the number that have completed.
-    tickets: u64,
+    /// The number of proposals so far. Each is identified by a `Ticket` with its number.
+    proposed: u64,
+    /// The number of proposals that have completed.
     settled: u64,
 }
 
@@ -70,7 +71,7 @@ impl RaftCluster for Ours {
             replicas: (1..=3).map(boot).collect(),
             network: VecDeque::new(),
             messages: 0,
-            tickets: 0,
+            proposed: 0,
             settled: 0,
         };
         (0..3).for_each(|position| cluster.drain(position));
@@ -84,16 +85,16 @@ impl RaftCluster for Ours {
     fn commit(&mut self, commands: &[Vec<u8>]) {
         // Copy the commands out of the client's buffers, into one allocation per batch.
         for payload in Payload::batch(commands.iter().map(Vec::as_slice)) {
-            self.tickets += 1;
+            self.proposed += 1;
             let leader = &mut self.replicas[0].raft;
             leader
-                .propose(NOW, Ticket(self.tickets), payload)
+                .propose(NOW, Ticket(self.proposed), payload)
                 .expect("the leader should accept the proposal");
         }
         self.drain(0);
         self.run();
         assert_eq!(
-            self.settled, self.tickets,
+            self.settled, self.proposed,
             "every proposal should be settled"
         );
     }

@@ -2,7 +2,7 @@
 //! with pre-vote, check-quorum and batched appends on. Messages are limited to 1 MiB, with 256 in
 //! flight.
 
-use crate::contest::{COMPACT_EVERY, Digest, RETAINED_ENTRIES, RaftCluster};
+use crate::harness::{COMPACT_EVERY, Digest, RETAINED_ENTRIES, RaftCluster};
 use raft::eraftpb::{Entry, EntryType, Message};
 use raft::storage::MemStorage;
 use raft::{Config, RawNode};

@@ -115,5 +115,6 @@ fn with_keys(clients: Vec<Client>) -> impl Iterator<Item = (Client, impl FnMut()
 /// The same keys as `raftwerk bench`. They are scattered, because ascending keys are a tree's best
 /// case.
 fn key(number: usize) -> String {
+    // Knuth's multiplicative hash permutes the 32-bit numbers.
     format!("bench/{:010}", (number as u32).wrapping_mul(2_654_435_761))
 }

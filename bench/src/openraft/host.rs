@@ -1,6 +1,6 @@
 //! The traits that `openraft` requires of its host: types, log storage, state machine and network.
 
-use crate::contest::Digest;
+use crate::harness::Digest;
 use futures_util::{Stream, TryStreamExt};
 use openraft::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError};

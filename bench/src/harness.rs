@@ -43,6 +43,7 @@ impl Digest {
         let word = |bytes: Option<&[u8; 8]>| bytes.map_or(0, |bytes| u64::from_le_bytes(*bytes));
         let ends = word(command.first_chunk()) ^ word(command.last_chunk()).rotate_left(32);
         let mixed = self.value.rotate_left(5) ^ ends ^ command.len() as u64;
+        // The multiplier is 2^64 divided by the golden ratio, as in Fibonacci hashing.
         self.value = mixed.wrapping_mul(0x9E37_79B9_7F4A_7C15);
         self.count += 1;
     }
@@ -54,28 +55,36 @@ pub struct Case {
     /// The command size in bytes.
     pub payload: usize,
     /// The number of commands proposed before the cluster runs to quiescence.
-    pub per_drain: usize,
+    pub batch_size: usize,
 }
 
 impl Case {
     /// All benchmarked combinations.
     pub fn all() -> impl Iterator<Item = Case> {
-        [16, 256, 1_024]
-            .into_iter()
-            .flat_map(|payload| [1, 16, 256].map(|per_drain| Case { payload, per_drain }))
+        [16, 256, 1_024].into_iter().flat_map(|payload| {
+            [1, 16, 256].map(|batch_size| Case {
+                payload,
+                batch_size,
+            })
+        })
     }
 
     /// Enough entries for a steady state.
     pub fn entries(self, quick: bool) -> usize {
-        let full = if self.per_drain == 1 { 60_000 } else { 200_000 };
+        let full = if self.batch_size == 1 {
+            60_000
+        } else {
+            200_000
+        };
         let entries = if quick { full / 20 } else { full };
-        entries / self.per_drain * self.per_drain
+        // Round down to whole batches.
+        entries / self.batch_size * self.batch_size
     }
 
     /// Generates the commands batch by batch, reusing buffers as a socket reader would.
     fn batches(self, entries: usize, mut on_batch: impl FnMut(&[Vec<u8>])) {
-        let mut buffers = vec![vec![0x5A; self.payload]; self.per_drain];
-        for first in (0..entries as u64).step_by(self.per_drain) {
+        let mut buffers = vec![vec![0x5A; self.payload]; self.batch_size];
+        for first in (0..entries as u64).step_by(self.batch_size) {
             for (serial, command) in (first..).zip(&mut buffers) {
                 let first = serial.to_le_bytes();
                 let last = (!serial).to_be_bytes();
@@ -128,7 +137,8 @@ pub fn round<C: RaftCluster>(case: Case, entries: usize) -> Round {
         digests, [digest; 3],
         "every replica should apply all commands in order"
     );
-    let counted_entries = entries / 4 / case.per_drain * case.per_drain;
+    // A quarter as many entries, in whole batches, are enough to count allocations.
+    let counted_entries = entries / 4 / case.batch_size * case.batch_size;
     let counted = allocation_counter::measure(|| {
         case.batches(counted_entries, |batch| cluster.commit(batch));
         cluster.finish();
