@@ -30,27 +30,23 @@ pub fn binary() -> Result<PathBuf> {
 pub struct Raftwerk {
     process: Process,
     args: Vec<String>,
-    folder: TempDir,
+    dir: TempDir,
 }
 
 impl Raftwerk {
     /// Starts `raftwerk` with these arguments, replacing `{dir}` with its directory.
     pub fn start(args: &[&str]) -> Result<Self> {
-        let folder = tempfile::tempdir().context("cannot create the data directory")?;
-        let dir = folder.path().display().to_string();
-        let args: Vec<String> = args.iter().map(|arg| arg.replace("{dir}", &dir)).collect();
-        let process = spawn(&args, folder.path())?;
-        Ok(Self {
-            process,
-            args,
-            folder,
-        })
+        let dir = tempfile::tempdir().context("cannot create the data directory")?;
+        let path = dir.path().display().to_string();
+        let args: Vec<String> = args.iter().map(|arg| arg.replace("{dir}", &path)).collect();
+        let process = spawn(&args, dir.path())?;
+        Ok(Self { process, args, dir })
     }
 
     /// Restarts it with the same arguments and data, killing it first if necessary.
     pub fn restart(&mut self) -> Result<()> {
         self.process.kill()?;
-        self.process = spawn(&self.args, self.folder.path())?;
+        self.process = spawn(&self.args, self.dir.path())?;
         Ok(())
     }
 
@@ -66,7 +62,7 @@ impl Raftwerk {
 
     /// Its temporary directory.
     pub fn folder(&self) -> &Path {
-        self.folder.path()
+        self.dir.path()
     }
 }
 

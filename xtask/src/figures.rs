@@ -85,6 +85,8 @@ fn run_experiment(workspace: &Workspace, features: &[&str], args: &[&str]) -> Re
     last_line(figures.args(args))
 }
 
+/// Plots the results for one set of election rules. The paper's values are omitted for `shipped`,
+/// Raftwerk's default rules, which the paper did not measure.
 fn chart(result: &Value, rules: &str, title: &str) -> Result<Chart> {
     let mut panels = Vec::new();
     for panel in list(&result["panels"])? {
@@ -151,6 +153,7 @@ fn cumulative(line: &Value, left: f64) -> Result<Vec<(f64, f64)>> {
     let mut points = vec![(left, 0.0)];
     let step = (times.len() / 200).max(1);
     for (index, time) in times.iter().enumerate() {
+        // Convert microseconds to milliseconds.
         let time = number(time)? / 1_000.0;
         if index == 0 {
             points.push((time, 0.0));

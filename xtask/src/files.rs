@@ -59,9 +59,9 @@ impl Response {
         if name.split('/').any(is_unsafe) {
             return None;
         }
-        let mut head = format!("Content-Type: {}\r\n", media_type(name));
+        let mut headers = format!("Content-Type: {}\r\n", media_type(name));
         let body = if gzip && let Ok(body) = std::fs::read(dir.join(format!("{name}.gz"))) {
-            head.push_str("Content-Encoding: gzip\r\n");
+            headers.push_str("Content-Encoding: gzip\r\n");
             body
         } else {
             std::fs::read(dir.join(name)).ok()?
@@ -69,7 +69,7 @@ impl Response {
         let status = "200 OK";
         Some(Self {
             status,
-            headers: head,
+            headers,
             body,
         })
     }
@@ -156,11 +156,11 @@ fn serve(mut stream: &TcpStream, handler: &impl Fn(&Request) -> Response) -> io:
     let path = path.unwrap_or_default().to_owned();
     let Response {
         status,
-        headers: head,
+        headers,
         body,
     } = handler(&Request { path, gzip });
     let head = format!(
-        "HTTP/1.1 {status}\r\n{head}Content-Length: {}\r\nCache-Control: no-store\r\n\
+        "HTTP/1.1 {status}\r\n{headers}Content-Length: {}\r\nCache-Control: no-store\r\n\
          Connection: close\r\n\r\n",
         body.len()
     );

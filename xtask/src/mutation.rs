@@ -30,6 +30,7 @@ pub fn run(workspace: &Workspace) -> Result<()> {
         .filter_map(|row| row.split_once(' '))
         .collect();
     ensure!(!rows.is_empty(), "the manifest lists no core mutants");
+    // Each row names a mutant and its test. First, every test must pass without a mutant.
     let mut problems = Vec::new();
     let test_names: BTreeSet<&str> = rows.iter().map(|(_, test)| *test).collect();
     for test in test_names {
@@ -39,6 +40,7 @@ pub fn run(workspace: &Workspace) -> Result<()> {
             problems.push(format!("{test} fails without a mutant"));
         }
     }
+    // Then each test must fail with its mutant enabled.
     for (mutant, test) in &rows {
         let location = tests.get(*test);
         let reason = location.map_or_else(

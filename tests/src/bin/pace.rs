@@ -46,7 +46,9 @@ struct Bench {
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let seconds = std::env::args().nth(1).context("how many seconds?")?;
+    let seconds = std::env::args()
+        .nth(1)
+        .context("missing argument: the seconds per load")?;
     let port = free_port()?.to_string();
     let _play = Raftwerk::start(&["play", "--no-open", "--port", &port, "--data", "{dir}/data"])?;
     let mut bench = Bench {
@@ -57,7 +59,9 @@ async fn main() -> Result<()> {
     };
     ensure!(bench.command("put city Basel")?.output()?.status.success());
     let status: Value = serde_json::from_slice(&bench.command("status --json")?.output()?.stdout)?;
-    let from = status["from"].as_str().context("a node answers")?;
+    let from = status["from"]
+        .as_str()
+        .context("the status names no node")?;
     bench.node = from.trim_start_matches("http://").to_string();
     let mut rows = Vec::new();
     for (name, flags, panel) in LOADS {
@@ -90,6 +94,8 @@ impl Bench {
         Ok(command)
     }
 
+    /// Runs `raftwerk bench` with `flags` while the console shows `panel`, and returns one result
+    /// row.
     async fn measure(
         &self,
         name: &str,
@@ -111,13 +117,13 @@ impl Bench {
         browser.script(RECORD).await?;
         let mut commits = self.sample_commits(range, WARM_UP).await?;
         let start = now()?;
-        let before = self.main_thread_times().await?;
+        let (clock_before, busy_before) = self.main_thread_times().await?;
         commits.extend(
             self.sample_commits(range, Duration::from_secs(self.seconds))
                 .await?,
         );
         let end = now()?;
-        let after = self.main_thread_times().await?;
+        let (clock_after, busy_after) = self.main_thread_times().await?;
         let shown = browser.script("return shown").await?;
         let load: Value = serde_json::from_slice(&load.wait_with_output()?.stdout)?;
         let ages = ages(serde_json::from_value(shown)?, &commits, (start, end));
@@ -127,7 +133,7 @@ impl Bench {
             "writes_per_second": load["per_second"],
             "median_age_ms": ages.get(ages.len() / 2),
             "highest_age_ms": ages.last(),
-            "idle_percent": 100.0 * (1.0 - (after.1 - before.1) / (after.0 - before.0)),
+            "idle_percent": 100.0 * (1.0 - (busy_after - busy_before) / (clock_after - clock_before)),
         }))
     }
 
@@ -179,8 +185,9 @@ fn ages(shown: Vec<(u64, u64)>, commits: &[(u64, u64)], (start, end): (u64, u64)
         .filter(|(_, time)| *time >= start);
     let mut ages = Vec::from_iter(frames.map(|((_, commit), replaced)| {
         let mut earlier = commits.iter().filter(|(time, _)| *time <= replaced);
-        let last_true = earlier.rfind(|(_, actual)| actual <= commit);
-        replaced - last_true.unwrap_or(&commits[0]).0
+        // The last poll at which the cluster had not yet passed the index on screen.
+        let last_current = earlier.rfind(|(_, actual)| actual <= commit);
+        replaced - last_current.unwrap_or(&commits[0]).0
     }));
     ages.sort_unstable();
     ages

@@ -112,6 +112,7 @@ async fn main() -> Result<()> {
         browser.screenshot(&root().join(path)).await?;
     }
     let lesson = open(&(server.url() + "?lesson=two-leaders"), (1280, 800), &[]).await?;
+    // Click through the lesson until its logs conflict.
     let two_leaders = "if (document.querySelector('.cell.conflict') && !document.querySelector('#lesson-skip, .sliding')) return true; \
         if (!document.querySelector('.cell.conflict, .sliding')) document.querySelector('#lesson-do, #lesson-on')?.click()";
     lesson
@@ -153,6 +154,8 @@ async fn live() -> Result<()> {
     }
     let browser = Browser::open(desktop((1280, 860))).await?;
     browser.goto(&format!("{url}/?mode=live&metrics")).await?;
+    // Start a write load on the healthy cluster, kill its leader, and wait for the check that no
+    // acknowledged write was lost.
     browser.find("#health[data-state=well]").await?;
     browser.click("#load").await?;
     browser.click("#confirm").await?;
@@ -163,6 +166,7 @@ async fn live() -> Result<()> {
         .screenshot(&root().join("docs/images/console.png"))
         .await?;
     browser.resize(desktop((1280, 720))).await?;
+    // Replay the election, and pause while a vote is in flight.
     for link in ["#tab-cluster", ".replay-election"] {
         browser.click(link).await?;
     }

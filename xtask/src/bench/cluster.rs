@@ -74,7 +74,7 @@ impl<'a> Servers<'a> {
 
     /// Configures an empty cluster without starting its nodes. Its data is on the same disk as the
     /// checkout.
-    pub fn down(&self, system: System, nodes: usize) -> Nodes {
+    pub fn stopped(&self, system: System, nodes: usize) -> Nodes {
         let raftwerk_nodes =
             |binary: &PathBuf| Nodes::stopped(&binary.to_string_lossy(), nodes, &[]);
         let cluster = match system {
@@ -107,7 +107,7 @@ impl<'a> Servers<'a> {
         let mut cluster = Cluster {
             addresses: Vec::new(),
             metrics: Vec::new(),
-            nodes: self.down(system, nodes),
+            nodes: self.stopped(system, nodes),
             extra_ports: Vec::new(),
         };
         for id in cluster.nodes.ids() {

@@ -183,6 +183,7 @@ impl Comparison<'_> {
             self.clients
                 .command(&cluster.endpoints(), &format!("fill {keys}")),
         )?;
+        // All resident memory, and then only the part that is not mapped files.
         result["resident"] = cluster.memory("VmRSS:")?.into();
         result["without_files"] = cluster.memory("RssAnon:")?.into();
         self.record(system, "filled", result);

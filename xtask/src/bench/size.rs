@@ -121,6 +121,7 @@ fn overwrite(nodes: &mut Nodes, keys: f64) -> Result<Column> {
     let pause = load.longest_pause()?;
     samples.sort_by(f64::total_cmp);
     let resident = samples[samples.len() / 2];
+    // `VmHWM` is the peak of the resident memory, `VmRSS`.
     let peak = node.memory("VmHWM:")?;
     let writes = last.writes - first.writes;
     let seconds = (last.at - first.at).as_secs_f64();

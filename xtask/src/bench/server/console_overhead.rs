@@ -22,9 +22,9 @@ pub fn run(run: &Run) -> Result<()> {
             .iter()
             .map(|percentage| (percentage - average).powi(2)),
     );
-    let error = (mean(&squares) / f64::from(rounds - 1)).sqrt();
+    let standard_error = (mean(&squares) / f64::from(rounds - 1)).sqrt();
     let text = format!(
-        " Throughput with the console is {average:.1} ± {error:.1} % of the baseline (mean and standard error of \
+        " Throughput with the console is {average:.1} ± {standard_error:.1} % of the baseline (mean and standard error of \
          {rounds} rounds)."
     );
     run.publish(
@@ -37,19 +37,23 @@ pub fn run(run: &Run) -> Result<()> {
 /// Returns the throughput with a console, as a percentage of the throughput without one.
 fn round(servers: &Servers, samples: usize) -> Result<f64> {
     let start = || servers.start(System::Raftwerk, 3);
-    let watched = start()?;
-    let unwatched = start()?;
+    let with_console = start()?;
+    let baseline = start()?;
     let rate = |cluster: &Cluster| {
         let writes = || measure(cluster, bench(servers, cluster, "--seconds 1"));
         // Warm up: a node switches to sampled reporting after half a second under load.
         writes()?;
         number(&writes()?["per_second"])
     };
-    let watched_rate = || watched.open_console().and_then(|_feeds| rate(&watched));
+    let console_rate = || {
+        with_console
+            .open_console()
+            .and_then(|_feeds| rate(&with_console))
+    };
     // Alternate the order of the two measurements to cancel out drift.
     let percentages = (0..samples).map(|sample| match sample % 2 {
-        0 => Ok(100.0 * watched_rate()? / rate(&unwatched)?),
-        _ => Ok(100.0 / rate(&unwatched)? * watched_rate()?),
+        0 => Ok(100.0 * console_rate()? / rate(&baseline)?),
+        _ => Ok(100.0 / rate(&baseline)? * console_rate()?),
     });
     Ok(mean(&percentages.collect::<Result<Vec<_>>>()?))
 }

@@ -83,7 +83,7 @@ impl Nodes {
     /// Starts a single-node cluster.
     pub fn start(run: &Run) -> Result<Nodes> {
         let all = Vec::new();
-        let cluster = Servers::new(run)?.down(System::Raftwerk, 1);
+        let cluster = Servers::new(run)?.stopped(System::Raftwerk, 1);
         let mut nodes = Nodes { all, cluster };
         nodes.cluster.restart(1);
         retry_request(&nodes.register(1), "PUT /v1/kv/probe", "")?;
