@@ -147,6 +147,9 @@ enum CliCommand {
     /// Check node liveness. Exits with status 0 if the node responds.
     #[command(after_help = HEALTH_HELP)]
     Health {
+        /// Probe the node that runs as this process, at its configured address. Linux only.
+        #[arg(long, value_name = "PID")]
+        pid: Option<u32>,
         #[command(flatten)]
         client_flags: ClientFlags,
     },
@@ -398,7 +401,17 @@ pub fn main() -> ExitCode {
         CliCommand::Range(command) => range::run(command),
         CliCommand::Drain(flags) => range::drain(&flags),
         CliCommand::Access(flags) => {
-            let change = flags.change.as_ref();
+            let change = match &flags.command {
+                Some(access::AccessCommand::Init { file }) => {
+                    return run_client(
+                        &flags.client_flags,
+                        CommandKind::Write,
+                        async |endpoints| access::init::run(endpoints, file).await,
+                    );
+                }
+                Some(access::AccessCommand::Change(change)) => Some(change),
+                None => None,
+            };
             let kind = change.map_or(CommandKind::Query, |_| CommandKind::Write);
             run_client(&flags.client_flags, kind, async |endpoints| {
                 access::access(endpoints, change).await
@@ -447,7 +460,15 @@ pub fn main() -> ExitCode {
         }
         CliCommand::Completion { shell } => reference::completion(command_definition(), shell),
         CliCommand::Man { dir } => reference::man(command_definition(), &dir),
-        CliCommand::Health { client_flags } => {
+        CliCommand::Health {
+            pid,
+            mut client_flags,
+        } => {
+            if let Some(pid) = pid
+                && let Err(failure) = config::probe::select_node(&mut client_flags, pid)
+            {
+                return output::print(Err(failure), client_flags.json, CommandKind::Query);
+            }
             run_client(&client_flags, CommandKind::Query, async |endpoints| {
                 status::health(endpoints).await
             })

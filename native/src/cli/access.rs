@@ -1,5 +1,7 @@
 //! `access`: manages users and roles. Also builds the credentials for all commands.
 
+pub(super) mod init;
+
 use super::ClientFlags;
 use super::encoding::escape_bytes;
 use super::endpoints::{Endpoints, parse_json};
@@ -35,12 +37,24 @@ const ENABLE_WAIT: Duration = Duration::from_secs(11);
 /// The maximum length of a password line.
 const MAX_LINE_BYTES: usize = 4_096;
 
+/// The subcommands of `access`.
+#[derive(Debug, clap::Subcommand)]
+pub enum AccessCommand {
+    /// Create the user `root` and enable authentication. Does nothing if it is already enabled.
+    Init {
+        /// File whose first line is the password for `root`.
+        file: std::path::PathBuf,
+    },
+    #[command(flatten)]
+    Change(AccessChange),
+}
+
 /// Flags of `access`.
 #[derive(Debug, Args)]
 #[command(mut_args = |flag: clap::Arg| flag.global(true))]
 pub struct AccessFlags {
     #[command(subcommand)]
-    pub change: Option<AccessChange>,
+    pub command: Option<AccessCommand>,
     #[command(flatten)]
     pub(super) client_flags: ClientFlags,
 }

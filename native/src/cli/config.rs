@@ -7,6 +7,7 @@
 
 mod etcd;
 mod file;
+pub(super) mod probe;
 
 use super::node::NodeCommand;
 use super::output::{Failure, Output, warn};
