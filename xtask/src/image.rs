@@ -107,16 +107,22 @@ fn target() -> Result<&'static str> {
 /// The image keeps file modes, so they are set explicitly. `COPY --chmod` would require BuildKit,
 /// which some Docker installations lack.
 fn write_context(workspace: &Workspace, context: &Path, binary: &Path) -> Result<()> {
-    fs::create_dir_all(context.join("data"))?;
-    let dockerfile = workspace.root.join("native/image/Dockerfile");
-    for (from, name) in [(dockerfile.as_path(), "Dockerfile"), (binary, "raftwerk")] {
-        fs::copy(from, context.join(name))
-            .with_context(|| format!("cannot copy {}", from.display()))?;
-    }
-    for (name, mode) in [(".", 0o755), ("raftwerk", 0o755), ("data", 0o700)] {
+    fs::create_dir_all(context.join("empty"))?;
+    let dockerfile = fs::read_to_string(workspace.root.join("Dockerfile"))?;
+    fs::write(context.join("Dockerfile"), last_stage(&dockerfile)?)?;
+    fs::copy(binary, context.join("raftwerk"))
+        .with_context(|| format!("cannot copy {}", binary.display()))?;
+    for (name, mode) in [(".", 0o755), ("raftwerk", 0o755), ("empty", 0o700)] {
         set_mode(&context.join(name), mode)?;
     }
     Ok(())
+}
+
+/// The Dockerfile's last stage, changed to copy from the context instead of the build stage.
+fn last_stage(dockerfile: &str) -> Result<String> {
+    let start = dockerfile.rfind("FROM scratch");
+    let start = start.context("the Dockerfile has no `FROM scratch` stage")?;
+    Ok(dockerfile[start..].replace("--from=build ", ""))
 }
 
 #[cfg(unix)]
@@ -129,4 +135,21 @@ pub fn set_mode(path: &Path, mode: u32) -> Result<()> {
 #[cfg(not(unix))]
 pub fn set_mode(_: &Path, _: u32) -> Result<()> {
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn last_stage_copies_only_files_of_the_context() {
+        let stage = last_stage(include_str!("../../Dockerfile")).unwrap();
+        assert!(stage.contains(&format!("USER {USER}")));
+        assert!(stage.contains("COPY /raftwerk /raftwerk"));
+        for copy in stage.lines().filter(|line| line.starts_with("COPY")) {
+            let source = copy.rsplit(' ').nth(1).unwrap();
+            assert!(["/raftwerk", "/empty"].contains(&source), "{copy}");
+            assert!(!copy.contains("--from"), "{copy}");
+        }
+    }
 }
