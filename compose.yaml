@@ -1,32 +1,67 @@
-# A cluster that grows and shrinks; see docs/operate/containers.md.
+# A cluster of three or five nodes, without TLS or authentication. See docs/operate/containers.md.
 #
-#     cargo xtask image
-#     docker compose up --detach --scale node=5
-#     xdg-open http://$(docker compose port node 7878)
+#     docker compose up --detach           # the web console is at http://127.0.0.1:7878
+#     NODES=5 docker compose up --detach
 name: raftwerk
 
+x-settings: &settings
+  RAFTWERK_DATA: /data
+  RAFTWERK_LISTEN: 0.0.0.0:7878
+  # The alias `node` resolves to all running nodes.
+  RAFTWERK_JOIN: node:7878
+  # The cluster never shrinks below this size, so a stopped node stays a member. Nodes 1 to 3
+  # therefore always form a majority, and nodes 4 and 5 can be removed at any time.
+  RAFTWERK_EXPECT: ${NODES:-3}
+  RAFTWERK_AUTOPILOT_STABLE_MS: 2s
+  RAFTWERK_AUTOPILOT_DEAD_MS: 10s
+
+x-node: &node
+  image: ${RAFTWERK_IMAGE:-raftwerk}
+  # Use the local build, not an unrelated registry image with the same name.
+  pull_policy: never
+  command: [node]
+  networks: { default: { aliases: [node] } }
+  restart: unless-stopped
+  stop_grace_period: 30s
+
+# A profile would hide these nodes from `stop` and `down`, so they are scaled to zero instead.
+x-optional-node: &optional-node
+  <<: *node
+  extends: { file: deploy/compose/sizes.yaml, service: "size-${NODES:-3}" }
+
+# Ports are published on loopback only. Nodes 4 and 5 share a zone, so that a range keeps its quorum
+# when both are removed.
 services:
-  node:
-    image: ${RAFTWERK_IMAGE:-raftwerk}
-    # Use the local build, not an unrelated registry image with the same name.
-    pull_policy: never
-    command:
-      - node
-      - --data=/data
-      - --listen=0.0.0.0:7878
-      - --join=node:7878
-      - --expect=3
-      - --leave
-      - --autopilot-stable-ms=2000
-    environment:
-      # Set it to an empty string for an unsharded cluster.
-      RAFTWERK_RANGES: ${RAFTWERK_RANGES-a-f=a..g,g-m=g..n,n-s=n..t,t-z=t..}
-    deploy:
-      replicas: 3
-    restart: unless-stopped
-    # Allow time to drain replicas before leaving.
-    stop_grace_period: 90s
-    # Authentication is disabled, so publish on loopback only. Docker chooses the ports.
-    ports: ["127.0.0.1::7878"]
-    # An anonymous volume, because all containers would share a named one.
-    volumes: ["/data"]
+  node1:
+    <<: *node
+    build: .
+    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node1:7878", RAFTWERK_ZONE: a }
+    ports: ["127.0.0.1:7901:7878", "127.0.0.1:7878:7878"]
+    volumes: ["node1:/data"]
+  node2:
+    <<: *node
+    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node2:7878", RAFTWERK_ZONE: b }
+    ports: ["127.0.0.1:7902:7878"]
+    volumes: ["node2:/data"]
+  node3:
+    <<: *node
+    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node3:7878", RAFTWERK_ZONE: c }
+    ports: ["127.0.0.1:7903:7878"]
+    volumes: ["node3:/data"]
+  node4:
+    <<: *optional-node
+    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node4:7878", RAFTWERK_ZONE: d }
+    ports: ["127.0.0.1:7904:7878"]
+    volumes: ["node4:/data"]
+  node5:
+    <<: *optional-node
+    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node5:7878", RAFTWERK_ZONE: d }
+    ports: ["127.0.0.1:7905:7878"]
+    volumes: ["node5:/data"]
+
+volumes:
+  node1:
+  node2:
+  node3:
+  node4:
+  node5:

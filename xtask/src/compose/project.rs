@@ -13,11 +13,9 @@ use serde_json::Value;
 use crate::image;
 use crate::workspace::{Workspace, command_line, run_checked};
 
-/// The name of the project and its image. It differs from the default, to leave the user's cluster
+/// The name of the project and its image. It differs from the default, to leave the user's data
 /// alone.
 const NAME: &str = "raftwerk-story";
-/// Runs `raftwerk` in any one container.
-const EXEC: &str = "exec -T node /raftwerk";
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Fails unless the Docker daemon is running and Compose is installed.
@@ -44,14 +42,19 @@ impl<'a> Project<'a> {
     fn docker(&self, line: &str) -> Command {
         let mut docker = self.0.command("docker");
         docker.args(line.split(' ')).stdin(Stdio::null());
-        docker
-            .env("RAFTWERK_IMAGE", NAME)
-            .env("RAFTWERK_RANGES", "");
+        docker.env("RAFTWERK_IMAGE", NAME).env_remove("NODES");
         docker
     }
 
     fn compose(&self, line: &str) -> Command {
         self.docker(&format!("compose --project-name {NAME} {line}"))
+    }
+
+    /// A `raftwerk` command in any running container.
+    fn exec(&self, line: &str) -> Result<Command> {
+        let running = output(&mut self.compose("ps --quiet"))?;
+        let container = running.lines().next().context("no container is running")?;
+        Ok(self.docker(&format!("exec --interactive {container} /raftwerk {line}")))
     }
 
     /// Runs `docker compose`, printing the command and its output.
@@ -61,12 +64,12 @@ impl<'a> Project<'a> {
 
     /// Runs `raftwerk` in a container.
     pub fn raftwerk(&self, line: &str) -> Result<()> {
-        self.run_verbose(&format!("{EXEC} {line}"))
+        run_verbose(&mut self.exec(line)?)
     }
 
     /// Runs `raftwerk` with `--json` in a container, and parses the output.
     pub fn json(&self, line: &str) -> Result<Value> {
-        let text = output(&mut self.compose(&format!("{EXEC} {line} --json")))?;
+        let text = output(&mut self.exec(&format!("{line} --json"))?)?;
         Ok(serde_json::from_str(&text)?)
     }
 
@@ -77,13 +80,13 @@ impl<'a> Project<'a> {
 
     /// The output of `raftwerk status`, regardless of its exit status.
     pub fn status(&self) -> Result<String> {
-        let output = self.compose(&format!("{EXEC} status")).output()?;
+        let output = self.exec("status")?.output()?;
         Ok(String::from_utf8(output.stdout)?)
     }
 
-    /// Scales the service, and waits until the cluster has `nodes` voters.
+    /// Starts three or five nodes, and waits until the cluster has `nodes` voters.
     pub fn grow_to(&self, nodes: usize) -> Result<()> {
-        self.run_verbose(&format!("up --detach --scale node={nodes}"))?;
+        run_verbose(self.compose("up --detach").env("NODES", nodes.to_string()))?;
         wait_until(&format!("{nodes} nodes vote"), || {
             let list = self.json("member list")?;
             let members = list["members"].as_array().into_iter().flatten();
@@ -93,47 +96,40 @@ impl<'a> Project<'a> {
 
     /// Saves a backup to a file on the host.
     pub fn backup(&self, file: &Path) -> Result<()> {
-        let mut backup = self.compose(&format!("{EXEC} backup -"));
+        let mut backup = self.exec("backup -")?;
         run_verbose(backup.stdout(File::create(file)?))
     }
 
     /// Restores a backup from a file on the host.
     pub fn restore(&self, file: &Path) -> Result<()> {
-        let mut restore = self.compose(&format!("{EXEC} restore -"));
+        let mut restore = self.exec("restore -")?;
         run_verbose(restore.stdin(File::open(file)?))
     }
 
-    /// Kills containers, and removes them with their volumes.
+    /// Kills and removes containers.
     pub fn destroy<'b>(&self, containers: impl Iterator<Item = &'b String>) -> Result<()> {
-        run_verbose(self.docker("rm --force --volumes").args(containers))
+        run_verbose(self.docker("rm --force").args(containers))
     }
 
-    /// Maps each node ID to its container ID.
+    /// Maps each node ID to its container's name.
     pub fn containers(&self) -> Result<BTreeMap<u64, String>> {
         let list = self.json("member list")?;
         let mut containers = BTreeMap::new();
-        for container in output(&mut self.compose("ps --quiet"))?.lines() {
-            let format = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}";
-            let address = output(self.docker("inspect --format").args([format, container]))?;
-            let url = format!("http://{}:7878", address.trim());
-            let mut members = list["members"].as_array().into_iter().flatten();
-            let id = members.find(|member| member["url"] == url);
-            let id = id.and_then(|member| member["id"].as_u64());
-            let id = id.with_context(|| format!("no member is at {url}"))?;
-            containers.insert(id, container.to_string());
+        for member in list["members"].as_array().into_iter().flatten() {
+            // Each node advertises the name of its service, as in `http://node2:7878`.
+            let url = member["url"].as_str().unwrap_or_default();
+            let service = url.trim_start_matches("http://").trim_end_matches(":7878");
+            let id = member["id"].as_u64().context("a member has no ID")?;
+            containers.insert(id, format!("{NAME}-{service}-1"));
         }
         Ok(containers)
     }
+}
 
-    /// The nodes' published ports, in the format of `--endpoint`.
-    pub fn endpoints(&self) -> Result<String> {
-        let mut ports = Vec::new();
-        for container in self.containers()?.values() {
-            let port = output(&mut self.docker(&format!("port {container} 7878")))?;
-            ports.push(port.trim().to_string());
-        }
-        Ok(ports.join(","))
-    }
+/// The published ports of the first `nodes` nodes, in the format of `--endpoint`.
+pub fn endpoints(nodes: usize) -> String {
+    let addresses = (1..=nodes).map(|node| format!("127.0.0.1:790{node}"));
+    Vec::from_iter(addresses).join(",")
 }
 
 impl Drop for Project<'_> {

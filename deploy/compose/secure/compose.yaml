@@ -1,0 +1,58 @@
+# The default cluster with TLS, authentication and hourly backups. See docs/operate/containers.md.
+#
+#     echo "ROOT_PASSWORD=$(openssl rand -hex 16)" > .env
+#     docker compose up --detach
+name: raftwerk-secure
+
+x-secure: &secure
+  environment:
+    RAFTWERK_LISTEN: https://0.0.0.0:7878
+    # The first node to start generates the CA, and all nodes share it.
+    RAFTWERK_TLS_DIR: /tls
+    RAFTWERK_BACKUP_DIR: /backups
+    RAFTWERK_BACKUP_INTERVAL: ${BACKUP_INTERVAL:-1h}
+    # For `docker compose exec`.
+    RAFTWERK_ENDPOINT: https://127.0.0.1:7878
+    RAFTWERK_CACERT: /tls/ca.pem
+  volumes: ["tls:/tls", "backups:/backups"]
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+
+services:
+  node1: { <<: *secure, extends: { file: ../../../compose.yaml, service: node1 } }
+  node2: { <<: *secure, extends: { file: ../../../compose.yaml, service: node2 } }
+  node3: { <<: *secure, extends: { file: ../../../compose.yaml, service: node3 } }
+  node4: { <<: *secure, extends: { file: ../../../compose.yaml, service: node4 } }
+  node5: { <<: *secure, extends: { file: ../../../compose.yaml, service: node5 } }
+
+  # Enables authentication in a new cluster, and exits.
+  init:
+    image: ${RAFTWERK_IMAGE:-raftwerk}
+    pull_policy: never
+    command:
+      - access
+      - init
+      - /run/secrets/root-password
+      - --endpoint=https://node1:7878,https://node2:7878,https://node3:7878
+      - --cacert=/tls/ca.pem
+      - --timeout=60
+    depends_on: [node1]
+    # The first attempt fails if no node has generated the CA yet.
+    restart: on-failure
+    healthcheck: { disable: true }
+    secrets: [root-password]
+    volumes: ["tls:/tls:ro"]
+    tmpfs: [/data]
+
+secrets:
+  root-password: { environment: ROOT_PASSWORD }
+
+volumes:
+  node1:
+  node2:
+  node3:
+  node4:
+  node5:
+  tls:
+  backups:
