@@ -2,7 +2,8 @@
 //! While a client writes, the cluster is split into ranges, grows, is backed up, loses two nodes,
 //! is recovered and is merged again.
 //!
-//! The test uses its own Compose project and image, and removes both at the end.
+//! The test uses its own Compose project and image, and removes both at the end. It needs the ports
+//! that `compose.yaml` publishes.
 
 mod client;
 mod project;
@@ -15,9 +16,9 @@ use serde_json::Value;
 
 use crate::image;
 use crate::steps::Outcome;
-use crate::workspace::Workspace;
+use crate::workspace::{Workspace, run_checked};
 use client::Client;
-use project::{Project, wait_until};
+use project::{Project, endpoints, wait_until};
 
 /// The range names. Each is also the prefix of the keys that the client writes to that range.
 const RANGES: [&str; 4] = ["apps", "jobs", "orders", "users"];
@@ -28,6 +29,19 @@ pub fn check(workspace: &Workspace) -> Result<Outcome> {
         return Ok(Outcome::Skipped(err.to_string()));
     }
     run(workspace, None).map(|()| Outcome::Passed)
+}
+
+/// The `compose-sequences` test step, which runs `tests/containers` and is skipped without Docker.
+pub fn check_sequences(workspace: &Workspace) -> Result<Outcome> {
+    const IMAGE: &str = "raftwerk-sequences";
+    if let Err(err) = project::find_docker(workspace) {
+        return Ok(Outcome::Skipped(err.to_string()));
+    }
+    image::build(workspace, &image::static_binary(workspace)?, IMAGE)?;
+    let mut python = workspace.command("python3");
+    python.args(["-B", "tests/containers/run.py", "--image", IMAGE]);
+    run_checked(&mut python)?;
+    Ok(Outcome::Passed)
 }
 
 /// Runs the scenario with the given binary, or builds the image's static binary.
@@ -50,7 +64,7 @@ pub fn run(workspace: &Workspace, binary: Option<&Path>) -> Result<()> {
 fn run_scenario(project: &Project, binary: &Path, backup: &Path) -> Result<()> {
     // Start three nodes and a client, and split the keys into four ranges.
     project.grow_to(3)?;
-    let client = Client::start(binary, project.endpoints()?);
+    let client = Client::start(binary, endpoints(3));
     client.wait_for_writes(1_000)?;
 
     let splits = [
@@ -61,9 +75,11 @@ fn run_scenario(project: &Project, binary: &Path, backup: &Path) -> Result<()> {
     ];
     migrate_keys(project, &client, &splits)?;
 
-    // Add two nodes, and wait until the replicas are rebalanced.
+    // Add two nodes, which restarts the others, and wait until the replicas are rebalanced.
+    client.allow_failures_in(&RANGES.map(String::from));
     project.grow_to(5)?;
-    client.set_endpoints(project.endpoints()?);
+    client.allow_failures_in(&[]);
+    client.set_endpoints(endpoints(5));
     wait_until("all five nodes hold replicas, and none moves", || {
         let ranges = ranges(project)?;
         let holders = BTreeSet::from_iter(ranges.iter().flat_map(nodes));

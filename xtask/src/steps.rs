@@ -309,6 +309,14 @@ pub const STEPS: &[Step] = &[
     .needing(&[&[setup::MUSL]])
     .with_timers(),
     step(
+        "compose-sequences",
+        When::Soak,
+        "random Docker Compose commands lose no write, and the secure and poll variants work",
+        compose::check_sequences,
+    )
+    .needing(&[&[setup::MUSL, setup::PYTHON3, setup::NODEJS]])
+    .with_timers(),
+    step(
         "workflow",
         When::Soak,
         "actionlint accepts the GitHub workflows",

@@ -1,0 +1,191 @@
+"""Tests the Compose files against a Docker engine. Needs the ports 7878 and 7901 to 7905.
+
+    python3 tests/containers/run.py --image raftwerk
+    python3 tests/containers/run.py --image raftwerk --seed 7 random
+
+A seed reproduces the commands and the pauses between them, but not the nodes' timing.
+"""
+
+from __future__ import annotations
+
+import argparse
+import random
+import ssl
+import subprocess
+import tempfile
+import time
+from pathlib import Path
+
+from load import Load
+from project import NAME, ROOT, Project, Rejected, wait_until
+
+# Longer than the RAFTWERK_AUTOPILOT_DEAD_MS of compose.yaml, so that stopped nodes count as dead.
+DEAD_SECONDS = 14
+
+
+def up(project: Project, size: int, flags: str = "") -> None:
+    project.compose(f"up --detach {flags}", NODES=str(size))
+
+
+def settle(project: Project, load: Load, size: int) -> None:
+    load.wait_for_quorum()
+    project.wait_for_size(size)
+    load.check(size)
+
+
+def test_scaling(options: argparse.Namespace) -> None:
+    """The sequences that would lose the quorum if stopping a node changed the membership."""
+    with Project(".", options.image) as project, Load(project) as load:
+        up(project, 5)
+        settle(project, load, 5)
+        project.wait_until_healthy(5)
+        project.compose("stop")
+        up(project, 3)
+        settle(project, load, 3)
+
+        up(project, 5)
+        settle(project, load, 5)
+        members = project.members()
+        project.compose("stop node2 node3")
+        time.sleep(DEAD_SECONDS)
+        load.wait_for_quorum()
+        assert project.members() == members, "stopped nodes must remain voters"
+        up(project, 3)
+        settle(project, load, 3)
+
+
+def test_lost_volume(options: argparse.Namespace) -> None:
+    """A node that lost its volume rejoins under a new ID, and replaces its old voter."""
+    with Project(".", options.image) as project, Load(project) as load:
+        up(project, 3)
+        settle(project, load, 3)
+        project.compose("rm --stop --force node2")
+        subprocess.run(["docker", "volume", "rm", f"{NAME}_node2"], check=True)
+        up(project, 3)
+        wait_until("a new member votes", lambda: project.members().get(4) == "voter")
+        settle(project, load, 3)
+
+
+def test_random(options: argparse.Namespace) -> None:
+    """After any commands, `up` restores the quorum and no acknowledged write is lost."""
+    rng = random.Random(options.seed)
+    with Project(".", options.image) as project, Load(project) as load:
+        size = 3
+        up(project, size)
+        settle(project, load, size)
+        for _ in range(options.rounds):
+            for _ in range(rng.randint(0, 3)):
+                command = random_command(rng, size)
+                pause = rng.choice([0, 0, 1, 3, DEAD_SECONDS])
+                print(f"  {command}; wait {pause} s")
+                project.compose(command)
+                time.sleep(pause)
+                # The other commands need containers.
+                if command == "down":
+                    break
+            size = rng.choice([3, 5])
+            flags = rng.choice(["", "", "--force-recreate"])
+            print(f"  NODES={size} up {flags}")
+            up(project, size, flags)
+            # Often continue at once, to interrupt an election or a membership change.
+            wait = rng.choice(["nothing", "quorum", "membership"])
+            if wait == "quorum":
+                load.wait_for_quorum()
+                time.sleep(rng.choice([0, 1, 2, 3, 10, 11]))
+            elif wait == "membership":
+                settle(project, load, size)
+        settle(project, load, size)
+        print(f"  all {len(load.acknowledged)} acknowledged writes are on all {size} nodes")
+
+
+def random_command(rng: random.Random, size: int) -> str:
+    """A command for the whole project, or for one or two of its nodes."""
+    verb = rng.choice(["stop", "stop", "restart", "restart", "kill", "start", "down"])
+    nodes = rng.sample(range(1, size + 1), rng.randint(0, 2))
+    if verb == "down":
+        return verb
+    return " ".join([verb, *(f"node{node}" for node in nodes)])
+
+
+def test_secure(options: argparse.Namespace) -> None:
+    """The secure variant requires a login, survives scaling, and restores a scheduled backup."""
+    variables = {"ROOT_PASSWORD": "secret", "BACKUP_INTERVAL": "2s"}
+    with Project("deploy/compose/secure", options.image, **variables) as project:
+        start_secure(project)
+        project.request(1, "PUT", "/v1/kv/city", "Basel")
+        with Load(project) as load:
+            for size in [5, 3]:
+                up(project, size)
+                settle(project, load, size)
+                project.wait_until_healthy(size)
+
+        with tempfile.TemporaryDirectory() as directory:
+            project.compose(f"cp node1:/backups/. {directory}")
+            backups = Path(directory).glob("*.backup")
+            backup = max(backups, key=lambda file: file.stat().st_mtime).read_bytes()
+        project.compose("down --volumes")
+        start_secure(project)
+        project.compose("exec -T --env RAFTWERK_USER=root:secret node1 /raftwerk restore -", backup)
+        assert project.request(1, "GET", "/v1/kv/city") == b"Basel"
+
+
+def start_secure(project: Project) -> None:
+    """Starts a new cluster, and checks that it rejects anonymous clients before logging in."""
+    up(project, 3)
+    project.wait_until_healthy(3)
+    with tempfile.TemporaryDirectory() as directory:
+        project.compose(f"cp node1:/tls/ca.pem {directory}")
+        project.tls = ssl.create_default_context(cafile=f"{directory}/ca.pem")
+    project.login = None
+    try:
+        project.request(1, "PUT", "/v1/kv/city", "Bern")
+    except Rejected as error:
+        assert error.status == 401, error
+    else:
+        raise AssertionError("an anonymous write succeeded")
+    project.login = "root:secret"
+
+
+def test_poll(options: argparse.Namespace) -> None:
+    """The poll app counts every vote through a split and a node's death."""
+    with Project("deploy/compose/poll", options.image) as project:
+        up(project, 5)
+        project.wait_for_size(5)
+        project.wait_until_healthy(5)
+        wait_until("four ranges exist", lambda: len(ranges(project)) == 4)
+        script = ROOT / "tests/containers/poll.mjs"
+        subprocess.run(["node", script, NAME], check=True, timeout=300)
+        assert len(ranges(project, node=2)) == 5
+
+
+def ranges(project: Project, node: int = 1) -> list:
+    return project.get(node, "/v1/ranges")["map"]["ranges"]
+
+
+TESTS = {
+    "scaling": test_scaling,
+    "lost-volume": test_lost_volume,
+    "random": test_random,
+    "secure": test_secure,
+    "poll": test_poll,
+}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description="Tests the Compose files.")
+    parser.add_argument("--image", required=True, help="a local image of the server")
+    parser.add_argument("--seed", type=int, default=random.randrange(1_000_000))
+    parser.add_argument("--rounds", type=int, default=25, help="how often `random` runs `up`")
+    parser.add_argument("tests", nargs="*", help=f"any of {', '.join(TESTS)} (default: all)")
+    options = parser.parse_args()
+    if unknown := set(options.tests) - set(TESTS):
+        parser.error(f"there is no test {min(unknown)}")
+    print(f"seed {options.seed}")
+    for name in options.tests or TESTS:
+        print(f"{name}: {TESTS[name].__doc__}", flush=True)
+        TESTS[name](options)
+    print("all tests passed")
+
+
+if __name__ == "__main__":
+    main()
