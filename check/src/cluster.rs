@@ -1,9 +1,9 @@
 //! Executes actions on the program's nodes, checks each step and keeps the trace.
 
+use crate::advisory::Advisories;
 use crate::protocol::{
     Body, Input, MAX_NODES, Message, Node, Output, Program, Request, Response, Role, State,
 };
-use crate::remark::Remarks;
 use crate::rules::Checker;
 use crate::{ErrorKind, Failure, Options};
 use std::cell::OnceCell;
@@ -29,7 +29,7 @@ pub struct Run {
     pub trace: Trace,
     pub result: Result<(), Failure>,
     /// Warnings, and safe deviations from Figure 2.
-    pub remarks: Remarks,
+    pub advisories: Advisories,
     /// For a scenario, the reason why it did not reach its situation.
     pub unreached: Option<String>,
 }
@@ -224,7 +224,7 @@ impl<'a> Cluster<'a> {
         Run {
             trace: self.trace,
             result,
-            remarks: self.checker.into_remarks(),
+            advisories: self.checker.into_advisories(),
             unreached: None,
         }
     }

@@ -14,6 +14,7 @@
 //! | `shrink` | Removes the actions that a failure does not need |
 //! | `narrate`, `report`, `recording` | Present a failure as text, JSON and a web UI recording |
 
+mod advisory;
 mod cluster;
 mod codec;
 mod failure;
@@ -22,7 +23,6 @@ mod process;
 mod progress;
 pub mod protocol;
 mod recording;
-mod remark;
 mod report;
 mod rule;
 mod rules;
@@ -31,9 +31,9 @@ mod shrink;
 mod simulation;
 mod stage;
 
+pub use advisory::{Advisories, Advisory};
 pub use failure::{ErrorKind, Failure, ProgramError, Violation};
 pub use process::Processes;
-pub use remark::{Remark, Remarks};
 pub use report::Report;
 pub use rule::{Rule, UnknownRule};
 pub use scenario::Scenario;
@@ -126,7 +126,7 @@ pub struct Outcome {
     /// The cases that ran, in order.
     pub results: Vec<(Case, Status)>,
     /// Safe deviations from Figure 2, and warnings.
-    pub remarks: Remarks,
+    pub advisories: Advisories,
 }
 
 impl Outcome {
@@ -198,7 +198,7 @@ pub fn check(
 ) -> Outcome {
     let mut outcome = Outcome::default();
     for &case in &options.cases {
-        let mut status = run_case(program, options, case, &mut outcome.remarks, notify);
+        let mut status = run_case(program, options, case, &mut outcome.advisories, notify);
         let mut stop = false;
         if let Status::Failed(run) = &mut status {
             // One bug usually fails many cases, and shrinking them all would take minutes.
@@ -222,7 +222,7 @@ fn run_case(
     program: &mut dyn Program,
     options: &Options,
     case: Case,
-    advisories: &mut Remarks,
+    advisories: &mut Advisories,
     notify: &mut dyn FnMut(Case, Event),
 ) -> Status {
     let runs = options.runs_of(case);
@@ -239,7 +239,7 @@ fn run_case(
         });
         let run = run_seed(program, options, case, seed);
         // Keep the first example of each warning or safe deviation.
-        for (advisory, example) in run.remarks {
+        for (advisory, example) in run.advisories {
             advisories.entry(advisory).or_insert(example);
         }
         if let Err(failure) = run.result {

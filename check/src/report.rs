@@ -152,7 +152,7 @@ impl Report {
         let advisories_json = |is_warning: bool| {
             let selected = self
                 .outcome
-                .remarks
+                .advisories
                 .iter()
                 .filter(|(advisory, _)| advisory.is_warning() == is_warning);
             Value::from_iter(selected.map(|(advisory, example)| {
@@ -368,7 +368,7 @@ impl Display for Report {
                 "\nNo rule was broken. Passing is no proof of correctness; --runs tries more seeds."
             )?,
         }
-        for (advisory, example) in &self.outcome.remarks {
+        for (advisory, example) in &self.outcome.advisories {
             let heading = if advisory.is_warning() {
                 "Warning"
             } else {

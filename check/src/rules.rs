@@ -22,9 +22,9 @@ mod safety;
 mod snapshots;
 mod state;
 
+use crate::advisory::{Advisories, Advisory};
 use crate::cluster::{Step, Trigger};
 use crate::protocol::{Body, Entry, MAX_NODES, Node, State};
-use crate::remark::{Remark, Remarks};
 use crate::{Failure, Options, Rule, Violation};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -40,7 +40,7 @@ pub struct Checker {
     size: usize,
     allowed: Vec<Rule>,
     strict: bool,
-    remarks: Remarks,
+    advisories: Advisories,
     nodes: [NodeHistory; MAX_NODES],
     leaders: BTreeMap<i64, Node>,
     /// The longest log prefix that any node has reported as committed.
@@ -180,7 +180,7 @@ impl Checker {
     }
 
     /// Records behavior that is a violation only under `--strict`. The first example is kept.
-    fn remark(&mut self, advisory: Remark, example: String) -> Verdict {
+    fn record_advisory(&mut self, advisory: Advisory, example: String) -> Verdict {
         if self.strict {
             let detail = format!(
                 "{example}\n{}\nThis fails only with --strict.",
@@ -189,13 +189,13 @@ impl Checker {
             return self.violated(advisory.rule(), detail);
         }
         if !self.allowed.contains(&advisory.rule()) {
-            self.remarks.entry(advisory).or_insert(example);
+            self.advisories.entry(advisory).or_insert(example);
         }
         Ok(())
     }
 
-    pub fn into_remarks(self) -> Remarks {
-        self.remarks
+    pub fn into_advisories(self) -> Advisories {
+        self.advisories
     }
 
     fn majority(&self) -> usize {

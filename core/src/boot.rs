@@ -8,7 +8,7 @@ use crate::config::Config;
 use crate::durability::Durability;
 use crate::errors::InvalidLog;
 use crate::io::{Condition, Durable, Suspicion};
-use crate::lease::QuietPeriod;
+use crate::lease::NoVotePromise;
 use crate::log::Log;
 use crate::membership::Members;
 use crate::outputs::Outputs;
@@ -120,15 +120,15 @@ impl Raft {
             last_applied: snapshot_index,
             held_vote: None,
             blocks_election: Default::default(),
-            no_vote_period: QuietPeriod::default(),
+            no_vote_period: NoVotePromise::default(),
             ack: AckState::default(),
             reads: FollowerReads::default(),
             quorum_reads: QuorumReads::default(),
             staleness: Staleness::default(),
-            handover: None,
+            awaited_successor: None,
             snapshots,
             suspect,
-            trust_restored: false,
+            recovery_finished: false,
             fenced: None,
             settled: VecDeque::new(),
             reported_leader: (hard_state.term, None),

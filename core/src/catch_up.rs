@@ -26,7 +26,7 @@ pub(crate) struct CatchUp {
 impl CatchUp {
     /// When the change is aborted unless the peer replies.
     fn silent_due(&self, peer: &Progress, timeout: Span) -> Time {
-        peer.heard.unwrap_or_default().max(self.since) + timeout
+        peer.last_reply_at.unwrap_or_default().max(self.since) + timeout
     }
 }
 

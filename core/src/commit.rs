@@ -48,7 +48,7 @@ impl Raft {
         leading
             .peers
             .get(&node)
-            .map_or(own_durable, Progress::counted)
+            .map_or(own_durable, Progress::counted_match_index)
     }
 
     fn commit_up_to(&mut self, to: Index) {

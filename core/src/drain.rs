@@ -65,7 +65,7 @@ impl Raft {
     #[inline(never)]
     fn drain_all(&mut self) {
         if self.fenced.is_none() {
-            self.restore_trust();
+            self.finish_corruption_recovery();
             self.decide_staged();
             self.advance_membership_change();
             self.advance_transfer();
@@ -215,7 +215,7 @@ impl Raft {
             self.settled.extend(finished);
             leading.change = None;
         }
-        self.finish_handover();
+        self.finish_awaiting_successor();
         self.drain_settled();
         let reads = &self.reads;
         let finished = !reads.ready.is_empty() || !reads.failed.is_empty();
@@ -288,7 +288,7 @@ impl Raft {
                 self.outputs.push(|| Output::Removed);
             }
         }
-        if std::mem::take(&mut self.trust_restored) {
+        if std::mem::take(&mut self.recovery_finished) {
             self.outputs.push(|| Output::Trusted);
         }
         // A fenced node has halted. `why` is the cause.

@@ -51,7 +51,7 @@ impl Raft {
         let may_campaign = self.may_campaign();
         self.blocks_election.0 = false;
         if !may_campaign {
-            self.trace_forgone_election();
+            self.trace_skipped_election();
             return self.forget_leader();
         }
         let leader = self.leader;

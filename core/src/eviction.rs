@@ -22,7 +22,7 @@ impl Raft {
         let entries = limits.snapshot_entries.max(limits.retained_entries);
         let tail = self
             .log
-            .tail(self.last_applied, entries, limits.snapshot_bytes);
+            .index_before_suffix(self.last_applied, entries, limits.snapshot_bytes);
         // Only durable entries are evicted, and on a leader only those that every peer has.
         let mut end = tail.min(self.durability.index);
         if let State::Leader(leading) = &self.state {
@@ -34,7 +34,7 @@ impl Raft {
         if end <= self.log.base().index {
             return false;
         }
-        let to = self.log.head(end, TRIM_ENTRIES, TRIM_BYTES);
+        let to = self.log.prefix_end_within(end, TRIM_ENTRIES, TRIM_BYTES);
         self.log.trim(to);
         self.snapshots.evicted.push_back(to);
         to < end

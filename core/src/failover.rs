@@ -77,7 +77,7 @@ impl Raft {
     /// pre-vote starts within three heartbeat intervals of such a reconnect. A hint is ignored unless
     /// `pre_vote` and `stickiness` are on and `lease_reads` is off.
     pub fn peer_stopped(&mut self, now: Time, peer: NodeId) {
-        self.enter(now, Cause::Link(peer));
+        self.begin_input(now, Cause::Link(peer));
         let switches = self.config.switches;
         let is_enabled = switches.pre_vote && switches.stickiness && !switches.lease_reads;
         if is_enabled && self.state == State::Follower && self.leader == Some(peer) {

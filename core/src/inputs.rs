@@ -16,7 +16,7 @@ impl Raft {
     /// Fires all timers that are due. Call it when [`deadline`](Raft::deadline) has passed. Calling
     /// it early is harmless.
     pub fn expire(&mut self, now: Time) {
-        self.enter(now, Cause::Timer(Timer::Election));
+        self.begin_input(now, Cause::Timer(Timer::Election));
         if self.fenced.is_some() {
             return;
         }
@@ -31,7 +31,7 @@ impl Raft {
             if matches!(self.state, State::Leader(_)) {
                 self.transfer_if_due();
                 self.cause = Cause::Disk(self.durability.done);
-                self.retire_if_stalled();
+                self.resign_if_disk_stalled();
             }
             self.heartbeat_if_due();
             if now >= self.membership_due() {
@@ -53,7 +53,7 @@ impl Raft {
     /// Returns `NotLeader`, `Transferring`, `TooLarge`, `Overloaded` or `Fenced`. Nothing was
     /// appended, and the ticket can be reused.
     pub fn propose(&mut self, now: Time, ticket: Ticket, command: Payload) -> Result<(), Refusal> {
-        self.enter_replication(now, Cause::Client(ticket));
+        self.begin_replication_input(now, Cause::Client(ticket));
         if self.fenced.is_some() {
             return Err(Refusal::Fenced);
         }
@@ -99,7 +99,7 @@ impl Raft {
     /// Returns `NotLeader` if `path` needs a leader that this node is not or does not know. Also
     /// returns `Overloaded`, `Disabled`, `UnknownMember` or `Fenced`.
     pub fn read(&mut self, now: Time, ticket: Ticket, path: ReadPath) -> Result<(), Refusal> {
-        self.enter(now, Cause::Client(ticket));
+        self.begin_input(now, Cause::Client(ticket));
         if self.fenced.is_some() {
             return Err(Refusal::Fenced);
         }
@@ -115,7 +115,7 @@ impl Raft {
         // reset below if this one turns out to need none.
         let was_dirty = self.dirty;
         let previous_commit = self.commit_index;
-        self.enter_replication(now, Cause::Disk(seq));
+        self.begin_replication_input(now, Cause::Disk(seq));
         let previous_durable = self.durability.index;
         if self.fenced.is_some() || !self.durability.persisted(seq) {
             return;
@@ -128,7 +128,7 @@ impl Raft {
         if is_leader {
             self.advance_commit();
         }
-        self.trim_step();
+        self.continue_compaction();
         // The leader's own write usually completes first and commits nothing, so skip the drain.
         let is_idle = is_leader && self.commit_index == previous_commit && !self.has_unwritten();
         self.dirty = was_dirty || !is_idle || self.needs_drain();
@@ -137,14 +137,14 @@ impl Raft {
 
     /// Reports a failed write. The node halts, because it no longer knows what is on disk.
     pub fn persist_failed(&mut self, now: Time, seq: WriteSeq) {
-        self.enter(now, Cause::Disk(seq));
+        self.begin_input(now, Cause::Disk(seq));
         self.fence(Fence::Storage);
     }
 
     /// Halts a node that the host has found to have lost its data, for example because peers
     /// remember a different disk for its ID.
     pub fn forgot(&mut self, now: Time) {
-        self.enter(now, Cause::Disk(self.durability.done));
+        self.begin_input(now, Cause::Disk(self.durability.done));
         self.fence(Fence::Forgot);
     }
 
@@ -154,7 +154,7 @@ impl Raft {
     /// If `index` is beyond the last `Apply` or `Install`.
     pub fn applied(&mut self, now: Time, index: Index) {
         let was_dirty = self.dirty;
-        self.enter_replication(now, Cause::Applied(index));
+        self.begin_replication_input(now, Cause::Applied(index));
         assert!(
             index <= self.applying,
             "only what was handed out can be applied"
@@ -175,7 +175,7 @@ impl Raft {
     /// Reports that the connection to a peer went up or down. This optional hint speeds up
     /// retransmission. `up` also cancels a [`peer_stopped`](Self::peer_stopped) hint.
     pub fn link(&mut self, now: Time, peer: NodeId, up: bool) {
-        self.enter(now, Cause::Link(peer));
+        self.begin_input(now, Cause::Link(peer));
         if up {
             self.on_reconnect(peer);
         }
@@ -194,7 +194,7 @@ impl Raft {
 
     /// Fires a timer now. For tests and the playground; a server does not need it.
     pub fn fire(&mut self, now: Time, timer: Timer) {
-        self.enter(now, Cause::Timer(timer));
+        self.begin_input(now, Cause::Timer(timer));
         if self.fenced.is_some() {
             return;
         }
@@ -223,7 +223,9 @@ impl Raft {
             State::Leader(leading) => {
                 let check_quorum = self.check_quorum_due().unwrap_or(Time::NEVER);
                 // During a transfer the limit of the transfer applies.
-                let disk_stall = self.retire_due().filter(|_| leading.transfer.is_none());
+                let disk_stall = self
+                    .stalled_leader_deadline()
+                    .filter(|_| leading.transfer.is_none());
                 let disk_stall = disk_stall.unwrap_or(Time::NEVER);
                 let membership_timeout = self.membership_due();
                 leading

@@ -259,14 +259,14 @@ impl Raft {
             Index(quorum::agreed(&membership.members, matched))
         };
         // Acknowledgements from before a peer's corruption were valid at the time.
-        let allowed = quorum_of(|peer| peer.match_index.max(peer.promised));
+        let allowed = quorum_of(|peer| peer.match_index.max(peer.match_before_corruption));
         let first_own_commit = leading.noop.max(membership.index());
         if self.commit_index >= first_own_commit && self.commit_index > allowed {
             let detail = format!("commit {}, a majority has {allowed}", self.commit_index);
             return broken("a leader commits what a majority has on disk", detail);
         }
         // It must also commit every such entry of its term, because no later event would.
-        let quorum_index = quorum_of(Progress::counted);
+        let quorum_index = quorum_of(Progress::counted_match_index);
         if self.commit_index < quorum_index
             && self.log.term_at(quorum_index) == Some(self.hard_state.term)
         {

@@ -86,7 +86,7 @@ impl Raft {
             change: None,
             pilot: self.config.autopilot.map(Autopilot::new),
             removed_peers,
-            outsiders: 0,
+            last_outsider_generation: 0,
         }));
         self.trace(|_| Kind::BecameLeader { votes: voters });
         if let Some(until) = self.lease_end().filter(|end| *end > now) {
@@ -138,7 +138,7 @@ impl Raft {
         };
         let contact = |node: NodeId| match leading.peers.get(&node) {
             // The peer's last reply. A new leader or membership starts with a full timeout.
-            Some(peer) => peer.heard.unwrap_or_default().max(leading.since).0,
+            Some(peer) => peer.last_reply_at.unwrap_or_default().max(leading.since).0,
             None => self.now.0,
         };
         Time(quorum::agreed(&membership.members, contact))
@@ -158,7 +158,7 @@ impl Raft {
 
     /// When a leader with a stalled disk must give up leadership. A sole voter never does, because
     /// no other node could lead.
-    pub(crate) fn retire_due(&self) -> Option<Time> {
+    pub(crate) fn stalled_leader_deadline(&self) -> Option<Time> {
         self.disk_stalled_due().filter(|_| !self.is_only_voter())
     }
 
@@ -175,7 +175,7 @@ impl Raft {
         // Count the voters that replied in time, for the trace.
         let in_time = |node: &&NodeId| match leading.peers.get(node) {
             Some(peer) => {
-                let heard = peer.heard.unwrap_or_default().max(leading.since);
+                let heard = peer.last_reply_at.unwrap_or_default().max(leading.since);
                 self.now.since(heard) < limit
             }
             None => **node == self.id(),

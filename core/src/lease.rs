@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// A voter's promise to grant no vote for a while.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct QuietPeriod {
+pub(crate) struct NoVotePromise {
     pub until: Time,
     /// The event that caused the promise.
     pub why: Silence,
@@ -171,7 +171,8 @@ impl Raft {
         };
         let can_win = |(target, last): &(NodeId, Index)| {
             let peer = leading.peers.get(target);
-            self.commit_index <= *last && peer.is_none_or(|peer| peer.counted() <= *last)
+            self.commit_index <= *last
+                && peer.is_none_or(|peer| peer.counted_match_index() <= *last)
         };
         // `lease_end` handles a transfer that is still in progress.
         let is_in_progress = leading.transfer.is_some_and(|transfer| transfer.sent);
@@ -222,13 +223,13 @@ impl Raft {
         }
         let until = self.now + self.config.timing.election_min;
         if until > self.no_vote_period.until {
-            self.no_vote_period = QuietPeriod { until, why };
+            self.no_vote_period = NoVotePromise { until, why };
         }
     }
 
     /// The reason to reject all vote requests, while a promise not to vote is active.
     pub(crate) fn active_promise_refusal(&self) -> Option<VoteRefusal> {
-        let QuietPeriod { until, why } = self.no_vote_period;
+        let NoVotePromise { until, why } = self.no_vote_period;
         let left = until.since(self.now);
         (left > Span(0)).then_some(VoteRefusal::Silent { why, left })
     }

@@ -182,7 +182,7 @@ impl Log {
 
     /// The last index of the longest prefix that ends by `end` and fits both limits. It has at
     /// least one entry.
-    pub fn head(&self, end: Index, entries: u64, bytes: u64) -> Index {
+    pub fn prefix_end_within(&self, end: Index, entries: u64, bytes: u64) -> Index {
         let end = end.min(Index(self.base.index.0.saturating_add(entries)));
         let mut prefix_end = self.first();
         let mut total = 0;
@@ -197,7 +197,7 @@ impl Log {
     }
 
     /// The index before the longest suffix that ends at `end` and fits both limits.
-    pub fn tail(&self, end: Index, entries: u64, bytes: u64) -> Index {
+    pub fn index_before_suffix(&self, end: Index, entries: u64, bytes: u64) -> Index {
         let first = self
             .first()
             .max(Index(end.0.saturating_sub(entries).saturating_add(1)));
@@ -350,10 +350,10 @@ mod tests {
         log.trim(Index(1));
         // The arguments are the end index, the entry limit and the byte limit. An entry has 32
         // bytes.
-        assert_eq!(log.head(Index(4), 9, 999), Index(4));
-        assert_eq!(log.head(Index(4), 2, 999), Index(3));
-        assert_eq!(log.head(Index(4), 9, 2 * 32), Index(3));
-        assert_eq!(log.head(Index(4), 9, 0), Index(2));
+        assert_eq!(log.prefix_end_within(Index(4), 9, 999), Index(4));
+        assert_eq!(log.prefix_end_within(Index(4), 2, 999), Index(3));
+        assert_eq!(log.prefix_end_within(Index(4), 9, 2 * 32), Index(3));
+        assert_eq!(log.prefix_end_within(Index(4), 9, 0), Index(2));
     }
 
     #[test]
@@ -361,14 +361,14 @@ mod tests {
         let mut log = log(&[1, 1, 1, 1, 1]);
         // The arguments are the end index, the entry limit and the byte limit. An entry has 32
         // bytes.
-        assert_eq!(log.tail(Index(4), 2, 999), Index(2));
-        assert_eq!(log.tail(Index(4), 9, 3 * 32), Index(1));
-        assert_eq!(log.tail(Index(4), 9, 3 * 32 - 1), Index(2));
-        assert_eq!(log.tail(Index(4), 0, 999), Index(4));
-        assert_eq!(log.tail(Index(4), u64::MAX, 0), Index(4));
+        assert_eq!(log.index_before_suffix(Index(4), 2, 999), Index(2));
+        assert_eq!(log.index_before_suffix(Index(4), 9, 3 * 32), Index(1));
+        assert_eq!(log.index_before_suffix(Index(4), 9, 3 * 32 - 1), Index(2));
+        assert_eq!(log.index_before_suffix(Index(4), 0, 999), Index(4));
+        assert_eq!(log.index_before_suffix(Index(4), u64::MAX, 0), Index(4));
         log.trim(Index(2));
-        assert_eq!(log.tail(Index(4), 9, 999), Index(2));
-        assert_eq!(log.tail(Index(2), 9, 999), Index(2));
+        assert_eq!(log.index_before_suffix(Index(4), 9, 999), Index(2));
+        assert_eq!(log.index_before_suffix(Index(2), 9, 999), Index(2));
     }
 
     /// Truncating every membership entry in the log restores the membership from before the

@@ -30,7 +30,7 @@ impl Raft {
         let observed = peers.map(|(id, peer)| PeerObservation {
             node: *id,
             matched: peer.match_index,
-            heard: peer.heard,
+            heard: peer.last_reply_at,
             suspect: peer.is_suspect(),
         });
         let observation = Observation {

@@ -35,10 +35,10 @@ pub(crate) struct Progress {
     /// The round of the reply that last advanced `matchIndex`.
     pub matched_in: Round,
     /// The peer has rejected an entry that it had acknowledged, so it has lost data.
-    pub broke_promise: bool,
+    pub lost_acked_entries: bool,
     /// The highest `matchIndex` before the peer reported corruption. Entries committed with its
     /// help stay safe, because it does not vote until it has recovered them.
-    pub promised: Index,
+    pub match_before_corruption: Index,
     /// The peer reports a corrupt log that is not restored yet.
     pub suspect: bool,
     /// Unacknowledged requests, oldest first.
@@ -66,7 +66,7 @@ pub(crate) struct Progress {
     /// The last index that the peer reported in memory, and the round in which that changed.
     pub reported: (Round, Index),
     /// When the peer last replied in this session.
-    pub heard: Option<Time>,
+    pub last_reply_at: Option<Time>,
     /// The snapshot being sent, while `pace` is `Snapshot`.
     pub snapshot: Option<OutgoingSnapshot>,
     /// Compaction stops at this index, so that the peer can continue from the log after its
@@ -94,8 +94,8 @@ impl Progress {
             next_index: next,
             match_index: Index(0),
             matched_in: Round(0),
-            broke_promise: false,
-            promised: Index(0),
+            lost_acked_entries: false,
+            match_before_corruption: Index(0),
             suspect: false,
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
@@ -108,7 +108,7 @@ impl Progress {
             sent_commit: Index(0),
             offer_round: Round(0),
             reported: (Round(0), Index(0)),
-            heard: None,
+            last_reply_at: None,
             snapshot: None,
             retain_after: None,
         }
@@ -117,13 +117,13 @@ impl Progress {
     /// Whether the peer must not be relied on: its log is corrupt, or it has lost entries that it
     /// acknowledged.
     pub fn is_suspect(&self) -> bool {
-        self.suspect || self.broke_promise
+        self.suspect || self.lost_acked_entries
     }
 
     /// The `matchIndex` that counts toward commits. It is 0 for a peer that has lost acknowledged
     /// entries.
-    pub fn counted(&self) -> Index {
-        if self.broke_promise {
+    pub fn counted_match_index(&self) -> Index {
+        if self.lost_acked_entries {
             Index(0)
         } else {
             self.match_index

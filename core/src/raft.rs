@@ -8,7 +8,7 @@ use crate::durability::Durability;
 use crate::failover::Failover;
 use crate::io::{Fence, Outcome, Output, Refusal, Suspicion};
 use crate::learner_campaign::BlocksElection;
-use crate::lease::QuietPeriod;
+use crate::lease::NoVotePromise;
 use crate::log::Log;
 use crate::membership::{Members, Membership};
 use crate::message::{AgeToken, AppendResult, Body, Message};
@@ -23,7 +23,7 @@ use crate::state::{AckState, Deadline, State, Tracer};
 use crate::steady::Steady;
 use crate::time::Time;
 use crate::trace::{Cause, Event, FollowerReason, IgnoreReason, Kind, Role};
-use crate::transfer::Handover;
+use crate::transfer::AwaitedSuccessor;
 use crate::types::{HardState, Index, Match, NodeId, Term, Ticket};
 use std::collections::VecDeque;
 use std::hash::Hash;
@@ -62,19 +62,19 @@ pub struct Raft {
     /// Set on a learner that must campaign, because its newer log blocks every candidate.
     pub(crate) blocks_election: BlocksElection,
     /// With lease reads, this node grants no vote until this period ends.
-    pub(crate) no_vote_period: QuietPeriod,
+    pub(crate) no_vote_period: NoVotePromise,
     /// The replies that this follower still has to send.
     pub(crate) ack: AckState,
     pub(crate) reads: FollowerReads,
     pub(crate) quorum_reads: QuorumReads,
     pub(crate) staleness: Staleness,
     /// After stepping down for a leadership transfer, the wait for the new leader.
-    pub(crate) handover: Option<Handover>,
+    pub(crate) awaited_successor: Option<AwaitedSuccessor>,
     pub(crate) snapshots: Snapshots,
     /// Set while a corrupt log is being recovered.
     pub(crate) suspect: Option<Suspicion>,
     /// The log is restored, and the host has not been notified yet.
-    pub(crate) trust_restored: bool,
+    pub(crate) recovery_finished: bool,
     /// Why the node has halted, if it has.
     pub(crate) fenced: Option<Fence>,
     /// Completed requests, to be reported at the next drain.
@@ -101,7 +101,7 @@ pub struct Raft {
 impl Raft {
     /// Handles a message from a peer. Duplicate, stale and misaddressed messages are harmless.
     pub fn receive(&mut self, now: Time, message: Message) {
-        self.enter_replication(now, Cause::Message { from: message.from });
+        self.begin_replication_input(now, Cause::Message { from: message.from });
 
         // Only replication messages of the current term can stay on the fast path.
         let is_replication = matches!(message.body, Body::Append { .. } | Body::AppendReply { .. });
@@ -262,13 +262,13 @@ impl Raft {
     }
 
     /// Records the time and cause of an input, and requires a full drain after it.
-    pub(crate) fn enter(&mut self, now: Time, cause: Cause) {
-        self.enter_replication(now, cause);
+    pub(crate) fn begin_input(&mut self, now: Time, cause: Cause) {
+        self.begin_replication_input(now, cause);
         self.leave_steady_state();
     }
 
     /// Like `begin_input`, for replication inputs, which can stay on the fast path (see `steady`).
-    pub(crate) fn enter_replication(&mut self, now: Time, cause: Cause) {
+    pub(crate) fn begin_replication_input(&mut self, now: Time, cause: Cause) {
         assert!(
             self.dirty || self.outputs.is_empty(),
             "drain every output before the next input"

@@ -62,7 +62,7 @@ impl Raft {
         ticket: Ticket,
         target: Members,
     ) -> Result<(), Refusal> {
-        self.enter(now, Cause::Client(ticket));
+        self.begin_input(now, Cause::Client(ticket));
         let target = target.checked().map_err(Refusal::BadMembers);
         match self.may_change_members() {
             // Report an invalid target rather than a temporary error, since a retry cannot help.
@@ -77,7 +77,7 @@ impl Raft {
     /// Cancels a membership change that is waiting for `node` to catch up. It has no effect once
     /// the new voters are in the log. `by` identifies the caller in the trace.
     pub fn call_off(&mut self, now: Time, by: Ticket, node: NodeId) {
-        self.enter(now, Cause::Client(by));
+        self.begin_input(now, Cause::Client(by));
         if let State::Leader(leading) = &self.state
             && let Some(change) = &leading.change
             && let Stage::CatchingUp(rounds) = &change.stage

@@ -79,10 +79,13 @@ impl Raft {
             return;
         }
         // Give the non-member a replication session (a lane) that no earlier session has used.
-        let Some(generation) = leading.outsiders.checked_add(GENERATIONS_PER_SESSION) else {
+        let Some(generation) = leading
+            .last_outsider_generation
+            .checked_add(GENERATIONS_PER_SESSION)
+        else {
             return;
         };
-        leading.outsiders = generation;
+        leading.last_outsider_generation = generation;
         let lane = Lane {
             term,
             membership: removed,
@@ -115,7 +118,7 @@ impl Raft {
             };
             // Each reply extends the timeout, because catching up can take a long time.
             let previous_deadline = removed_peer.until.unwrap_or(now + timeout);
-            let until = peer.heard.map_or(previous_deadline, |heard| {
+            let until = peer.last_reply_at.map_or(previous_deadline, |heard| {
                 previous_deadline.max(heard + timeout)
             });
             removed_peer.until = Some(until);

@@ -146,7 +146,7 @@ impl Raft {
                 .push(|| message(to, heartbeat(peer, header, prev)));
         }
         if has_new_snapshots {
-            self.request_streams();
+            self.request_snapshot_transfers();
         }
     }
 
@@ -174,7 +174,7 @@ impl Raft {
         // A peer with a corrupt log replies `Regaining` or `Lacking` instead of `Accepted` or
         // `Refused`, so an ordinary result means that it has recovered.
         if peer.suspect && matches!(result, Accepted { .. } | Refused { .. }) {
-            self.note_trusted(from);
+            self.note_peer_recovered(from);
         }
         match result {
             AppendResult::Accepted { durable, received } => {
@@ -187,9 +187,11 @@ impl Raft {
             }
             AppendResult::Outdated => {}
             AppendResult::Regaining { durable, received } => {
-                self.on_regaining(from, round, durable, received);
+                self.on_accepted_by_recovering_peer(from, round, durable, received);
             }
-            AppendResult::Lacking { probe, hint } => self.on_lacking(from, probe, hint),
+            AppendResult::Lacking { probe, hint } => {
+                self.on_rejected_by_recovering_peer(from, probe, hint)
+            }
         }
         self.confirm_reads();
     }
@@ -206,7 +208,7 @@ impl Raft {
                 // A correct node never echoes a round that was not sent.
                 Some(_) if round > leading.round => IgnoreReason::Malformed,
                 Some(peer) => {
-                    peer.heard = Some(now);
+                    peer.last_reply_at = Some(now);
                     if round > peer.echoed {
                         peer.echoed = round;
                         self.extend_lease(from, round);
@@ -306,7 +308,7 @@ impl Raft {
         let peer = self.peer(from);
         let broken = probe.index <= peer.match_index && round > peer.matched_in;
         if broken {
-            peer.broke_promise = true;
+            peer.lost_acked_entries = true;
             self.ignore(from, IgnoreReason::BrokenPromise);
         }
         broken

@@ -140,7 +140,7 @@ impl Raft {
     /// If `meta` did not come from [`Raft::snapshot_meta`].
     pub fn snapshotted(&mut self, now: Time, meta: SnapshotMeta) {
         let last = meta.last;
-        self.enter(now, Cause::Snapshot(last));
+        self.begin_input(now, Cause::Snapshot(last));
         if self.fenced.is_some() {
             return;
         }
@@ -171,7 +171,7 @@ impl Raft {
         // Entries that were applied while the snapshot was being written count toward the next one.
         self.snapshots.bytes = self.log.size(last.index.next(), self.last_applied);
         self.trace(|_| Kind::SnapshotTaken { last, bytes });
-        self.renew_offers();
+        self.update_unstarted_snapshot_transfers();
         self.trim_log();
     }
 
@@ -184,7 +184,7 @@ impl Raft {
     pub fn set_snapshot_bytes(&mut self, now: Time, bytes: u64) {
         assert!(bytes > 0, "snapshot_bytes must be above zero");
         let last = self.snapshots.last();
-        self.enter(now, Cause::Snapshot(last));
+        self.begin_input(now, Cause::Snapshot(last));
         let old_limit = std::mem::replace(&mut self.config.limits.snapshot_bytes, bytes);
 
         // The threshold was set to the byte count at the time plus the limit. Swap in the new limit.
@@ -244,16 +244,16 @@ impl Raft {
     fn trim_log(&mut self) {
         let limits = self.config.limits;
         let end = self.snapshots.last().index;
-        let tail = self
-            .log
-            .tail(end, limits.retained_entries, limits.snapshot_bytes);
-        self.snapshots.trimming = Some(self.kept_for_peers(tail));
-        self.trim_step();
+        let tail =
+            self.log
+                .index_before_suffix(end, limits.retained_entries, limits.snapshot_bytes);
+        self.snapshots.trimming = Some(self.compaction_limit_for_peers(tail));
+        self.continue_compaction();
     }
 
     /// Compacts the next bounded part of the log. It runs once per completed write, so compaction
     /// never outruns the disk.
-    pub(crate) fn trim_step(&mut self) {
+    pub(crate) fn continue_compaction(&mut self) {
         if self.trim_evicted() {
             return;
         }
@@ -263,7 +263,7 @@ impl Raft {
             return;
         };
         self.leave_steady_state();
-        let to = self.log.head(end, TRIM_ENTRIES, TRIM_BYTES);
+        let to = self.log.prefix_end_within(end, TRIM_ENTRIES, TRIM_BYTES);
         self.snapshots.trimming = trimming.filter(|_| to < end);
         let removed = self.log.trim(to);
         self.durability.trim(to);

@@ -67,7 +67,7 @@ impl Raft {
     /// A duplicate of the snapshot that is being installed gets no `Discard`. If you store each
     /// arrival separately, delete the remaining copies with that `meta` at [`Output::Install`].
     pub fn staged(&mut self, now: Time, lane: Lane, meta: SnapshotMeta) {
-        self.enter(now, Cause::Snapshot(meta.last));
+        self.begin_input(now, Cause::Snapshot(meta.last));
         if self.fenced.is_some() {
             return;
         }

@@ -53,7 +53,7 @@ impl Raft {
 
     /// Switches transfers that have not started yet to the latest snapshot, because the host may
     /// delete the older one.
-    pub(crate) fn renew_offers(&mut self) {
+    pub(crate) fn update_unstarted_snapshot_transfers(&mut self) {
         let State::Leader(leading) = &self.state else {
             return;
         };
@@ -67,7 +67,7 @@ impl Raft {
     }
 
     /// Asks the host to send the data of each snapshot that has just been announced to a peer.
-    pub(crate) fn request_streams(&mut self) {
+    pub(crate) fn request_snapshot_transfers(&mut self) {
         let State::Leader(leading) = &mut self.state else {
             return;
         };
@@ -90,7 +90,7 @@ impl Raft {
     /// Reports the end of a snapshot transfer. Call it once for each `Stream` output, with that
     /// output's `to` and `lane`.
     pub fn streamed(&mut self, now: Time, to: NodeId, lane: Lane, outcome: Streamed) {
-        self.enter(now, Cause::Link(to));
+        self.begin_input(now, Cause::Link(to));
         let State::Leader(leading) = &mut self.state else {
             return;
         };
@@ -161,7 +161,7 @@ impl Raft {
     ///
     /// Entries are retained for a live peer that is catching up from a snapshot. They must fit in
     /// `Limits::snapshot_bytes`, or be smaller than a [`LARGE_SNAPSHOT`] that would replace them.
-    pub(crate) fn kept_for_peers(&mut self, to: Index) -> (Index, Option<NodeId>) {
+    pub(crate) fn compaction_limit_for_peers(&mut self, to: Index) -> (Index, Option<NodeId>) {
         let now = self.now;
         let timeout = self.config.timing.election_max;
         let snapshot_bytes = self.snapshots.latest.as_ref().map_or(0, |meta| meta.bytes);
@@ -181,7 +181,9 @@ impl Raft {
             let Some(keep) = peer.retain_after.map(|keep| keep.max(peer.match_index)) else {
                 continue;
             };
-            let alive = peer.heard.is_some_and(|heard| now.since(heard) < timeout);
+            let alive = peer
+                .last_reply_at
+                .is_some_and(|heard| now.since(heard) < timeout);
             let is_compacted = keep < log.base().index;
             if !alive
                 || is_compacted

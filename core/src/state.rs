@@ -70,7 +70,7 @@ pub(crate) struct LeaderState {
     /// Removed peers that have not learned of their removal yet.
     pub removed_peers: BTreeMap<NodeId, RemovedPeer>,
     /// Numbers the sessions with nodes outside the membership that asked for votes.
-    pub outsiders: u64,
+    pub last_outsider_generation: u64,
 }
 
 /// A deadline and when it was set.

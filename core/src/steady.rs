@@ -52,7 +52,7 @@ impl Raft {
             && self.reported_members == (membership.index(), true)
             && self.fenced.is_none()
             && self.suspect.is_none()
-            && self.handover.is_none()
+            && self.awaited_successor.is_none()
             && self.snapshots.staged.is_none()
             && self.applying >= self.snapshots.last().index
             && self.reads.queued.is_empty()

@@ -76,7 +76,7 @@ impl Raft {
     }
 
     /// Ends the recovery from log corruption once the lost entries are durable again.
-    pub(crate) fn restore_trust(&mut self) {
+    pub(crate) fn finish_corruption_recovery(&mut self) {
         let Some(suspicion) = self.suspect else {
             return;
         };
@@ -85,7 +85,7 @@ impl Raft {
         };
         let durable = self.durability.index;
         self.suspect = None;
-        self.trust_restored = true;
+        self.recovery_finished = true;
         // Tell the leader now, since there may be no other reason to reply.
         self.ack.reply_due |= self.leader_match.leader_term == self.hard_state.term;
         self.trace(|_| Kind::Trusted { reason, durable });
@@ -116,7 +116,7 @@ impl Raft {
     }
 
     /// Traces that this node skipped an election because its log is corrupt.
-    pub(crate) fn trace_forgone_election(&mut self) {
+    pub(crate) fn trace_skipped_election(&mut self) {
         if let Some(suspicion) = self.suspect {
             self.trace(|_| Kind::ElectionForgone { suspicion });
         }
@@ -133,7 +133,7 @@ impl Raft {
 
     /// Handles a successful AppendEntries result from a peer with a corrupt log. The first such
     /// result starts a new replication session, because the old `matchIndex` may be too high.
-    pub(crate) fn on_regaining(
+    pub(crate) fn on_accepted_by_recovering_peer(
         &mut self,
         from: NodeId,
         round: Round,
@@ -149,7 +149,12 @@ impl Raft {
 
     /// Handles a rejection from a suspect peer. If it had acknowledged that entry in this session,
     /// more of its log has been corrupted since.
-    pub(crate) fn on_lacking(&mut self, from: NodeId, probe: LogId, hint: LogId) {
+    pub(crate) fn on_rejected_by_recovering_peer(
+        &mut self,
+        from: NodeId,
+        probe: LogId,
+        hint: LogId,
+    ) {
         let peer = self.peer(from);
         if peer.suspect && probe.index > peer.match_index {
             self.on_refused(from, probe, hint);
@@ -167,12 +172,12 @@ impl Raft {
         lane.generation += 1;
 
         // Remember the most that the peer ever acknowledged, since earlier commits relied on it.
-        let promised = peer.promised.max(peer.match_index);
+        let promised = peer.match_before_corruption.max(peer.match_index);
         *peer = Progress {
-            promised,
+            match_before_corruption: promised,
             suspect: true,
             echoed: peer.echoed,
-            heard: peer.heard,
+            last_reply_at: peer.last_reply_at,
             ..Progress::new(lane, next)
         };
         // It may also have lost the commit index that it was sent.
@@ -188,7 +193,7 @@ impl Raft {
     }
 
     /// Records that a peer has recovered.
-    pub(crate) fn note_trusted(&mut self, node: NodeId) {
+    pub(crate) fn note_peer_recovered(&mut self, node: NodeId) {
         if std::mem::take(&mut self.peer(node).suspect) {
             self.trace(|_| Kind::PeerTrusted { peer: node });
         }

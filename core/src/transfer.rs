@@ -38,7 +38,7 @@ pub(crate) struct Transfer {
 /// A transfer for which this node has stepped down. Its ticket is settled once the new leader is
 /// known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Handover {
+pub(crate) struct AwaitedSuccessor {
     pub ticket: Ticket,
     pub to: NodeId,
     pub due: Time,
@@ -58,7 +58,7 @@ impl Raft {
         ticket: Ticket,
         to: Option<NodeId>,
     ) -> Result<(), Refusal> {
-        self.enter(now, Cause::Client(ticket));
+        self.begin_input(now, Cause::Client(ticket));
         if self.fenced.is_some() {
             return Err(Refusal::Fenced);
         }
@@ -103,7 +103,7 @@ impl Raft {
         let is_recent = |heard: Option<Time>| heard.is_some_and(|heard| now.since(heard) < limit);
         let live = leading.peers.iter().filter(|(id, peer)| {
             members.voters.binary_search(id).is_ok()
-                && is_recent(peer.heard)
+                && is_recent(peer.last_reply_at)
                 && !self.is_peer_suspect(**id)
         });
         live.max_by_key(|(id, peer)| (peer.match_index, Reverse(**id)))
@@ -234,7 +234,7 @@ impl Raft {
         if !transfer.sent {
             return self.end_transfer(transfer, Abort::LeadershipLost);
         }
-        self.handover = transfer.ticket.map(|ticket| Handover {
+        self.awaited_successor = transfer.ticket.map(|ticket| AwaitedSuccessor {
             ticket,
             to,
             due: limit.due,
@@ -242,8 +242,8 @@ impl Raft {
     }
 
     /// Settles a transfer once the new leader is known, or the time limit has passed.
-    pub(crate) fn finish_handover(&mut self) {
-        let Some(handover) = self.handover else {
+    pub(crate) fn finish_awaiting_successor(&mut self) {
+        let Some(handover) = self.awaited_successor else {
             return;
         };
         let outcome = match self.leader {
@@ -251,14 +251,14 @@ impl Raft {
             None if self.now < handover.due && self.fenced.is_none() => return,
             _ => Outcome::Aborted(Abort::LeadershipLost),
         };
-        self.handover = None;
+        self.awaited_successor = None;
         self.settled.push_back((handover.ticket, outcome));
     }
 
     /// When a running transfer, or the wait for the new leader, is aborted.
     pub(crate) fn transfer_due(&self) -> Time {
         let running = self.transferring().map(|transfer| transfer.limit.due);
-        let handover = self.handover.map(|handover| handover.due);
+        let handover = self.awaited_successor.map(|handover| handover.due);
         running.or(handover).unwrap_or(Time::NEVER)
     }
 
@@ -289,8 +289,10 @@ impl Raft {
 
     /// Gives up leadership if the disk has stalled. The followers could keep committing, but this
     /// node could not respond to clients, and its memory would grow.
-    pub(crate) fn retire_if_stalled(&mut self) {
-        let stalled = self.retire_due().is_some_and(|due| self.now >= due);
+    pub(crate) fn resign_if_disk_stalled(&mut self) {
+        let stalled = self
+            .stalled_leader_deadline()
+            .is_some_and(|due| self.now >= due);
         // A transfer that took too long may just have ended its leadership.
         let leads = matches!(self.state, State::Leader(_));
         if !stalled || !leads || self.transferring().is_some() {
@@ -303,7 +305,10 @@ impl Raft {
     }
 
     fn step_down_stalled(&mut self) {
-        if self.retire_due().is_some_and(|due| self.now >= due) {
+        if self
+            .stalled_leader_deadline()
+            .is_some_and(|due| self.now >= due)
+        {
             let waited = self.now.since(self.durability.oldest().unwrap_or(self.now));
             let term = self.hard_state.term;
             self.become_follower(term, None, FollowerReason::DiskStalled { waited });

@@ -322,14 +322,14 @@ impl<'a> View<'a> {
             in_flight: progress.in_flight.len() + usize::from(progress.probe_in_flight),
             full: !progress.may_send(limits.window_messages, limits.window_bytes),
             echoed: progress.echoed,
-            heard: progress.heard,
+            heard: progress.last_reply_at,
             leaving: leading.removed_peers.contains_key(id),
             snapshot: progress
                 .snapshot
                 .as_ref()
                 .map(|snapshot| snapshot.meta.last),
             suspect: progress.is_suspect(),
-            promised: progress.promised,
+            promised: progress.match_before_corruption,
         };
         leading.peers.iter().map(peer).collect()
     }
@@ -339,7 +339,10 @@ impl<'a> View<'a> {
         let State::Leader(leading) = &self.0.state else {
             return Vec::new();
         };
-        let peers = leading.peers.iter().filter(|(_, peer)| peer.broke_promise);
+        let peers = leading
+            .peers
+            .iter()
+            .filter(|(_, peer)| peer.lost_acked_entries);
         peers.map(|(id, _)| *id).collect()
     }
     /// A leader's running transfer (thesis 3.10).

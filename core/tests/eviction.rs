@@ -27,12 +27,15 @@ fn evicted_entries_stay_on_disk_until_a_snapshot_covers_them() {
     commit_and_evict(&mut cluster);
     commit_and_evict(&mut cluster);
     assert_eq!(
-        (cluster.terms(S1).len(), cluster.node(S1).disk.entries.len()),
+        (
+            cluster.log_terms(S1).len(),
+            cluster.node(S1).disk.entries.len()
+        ),
         (2, 22)
     );
     cluster.restart(S2);
     cluster.run_heartbeats(S1);
-    assert_eq!(cluster.commands(S2).len(), 20);
+    assert_eq!(cluster.applied_commands(S2).len(), 20);
     cluster.snapshot(S1);
     assert_eq!(cluster.node(S1).disk.entries.len(), 2);
 }
@@ -44,7 +47,7 @@ fn a_leader_keeps_the_entries_that_a_peer_lacks() {
     commit_and_evict(&mut cluster);
     cluster.blocked_links.clear();
     cluster.run_heartbeats(S1);
-    assert_eq!(cluster.commands(S3).len(), 10);
+    assert_eq!(cluster.applied_commands(S3).len(), 10);
     assert!(!cluster.view(S1).needs_snapshot() && cluster.node(S3).installed.is_empty());
 }
 
@@ -67,6 +70,6 @@ fn new_leader_snapshots_for_a_peer_behind_evicted_entries() {
         assert!(!cluster.view(S2).needs_snapshot());
         cluster.run_heartbeats(S2);
         cluster.commit_all(S2, &["y"]);
-        assert_eq!(cluster.commands(S3).len(), 21);
+        assert_eq!(cluster.applied_commands(S3).len(), 21);
     }
 }

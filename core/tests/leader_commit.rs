@@ -42,9 +42,9 @@ fn follower_applies_only_durable_entries() {
     cluster.slow_disks.insert(S3);
     resend_to_s3(&mut cluster);
     assert_eq!(cluster.view(S3).commit(), Index(3));
-    assert!(cluster.commands(S3).is_empty());
+    assert!(cluster.applied_commands(S3).is_empty());
     cluster.complete_writes(S3);
-    assert_eq!(cluster.commands(S3), ["x"]);
+    assert_eq!(cluster.applied_commands(S3), ["x"]);
 }
 
 /// The deposed S1 has its own entry at index 3, which the new leader's `leaderCommit` covers.
@@ -74,7 +74,7 @@ fn follower_does_not_commit_a_conflicting_entry() {
     cluster.deliver_if(|message| message.to == NodeId(S1));
     assert_eq!(cluster.view(S1).commit(), Index(2));
     cluster.run_heartbeats(S2);
-    assert_eq!(cluster.commands(S1), ["kept"]);
+    assert_eq!(cluster.applied_commands(S1), ["kept"]);
 }
 
 /// Heartbeats tell S3 that its removal is committed before it has received that entry.
@@ -99,6 +99,6 @@ fn removed_peer_is_kept_until_it_has_the_entry() {
     assert!(cluster.view(S1).sends_removal_notices());
 
     cluster.run_for(Span::millis(300));
-    assert_eq!(cluster.node(S3).removed, 1);
+    assert_eq!(cluster.node(S3).removal_reports, 1);
     assert!(!cluster.view(S1).sends_removal_notices());
 }

@@ -45,7 +45,12 @@ fn cluster_with_learners() -> Cluster {
             .iter()
             .any(|(ticket, _)| *ticket == 900)
     );
-    cluster.nodes.get_mut(&1).expect("present").settled.clear();
+    cluster
+        .nodes
+        .get_mut(&1)
+        .expect("present")
+        .completed
+        .clear();
     cluster
 }
 

@@ -156,7 +156,7 @@ fn schedules_cover_all_events() {
         for node in world.cluster.nodes.values() {
             let kinds = node.events.iter().map(|event| format!("{:?}", event.kind));
             let outcomes = node
-                .settled
+                .completed
                 .iter()
                 .map(|(_, outcome)| format!("Settled{outcome:?}"));
             for text in kinds.chain(outcomes) {

@@ -11,14 +11,14 @@ fn committed_but_unsynced_on_s3(pre_vote: bool) -> Cluster {
     cluster.elect(S1);
     cluster.heartbeat(S1);
     cluster.deliver_all();
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.propose(S1, Ticket(7), "x").expect("accepted");
     cluster.complete_write(S1);
     cluster.deliver_if(|message| matches!(message.body, Body::Append { .. }));
     cluster.complete_write(S2);
     cluster.deliver_if(|message| message.to == NodeId(1));
     assert!(matches!(
-        cluster.node(S1).settled[..],
+        cluster.node(S1).completed[..],
         [(Ticket(7), Outcome::Committed(_))]
     ));
     cluster.messages.clear();
@@ -207,7 +207,7 @@ fn d8_stalled_leader_without_a_successor_steps_down() {
     cluster.elect(S1);
     cluster.heartbeat(S1);
     cluster.deliver_all();
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.propose(S1, Ticket(1), "a").expect("accepted");
     cluster.partition(&[S1], &[S2, S3]);
     let end = cluster.now + Span::millis(3_000);
@@ -216,7 +216,7 @@ fn d8_stalled_leader_without_a_successor_steps_down() {
         cluster.complete_writes(S2);
         cluster.complete_writes(S3);
     }
-    assert_eq!(cluster.node(S1).settled, [(Ticket(1), Outcome::Unknown)]);
+    assert_eq!(cluster.node(S1).completed, [(Ticket(1), Outcome::Unknown)]);
     assert!(cluster.has_event(S1, |kind| matches!(
         kind,
         Kind::BecameFollower {

@@ -12,13 +12,13 @@ fn p7_follower_catches_up_from_a_snapshot() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
     cluster.run_heartbeats(S1);
     assert_eq!(cluster.node(S3).installed, std::slice::from_ref(&snapshot));
-    assert_eq!(cluster.commands(S3), ["a", "b", "c", "d"]);
+    assert_eq!(cluster.applied_commands(S3), ["a", "b", "c", "d"]);
     assert_eq!(cluster.view(S3).last(), snapshot.last);
     assert_eq!(cluster.view(S3).base(), snapshot.last);
     assert_eq!(cluster.view(S3).membership(), Some(&snapshot.membership));
     assert_eq!(cluster.peer(S1, S3).pace, Pace::Replicate);
     cluster.commit_all(S1, &["e"]);
-    assert_eq!(cluster.commands(S3), ["a", "b", "c", "d", "e"]);
+    assert_eq!(cluster.applied_commands(S3), ["a", "b", "c", "d", "e"]);
     assert_eq!(
         cluster.count_events(S1, |kind| matches!(kind, Kind::SnapshotSent { .. })),
         1
@@ -53,7 +53,7 @@ fn p7_follower_catches_up_from_a_snapshot() {
 #[test]
 fn s8_matching_reply_ends_the_snapshot_transfer() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
-    cluster.fast_streams = false;
+    cluster.auto_deliver_snapshots = false;
     cluster.run_heartbeats(S1);
     let peer = |cluster: &Cluster| cluster.peer(S1, S3);
     assert_eq!(
@@ -70,7 +70,7 @@ fn s8_matching_reply_ends_the_snapshot_transfer() {
         },
         token: AgeToken::default(),
     };
-    cluster.inject(S3, S1, Term(1), reply(lane(1), Index(5)));
+    cluster.inject(S3, S1, Term(1), reply(first_session(1), Index(5)));
     assert_eq!(
         peer(&cluster).pace,
         Pace::Snapshot,
@@ -82,14 +82,17 @@ fn s8_matching_reply_ends_the_snapshot_transfer() {
         Pace::Snapshot,
         "a reply from another session is ignored"
     );
-    cluster.inject(S3, S1, Term(1), reply(lane(1), Index(6)));
+    cluster.inject(S3, S1, Term(1), reply(first_session(1), Index(6)));
     assert_eq!(
         (peer(&cluster).pace, peer(&cluster).snapshot),
         (Pace::Replicate, None)
     );
     // A late failure report has no effect.
     let to = NodeId(3);
-    cluster.feed(S1, [Input::Streamed(to, lane(1), Streamed::Failed)]);
+    cluster.feed(
+        S1,
+        [Input::Streamed(to, first_session(1), Streamed::Failed)],
+    );
     assert_eq!(peer(&cluster).pace, Pace::Replicate);
 }
 
@@ -98,10 +101,10 @@ fn s8_matching_reply_ends_the_snapshot_transfer() {
 #[test]
 fn s8_failed_transfer_is_retried() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
-    cluster.fast_streams = false;
+    cluster.auto_deliver_snapshots = false;
     cluster.run_heartbeats(S1);
     assert_eq!(
-        cluster.streams.len(),
+        cluster.snapshot_transfers.len(),
         1,
         "one transfer despite several heartbeats"
     );
@@ -126,9 +129,13 @@ fn s8_failed_transfer_is_retried() {
     };
     assert!(cluster.has_event(S1, failed));
     cluster.deliver_all();
-    assert_eq!(cluster.streams.len(), 0, "the retry waits for a heartbeat");
+    assert_eq!(
+        cluster.snapshot_transfers.len(),
+        0,
+        "the retry waits for a heartbeat"
+    );
     cluster.run_heartbeats(S1);
-    assert_eq!(cluster.streams.len(), 1);
+    assert_eq!(cluster.snapshot_transfers.len(), 1);
     cluster.deliver_snapshot();
     cluster.deliver_all();
     assert_eq!(cluster.node(S3).installed, [snapshot]);
@@ -140,7 +147,7 @@ fn s8_failed_transfer_is_retried() {
 fn s8_unconfirmed_snapshot_is_resent() {
     let (mut cluster, snapshot) = installing_on_s3();
     cluster.restart(S3);
-    cluster.fast_disk = true;
+    cluster.auto_persist = true;
     cluster.run_for(Span::millis(1_000));
     let unanswered = |kind: &Kind| {
         matches!(
@@ -152,7 +159,7 @@ fn s8_unconfirmed_snapshot_is_resent() {
         )
     };
     assert!(cluster.has_event(S1, unanswered));
-    assert_eq!(cluster.streams.len(), 1);
+    assert_eq!(cluster.snapshot_transfers.len(), 1);
     cluster.deliver_snapshot();
     cluster.deliver_all();
     assert_eq!(cluster.node(S3).installed, [snapshot]);
@@ -182,13 +189,13 @@ fn offer_does_not_wait_for_a_heartbeat() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
     cluster.feed(S1, [Input::Link(NodeId(3), LINK_DOWN)]);
     cluster.deliver_if(|message| message.to == NodeId(3));
-    cluster.fast_streams = false;
+    cluster.auto_deliver_snapshots = false;
     cluster.deliver_if(|message| message.from == NodeId(3));
     assert_eq!(cluster.peer(S1, S3).pace, Pace::Snapshot);
     let offered =
         |body: &Body| matches!(body, Body::SnapshotOffer { meta, .. } if **meta == snapshot);
     assert!(cluster.is_in_flight(S1, S3, offered));
-    assert_eq!(cluster.streams.len(), 1);
+    assert_eq!(cluster.snapshot_transfers.len(), 1);
 }
 
 /// An unreachable peer is never sent a snapshot, because only a rejected probe triggers one
@@ -206,7 +213,7 @@ fn s8_unreachable_peer_gets_no_snapshot() {
     }
     assert_eq!(cluster.leaders(), [S1]);
     assert!(!cluster.has_event(S1, |kind| matches!(kind, Kind::SnapshotSent { .. })));
-    assert_eq!(cluster.streams.len(), 0);
+    assert_eq!(cluster.snapshot_transfers.len(), 0);
 }
 
 /// A leader whose log is fully compacted has no entries to send, so it probes with an empty request
@@ -232,7 +239,7 @@ fn s10_retained_entries_avoid_a_snapshot() {
         cluster.snapshot(S1);
         cluster.blocked_links.clear();
         cluster.run_heartbeats(S1);
-        assert_eq!(cluster.commands(S3), ["a", "b", "c", "d"]);
+        assert_eq!(cluster.applied_commands(S3), ["a", "b", "c", "d"]);
         assert_eq!(cluster.node(S3).installed.len(), usize::from(retained == 2));
     }
 }
@@ -242,7 +249,7 @@ fn s10_retained_entries_avoid_a_snapshot() {
 #[test]
 fn s10_log_is_retained_during_a_transfer() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
-    cluster.fast_streams = false;
+    cluster.auto_deliver_snapshots = false;
     cluster.run_heartbeats(S1);
     for text in ["e", "f", "g"] {
         cluster.commit_all(S1, &[text]);
@@ -258,7 +265,10 @@ fn s10_log_is_retained_during_a_transfer() {
     cluster.deliver_all();
     assert_eq!(cluster.node(S3).installed, std::slice::from_ref(&snapshot));
     cluster.run_heartbeats(S1);
-    assert_eq!(cluster.commands(S3), ["a", "b", "c", "d", "e", "f", "g"]);
+    assert_eq!(
+        cluster.applied_commands(S3),
+        ["a", "b", "c", "d", "e", "f", "g"]
+    );
     cluster.commit_all(S1, &["h"]);
     let last = cluster.snapshot(S1);
     assert_eq!(
@@ -285,7 +295,7 @@ fn sending_snapshot() -> Cluster {
     cluster.snapshot(S1);
     cluster.messages.clear();
     cluster.blocked_links.clear();
-    cluster.fast_streams = false;
+    cluster.auto_deliver_snapshots = false;
     cluster.run_heartbeats(S1);
     cluster
 }
@@ -295,7 +305,7 @@ fn sending_snapshot() -> Cluster {
 #[test]
 fn s10_log_retention_is_bounded() {
     let (mut cluster, _) = s3_behind_a_snapshot();
-    cluster.fast_streams = false;
+    cluster.auto_deliver_snapshots = false;
     cluster.run_heartbeats(S1);
     cluster.partition(&[S3], &[S1, S2]);
     cluster.run_for(Span::millis(400));
@@ -403,8 +413,8 @@ fn the_newest_snapshot_is_sent() {
     };
     let inputs = [Input::Receive(refusal), Input::Snapshotted(meta.clone())];
     cluster.feed(S1, inputs);
-    assert_eq!(cluster.streams.len(), 1);
-    assert_eq!(cluster.streams[0].meta, meta);
+    assert_eq!(cluster.snapshot_transfers.len(), 1);
+    assert_eq!(cluster.snapshot_transfers[0].meta, meta);
     let offered = |body: &Body| matches!(body, Body::SnapshotOffer { meta: offered, .. } if **offered == meta);
     assert!(cluster.is_in_flight(S1, S3, offered));
 }
@@ -452,9 +462,9 @@ fn compaction_stops_at_the_snapshot_in_transfer() {
     cluster.commit_all(S1, &["a", "b", "c", "d"]);
     let sent = cluster.snapshot(S1).last;
     cluster.blocked_links.clear();
-    cluster.fast_streams = false;
+    cluster.auto_deliver_snapshots = false;
     cluster.run_heartbeats(S1);
-    assert_eq!(cluster.streams.len(), 2);
+    assert_eq!(cluster.snapshot_transfers.len(), 2);
     for texts in [&["e"][..], &["f", "g"]] {
         cluster.commit_all(S1, texts);
         cluster.snapshot(S1);

@@ -127,7 +127,7 @@ fn s5_fully_compacted_log_keeps_its_last_term() {
     cluster.elect(S2);
     cluster.commit_all(S2, &["e"]);
     for id in [1, 2, 3] {
-        assert_eq!(cluster.commands(id), ["a", "b", "c", "d", "e"]);
+        assert_eq!(cluster.applied_commands(id), ["a", "b", "c", "d", "e"]);
     }
 }
 
@@ -138,7 +138,7 @@ fn compaction_is_one_write_without_fsync() {
     let mut cluster = Cluster::with(1, |config| config.limits.retained_entries = 2);
     cluster.elect(S1);
     cluster.commit_all(S1, &["a", "b", "c"]);
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.snapshot(S1);
     let write = cluster.node(S1).writes.last().expect("a write").clone();
     assert_eq!((write.trim_to, write.must_sync), (Some(Index(3)), false));
@@ -170,7 +170,7 @@ fn long_log_is_compacted_one_step_per_write() {
     });
     cluster.elect(S1);
     cluster.commit_all(S1, &["x".repeat(500_000).as_str(); 40]);
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.snapshot(S1);
     let trimmed = |cluster: &mut Cluster| {
         cluster
@@ -306,7 +306,7 @@ fn r5_heartbeat_works_after_the_match_index_is_compacted() {
     cluster.heartbeat(S1);
     cluster.deliver_all();
     // S3's disk is stalled, so its `matchIndex` falls behind the start of the leader's log.
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.propose(S1, Ticket(1), "a").expect("accepted");
     cluster.complete_write(S1);
     cluster.deliver_if(|message| message.to != NodeId(3));
@@ -367,7 +367,7 @@ fn e18_index_overflow_halts_a_proposal() {
         cluster.propose(S1, Ticket(2), "too many"),
         Err(Refusal::Fenced)
     );
-    assert_eq!(cluster.node(S1).fenced, Some(Fence::Overflow));
+    assert_eq!(cluster.node(S1).halted, Some(Fence::Overflow));
 }
 
 /// A node halts if there is no index left for its no-op entry (pitfall E18).
@@ -376,7 +376,7 @@ fn e18_index_overflow_halts_a_new_leader() {
     let mut cluster = near_max_index(0);
     cluster.fire_election_timer(S1);
     cluster.deliver_all();
-    assert_eq!(cluster.node(S1).fenced, Some(Fence::Overflow));
+    assert_eq!(cluster.node(S1).halted, Some(Fence::Overflow));
     assert_ne!(cluster.view(S1).role(), Role::Leader);
 }
 
@@ -439,5 +439,5 @@ fn conflict_with_the_snapshot_halts_the_node() {
             Index(0),
         ),
     );
-    assert_eq!(cluster.node(S2).fenced, Some(Fence::CommittedCut));
+    assert_eq!(cluster.node(S2).halted, Some(Fence::CommittedCut));
 }

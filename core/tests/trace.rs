@@ -192,7 +192,7 @@ fn p5_3_heartbeats_are_not_traced() {
 #[test]
 fn p7_switch_to_snapshot_mode_is_traced() {
     let (mut cluster, _) = s3_behind_a_snapshot();
-    cluster.fast_streams = false;
+    cluster.auto_deliver_snapshots = false;
     cluster.run_heartbeats(S1);
     let paces = traced(&cluster, S1, |kind| match kind {
         Kind::ChangedPace { peer, pace, .. } if peer.0 == 3 => Some(*pace),

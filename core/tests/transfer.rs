@@ -84,7 +84,7 @@ fn e13_the_target_is_brought_up_to_date_first() {
         cluster.deliver_all();
     }
     assert_eq!(cluster.leaders(), [S3]);
-    assert_eq!(cluster.commands(S3), ["x"]);
+    assert_eq!(cluster.applied_commands(S3), ["x"]);
 }
 
 /// During a transfer, the leader rejects proposals and further transfers (pitfall E13).
@@ -144,7 +144,7 @@ fn e13_transfer_times_out() {
     assert_eq!(cluster.view(S1).transfer(), None);
     cluster.propose(S1, Ticket(1), "x").expect("accepted again");
     cluster.deliver_all();
-    assert_eq!(cluster.commands(S1), ["x"]);
+    assert_eq!(cluster.applied_commands(S1), ["x"]);
 }
 
 /// A transfer can be retried right after one has timed out (thesis 3.10). The second TimeoutNow
@@ -286,7 +286,7 @@ fn m11_target_must_be_a_voter() {
         cluster.transfer(S1, Ticket(9), Some(S5)),
         Err(Refusal::UnknownMember)
     );
-    assert!(cluster.node(S1).settled.is_empty());
+    assert!(cluster.node(S1).completed.is_empty());
     // A learner also ignores TimeoutNow.
     cluster.heartbeat(S1);
     cluster.deliver_all();
@@ -364,7 +364,7 @@ fn r22_interrupted_transfer_settles_once() {
     cluster.deliver_if(is_timeout_now);
     cluster.deliver_if(|message| message.to == NodeId(1));
     assert_eq!(cluster.view(S1).role(), Role::Follower);
-    assert!(cluster.node(S1).settled.is_empty(), "not known yet");
+    assert!(cluster.node(S1).completed.is_empty(), "not known yet");
     cluster.messages.clear();
     cluster.partition(&[S3], &[S1, S2]);
     cluster.run_for(Span::millis(3_000));
@@ -407,7 +407,7 @@ fn e13_late_heartbeat_does_not_stop_the_election() {
 #[test]
 fn d8_stalled_leader_transfers_leadership() {
     let mut cluster = stable_cluster();
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.propose(S1, Ticket(1), "a").expect("accepted");
     let end = cluster.now + Span::millis(1_500);
     while cluster.now < end {
@@ -415,9 +415,13 @@ fn d8_stalled_leader_transfers_leadership() {
         cluster.complete_writes(S2);
         cluster.complete_writes(S3);
     }
-    assert_eq!(cluster.node(S1).settled, [(Ticket(1), Outcome::Unknown)]);
+    assert_eq!(cluster.node(S1).completed, [(Ticket(1), Outcome::Unknown)]);
     assert!(matches!(cluster.leaders()[..], [S2] | [S3]));
-    assert_eq!(cluster.commands(S2), ["a"], "the write itself survived");
+    assert_eq!(
+        cluster.applied_commands(S2),
+        ["a"],
+        "the write itself survived"
+    );
     let sent_timeout_now = |kind: &Kind| matches!(kind, Kind::SentTimeoutNow { .. });
     assert!(cluster.has_event(S1, sent_timeout_now));
     let next = cluster.leaders()[0];
@@ -429,7 +433,7 @@ fn d8_stalled_leader_transfers_leadership() {
 #[test]
 fn e13_leader_responds_to_clients_before_transferring() {
     let mut cluster = stable_cluster();
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.propose(S1, Ticket(1), "a").expect("accepted");
     cluster.transfer(S1, Ticket(9), Some(S3)).expect("accepted");
     for _ in 0..4 {
@@ -442,7 +446,7 @@ fn e13_leader_responds_to_clients_before_transferring() {
         cluster.view(S1).commit() == cluster.view(S1).last().index
             && !cluster.has_event(S1, sent_timeout_now)
     );
-    cluster.fast_disk = true;
+    cluster.auto_persist = true;
     cluster.complete_writes(S1);
     cluster.deliver_all();
     assert!(matches!(
@@ -459,14 +463,14 @@ fn d8_stalled_sole_voter_keeps_leading() {
     let mut cluster = Cluster::new(1);
     cluster.elect(S1);
     cluster.deliver_all();
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.propose(S1, Ticket(1), "a").expect("accepted");
     cluster.run_for(Span::millis(3_000));
     assert_eq!(cluster.view(S1).role(), Role::Leader);
     assert!(cluster.nodes[&1].raft.deadline() > cluster.now);
     cluster.propose(S1, Ticket(2), "b").expect("accepted");
-    assert!(cluster.node(S1).settled.is_empty());
-    cluster.fast_disk = true;
+    assert!(cluster.node(S1).completed.is_empty());
+    cluster.auto_persist = true;
     cluster.complete_writes(S1);
     cluster.deliver_all();
     let done = |(_, outcome): &(u64, Outcome)| matches!(outcome, Outcome::Committed(_));
@@ -484,7 +488,7 @@ fn d8_stalled_sole_voter_keeps_leading() {
 #[test]
 fn d8_a_stalled_leader_whose_transfer_fails_steps_down() {
     let mut cluster = stable_cluster();
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.propose(S1, Ticket(1), "a").expect("accepted");
     let end = cluster.now + Span::millis(1_500);
     while cluster.now < end && cluster.view(S1).role() == Role::Leader {

@@ -12,7 +12,7 @@ fn without_pre_vote(size: u64) -> Cluster {
 #[test]
 fn t3_8_view_shows_held_votes() {
     let mut cluster = without_pre_vote(3);
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.fire_election_timer(S1);
     assert_eq!(
         (cluster.view(S1).held(), cluster.view(S1).votes()),
@@ -45,7 +45,7 @@ fn t10_2_1_view_shows_held_acknowledgements() {
     cluster.elect(S1);
     cluster.run_for(Span::millis(60));
     assert!((1..=3).all(|id| cluster.view(id).held().is_empty()));
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.deliver_all();
     assert_eq!(cluster.view(S1).held(), [], "a leader acknowledges nothing");
@@ -125,7 +125,7 @@ fn t4_2_2_node_is_leaving_until_notified() {
     assert!(cluster.view(S3).is_leaving() && !cluster.view(S1).is_leaving());
     cluster.run_for(Span::millis(300));
     assert!(!cluster.view(S1).sends_removal_notices() && !cluster.view(S3).is_leaving());
-    assert_eq!(cluster.node(S3).removed, 1);
+    assert_eq!(cluster.node(S3).removal_reports, 1);
 }
 
 #[test]

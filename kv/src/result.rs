@@ -162,7 +162,7 @@ pub enum CommandResult {
         /// The store revision afterwards. It advances only if a key changed.
         revision: u64,
         /// One result per executed operation.
-        answers: Vec<OperationResult>,
+        results: Vec<OperationResult>,
     },
     /// The history before the requested revision was discarded.
     Compacted {
@@ -235,8 +235,8 @@ impl CommandResult {
     /// [`value_bytes`](Self::value_bytes) does not count.
     pub(crate) fn retained(&self) -> CommandResult {
         let mut copy = self.clone();
-        if let CommandResult::Transaction { answers, .. } = &mut copy {
-            answers
+        if let CommandResult::Transaction { results, .. } = &mut copy {
+            results
                 .iter_mut()
                 .for_each(OperationResult::release_omitted_values);
         } else if let Some(item) = copy.item_mut() {
@@ -253,8 +253,8 @@ impl CommandResult {
             | CommandResult::Compared { current: item, .. } => {
                 item.as_ref().map_or(0, |item| item.value.len() as u64)
             }
-            CommandResult::Transaction { answers, .. } => {
-                answers.iter().map(OperationResult::bytes).sum()
+            CommandResult::Transaction { results, .. } => {
+                results.iter().map(OperationResult::bytes).sum()
             }
             _ => 0,
         }

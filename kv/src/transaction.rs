@@ -129,7 +129,7 @@ pub enum OperationResult {
         /// Whether its comparisons held.
         succeeded: bool,
         /// The results of the operations executed.
-        answers: Vec<OperationResult>,
+        results: Vec<OperationResult>,
     },
 }
 
@@ -140,8 +140,8 @@ impl OperationResult {
                 .items
                 .iter_mut()
                 .for_each(KeyValue::release_omitted_value),
-            Self::Transaction { answers, .. } => {
-                answers.iter_mut().for_each(Self::release_omitted_values)
+            Self::Transaction { results, .. } => {
+                results.iter_mut().for_each(Self::release_omitted_values)
             }
             Self::Put { .. } | Self::Deleted { .. } => {}
         }
@@ -154,7 +154,7 @@ impl OperationResult {
             Self::Range { found, .. } => found.items.iter().map(bytes).sum(),
             Self::Put { previous, .. } => previous.as_ref().map_or(0, bytes),
             Self::Deleted { previous, .. } => previous.iter().map(bytes).sum(),
-            Self::Transaction { answers, .. } => answers.iter().map(Self::bytes).sum(),
+            Self::Transaction { results, .. } => results.iter().map(Self::bytes).sum(),
         }
     }
 }

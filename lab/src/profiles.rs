@@ -14,7 +14,7 @@ use crate::plugins::faults::{Corruption, GrayFailures};
 use crate::plugins::forwarding::ForwardedWrites;
 use crate::plugins::lease_failovers::LeaseFailovers;
 use crate::plugins::leases::Leases;
-use crate::plugins::ledger::LedgerChecker;
+use crate::plugins::ledger::StateChecker;
 use crate::plugins::linearizability::Linearizability;
 use crate::plugins::lists::Lists;
 use crate::plugins::locks::Locks;
@@ -242,7 +242,7 @@ const DISK_FAULTS: PluginEntry = plugin("disk-faults", |streams| Box::new(wal::f
 /// Precedes `ledger` and the workloads, which must learn of a recovery in the same tick.
 const RECOVERIES: PluginEntry = plugin("recoveries", |streams| Box::new(Recoveries::new(streams)));
 /// Tracks the expected keys and leases. Precedes the workloads, because it collects their responses.
-const LEDGER: PluginEntry = plugin("ledger", |_| Box::new(LedgerChecker)).required();
+const LEDGER: PluginEntry = plugin("ledger", |_| Box::new(StateChecker)).required();
 /// Precedes the workloads, because it must have seen every event of the replicas that it reads.
 const WATCHES: PluginEntry = plugin("watches", |_| Box::<Watches>::default()).required();
 /// Precedes the workloads, so that its final check runs after theirs.

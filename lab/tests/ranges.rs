@@ -40,7 +40,7 @@ fn write_and_read(
         node,
         key: key.clone(),
     })?;
-    cluster.wait("no write", &|cluster| cluster.receipt(&key).is_some())?;
+    cluster.wait("no write", &|cluster| cluster.acked_write(&key).is_some())?;
     assert!(cluster.view_of(3).map.generation < cluster.map().generation);
     assert!(cluster.nodes().any(|(id, _)| id == 3));
     let mut readers = Readers::new(&mut Streams::new(0), std::slice::from_ref(mode));

@@ -96,7 +96,7 @@ pub async fn run(flags: PlayFlags) -> Result<()> {
     if let Some((listener, address)) = shared {
         let routes = server::shared_routes(&hub, &client, address.ip());
         let policy = ListenerPolicy {
-            nodes: false,
+            accepts_nodes: false,
             ..ListenerPolicy::OPEN
         };
         tokio::spawn(listener::serve(

@@ -28,7 +28,7 @@ use leaving::Leaving;
 use raftwerk_core::Time;
 use raftwerk_wire::ranges::{HealthTracker, RangesView};
 use raftwerk_wire::record::Replica;
-use replicas::HostedReplica;
+use replicas::ReplicaSlot;
 use view::ReportState;
 
 /// The placement state machine of one node, which runs this loop:
@@ -50,7 +50,7 @@ pub(crate) struct Placement {
     /// The latest leader report of each range, group 1 first.
     last_reports: Vec<ReportState>,
     /// The latest local replica of each range, group 1 first.
-    local_replicas: Vec<HostedReplica>,
+    local_replicas: Vec<ReplicaSlot>,
     jobs: Vec<Job>,
     last_job: u64,
     /// The earliest time at which a full disk may cause another leadership transfer of `main`.
@@ -85,7 +85,7 @@ impl Placement {
         let campaigns = self
             .local_replicas
             .iter()
-            .filter_map(HostedReplica::campaign_due);
+            .filter_map(ReplicaSlot::campaign_due);
         if self.is_active() {
             campaigns.fold(self.next_round, Time::min)
         } else {

@@ -102,7 +102,7 @@ impl Compactor {
         }
         let oldest = store.oldest_revision();
         let bytes = store.history_bytes();
-        let history_limit = retention.history_limit(store.present_bytes());
+        let history_limit = retention.history_limit(store.live_bytes());
         // Steps grow while the history stays too large, so that writes cannot outrun compaction.
         self.steps_behind = if bytes > history_limit {
             self.steps_behind + 1

@@ -9,9 +9,9 @@
 
 mod durability;
 mod elections;
+mod global_log;
 mod leader;
 mod leases;
-mod ledger;
 mod list;
 mod members;
 mod node;
@@ -29,8 +29,8 @@ mod transfer;
 
 use crate::node_events::NodeEvents;
 use crate::setup::Setup;
+use global_log::GlobalLog;
 use leader::LeaderState;
-use ledger::Ledger;
 use list::ALL;
 pub(crate) use list::Check;
 pub(crate) use node::NodeSummary;
@@ -73,7 +73,7 @@ impl From<&Violation> for ViolationView {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Checks {
     /// Every log entry that any node has had, and the committed prefix.
-    ledger: Ledger,
+    global_log: GlobalLog,
     /// (term, leader), in order of term.
     leaders: Vec<(u64, u64)>,
     /// By node: its latest vote, as (term, candidate). Survives a crash.
@@ -126,7 +126,7 @@ impl Checks {
             #[cfg(feature = "mutants")]
             only_safety: setup.only_safety,
             node_events: NodeEvents::new(setup.as_server),
-            ledger: Ledger::new(setup.paper_log.then(|| setup.initial_members())),
+            global_log: GlobalLog::new(setup.paper_log.then(|| setup.initial_members())),
             ..Checks::default()
         }
     }
@@ -184,22 +184,22 @@ impl Checks {
 
     /// The latest committed membership, if any.
     pub fn members(&self) -> Option<&Members> {
-        self.ledger.members().map(|(_, members)| members)
+        self.global_log.members().map(|(_, members)| members)
     }
 
     /// The memberships in uncommitted entries.
     pub fn uncommitted_members(&self) -> impl Iterator<Item = &Members> {
-        self.ledger.uncommitted_members()
+        self.global_log.uncommitted_members()
     }
 
     /// Highest committed index.
     pub fn committed(&self) -> u64 {
-        self.ledger.committed()
+        self.global_log.committed()
     }
 
     /// The term of the entry that is committed at an index.
     pub fn committed_term(&self, index: u64) -> Option<u64> {
-        self.ledger.committed_term(index)
+        self.global_log.committed_term(index)
     }
 
     /// Each settings revision that any node has applied, as (log index, settings).
@@ -232,7 +232,7 @@ impl Checks {
         // Rough sizes of one list item and one B-tree entry.
         let tables =
             16 * self.leaders.len() + 48 * (self.failed_requests.len() + self.snapshots.len());
-        self.ledger.memory() + self.oracle.memory() + self.tickets.memory() + tables as u64
+        self.global_log.memory() + self.oracle.memory() + self.tickets.memory() + tables as u64
     }
 
     /// Checks an output emitted at local time `now`. A core must emit each batch of outputs in a

@@ -106,8 +106,8 @@ pub(crate) struct Client {
     pub current: Option<Operation>,
     pub finished: VecDeque<FinishedOperation>,
     /// Counts of operations that got a response, and that ended with an unknown outcome.
-    pub answered: u64,
-    pub unknown: u64,
+    pub response_count: u64,
+    pub unknown_count: u64,
     /// The node's applied index when it served the last read. Not hashed.
     pub last_read_index: u64,
     /// The log index at which the last attempt was rejected because a key migration had sealed its
@@ -130,8 +130,8 @@ impl Client {
             leader: None,
             current: None,
             finished: VecDeque::new(),
-            answered: 0,
-            unknown: 0,
+            response_count: 0,
+            unknown_count: 0,
             last_read_index: 0,
             sealed_rejection_index: 0,
             session: None,
@@ -466,8 +466,10 @@ impl Client {
         // If messages can arrive twice, a rejection says nothing about the second copy.
         let is_failure_certain = env.setup.network.duplicate_per_million == 0;
         match outcome {
-            OperationOutcome::Unknown(_) => self.unknown += 1,
-            OperationOutcome::Written(_) | OperationOutcome::Read { .. } => self.answered += 1,
+            OperationOutcome::Unknown(_) => self.unknown_count += 1,
+            OperationOutcome::Written(_) | OperationOutcome::Read { .. } => {
+                self.response_count += 1
+            }
             OperationOutcome::Failed(_) if is_failure_certain && current.payload.is_some() => {
                 tag.into_iter().for_each(|tag| env.checks.on_failed(tag));
             }

@@ -57,7 +57,7 @@ pub(crate) struct SyncResult {
     /// The event that issued the last write.
     pub cause: u64,
     /// The lowest index that the writes truncated.
-    pub cut: Option<Index>,
+    pub truncated_from: Option<Index>,
     /// The fsync failed: only a prefix of the writes is on disk.
     pub failed: bool,
 }
@@ -130,7 +130,7 @@ impl Disk {
             let (write, cause) = self.pending.pop_front()?;
             // Track the lowest truncated index across the batch. Once one write fails, all later
             // writes fail too.
-            let mut cut = synced.and_then(|synced| synced.cut);
+            let mut cut = synced.and_then(|synced| synced.truncated_from);
             let failed = synced.is_some_and(|synced| synced.failed) || !self.fits(&write);
             let seq = write.seq;
             if !failed {
@@ -140,7 +140,7 @@ impl Disk {
             synced = Some(SyncResult {
                 seq,
                 cause,
-                cut,
+                truncated_from: cut,
                 failed,
             });
         }
@@ -185,7 +185,7 @@ impl Disk {
 
     /// Records that a leader has repaired the corrupt log. Returns the first index that was lost.
     pub fn on_trusted(&mut self) -> Option<Index> {
-        self.corruption.lost_copies.clear();
+        self.corruption.copies_before_loss.clear();
         self.injected.count(Class::CorruptLogRepaired);
         Some(self.corruption.suspicion.take()?.from)
     }
@@ -235,7 +235,7 @@ impl Disk {
         for number in 0..std::mem::take(&mut self.syncing) {
             let (write, cause) = self.pending.pop_front()?;
             let seq = write.seq;
-            let mut cut = failed.and_then(|failed| failed.cut);
+            let mut cut = failed.and_then(|failed| failed.truncated_from);
             if number < surviving_writes && self.fits(&write) {
                 cut = cut.into_iter().chain(first_removed_index(&write)).min();
                 self.persist(write);
@@ -245,7 +245,7 @@ impl Disk {
             failed = Some(SyncResult {
                 seq,
                 cause,
-                cut,
+                truncated_from: cut,
                 failed: true,
             });
         }

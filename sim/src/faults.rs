@@ -32,7 +32,7 @@ use clocks::DriftInjector;
 use clogs::ClogInjector;
 use corruption::CorruptionInjector;
 use disk_full::DiskFullInjector;
-pub(crate) use tolerance::{survive_any, survives_without};
+pub(crate) use tolerance::{keeps_quorum_despite, keeps_quorum_without};
 pub(crate) use wipe::WipeInjector;
 use write_errors::WriteErrorInjector;
 

@@ -25,7 +25,7 @@ pub struct Group {
     /// The creation time. Journal times are relative to it.
     pub(crate) created_at: u64,
     /// The time at which a recovery replaced the group.
-    pub(crate) lost_at: Option<u64>,
+    pub(crate) replaced_at: Option<u64>,
     /// The current setup.
     pub(crate) setup: Arc<Setup>,
     /// The initial setup.
@@ -53,7 +53,7 @@ impl Group {
             number: 0,
             recoveries: 0,
             created_at,
-            lost_at: None,
+            replaced_at: None,
             setup: initial_setup.clone(),
             initial_setup,
             events: 0,
@@ -76,14 +76,18 @@ impl Group {
     ) -> NodeMut<'a> {
         let host = &mut self.nodes[node_index];
         NodeMut {
-            machine: &mut machines[host.machine as usize - 1],
+            machine: &mut machines[host.machine_id as usize - 1],
             host,
             checks: &mut self.checks,
         }
     }
 
     /// Borrows a client together with the context in which it acts.
-    pub(crate) fn client_at(&mut self, client_index: usize, now: u64) -> (&mut Client, Env<'_>) {
+    pub(crate) fn client_and_env(
+        &mut self,
+        client_index: usize,
+        now: u64,
+    ) -> (&mut Client, Env<'_>) {
         let setup = &*self.setup;
         let checks = &mut self.checks;
         (&mut self.clients[client_index], Env { now, setup, checks })

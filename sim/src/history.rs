@@ -8,12 +8,12 @@
 //! Memory is bounded: snapshots are thinned to [`MAX_SNAPSHOT_BYTES`], trace events and marks have
 //! their own limits, a branch ends at [`MAX_POSITION`], and there are at most [`MAX_BRANCHES`].
 
+mod annotations;
 mod branch;
 mod error;
 mod events;
 mod messages;
 mod queries;
-mod remarks;
 mod replay;
 mod simulation;
 

@@ -99,8 +99,8 @@ pub use history::{
 };
 pub use node_events::{HostState, NodeEvent};
 pub use recording::{
-    LessonProgress, MAX_FILE, MAX_REMARK, RecordedAction, RecordedBranch, Recording,
-    RecordingError, Remark, SavedPosition, URL_FRAGMENT, decode_token, encode_token,
+    Annotation, LessonProgress, MAX_ANNOTATION_CHARS, MAX_FILE, RecordedAction, RecordedBranch,
+    Recording, RecordingError, SavedPosition, URL_FRAGMENT, decode_token, encode_token,
     text::{decode, strip_code_fence},
     too_large_message,
 };
@@ -113,10 +113,12 @@ pub use setup::{
 #[cfg(feature = "mutants")]
 pub use setup::{CoreMutant, HostMutant};
 pub use timeline::{
-    Landmark, LandmarkKind, Lane, MAX_MARKS, MAX_SPANS, MarkSubject, Note, Span, Timeline,
+    Lane, MAX_MARKS, MAX_SPANS, MarkSubject, Note, Span, Timeline, TimelineMarker,
+    TimelineMarkerKind,
 };
 pub use trail::{state_hashes, state_hashes_digest};
 pub use view::PeerMessage;
 pub use world::{
-    CallEvent, Counts, Handshake, HostAction, LockInput, Platform, Roster, SnapshotFiles, World,
+    CallEvent, Counts, Handshake, HostAction, LockInput, MemberRegistry, Platform, SnapshotFiles,
+    World,
 };

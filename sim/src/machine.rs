@@ -4,7 +4,7 @@
 
 use crate::node::{Caller, Process};
 use crate::ranges::{MIN_NODES, TICK};
-use crate::{Purpose, Roster, Setup, Stream};
+use crate::{MemberRegistry, Purpose, Setup, Stream};
 use raftwerk_core::Span;
 use raftwerk_kv::Store;
 use raftwerk_node::forward::{AttemptOutcome, Pending};
@@ -67,21 +67,21 @@ pub(crate) struct Machine {
     pub process: Option<Rc<Process>>,
     /// Whether the process runs its own event loop: routing, forwarding and replica placement.
     /// False in a single-group run, which feeds its one replica directly.
-    pub is_driven: bool,
+    pub runs_event_loop: bool,
     /// The creations and removals of range replicas that its disk has recorded, as (group number,
     /// replica), oldest first.
     pub replica_records: Vec<(u32, Replica)>,
-    pub roster: Roster,
+    pub member_registry: MemberRegistry,
     pub peers: BTreeMap<u64, Peer>,
     /// The number of connections opened so far, across restarts. It serves as the connection ID.
     pub connections: u64,
     /// Packets and their senders, queued for the next loop iteration.
     pub inbox: Vec<(u64, Packet)>,
     /// Replies to send in the next loop iteration.
-    pub replies: Vec<(Caller, Served)>,
+    pub replies: Vec<(Caller, ServedReply)>,
     /// Whether the process has confirmed its routing table since the last loop iteration, by a read
     /// of group `main`.
-    pub has_read: bool,
+    pub has_confirmed_map: bool,
     pub next_heartbeat: u64,
     /// What the web UI shows while it is crashed.
     pub last_view: Rc<RangesView>,
@@ -109,7 +109,7 @@ pub(crate) struct RequestId {
 
 /// A reply, with the replica that gave it and the store that a read is answered from.
 #[derive(Clone, Debug)]
-pub(crate) struct Served {
+pub(crate) struct ServedReply {
     pub replica: u64,
     pub reply: Reply,
     pub store: Store,
@@ -122,7 +122,7 @@ pub(crate) enum Packet {
     Reports(Vec<LeaderReport>),
     /// A forwarded request for the leader of the Raft group with this number.
     Request(RequestId, u32, Request),
-    Response(RequestId, Result<Box<Served>, AttemptOutcome>),
+    Response(RequestId, Result<Box<ServedReply>, AttemptOutcome>),
     /// A message from [`World::send`](crate::World::send).
     Platform(Rc<dyn Any>),
 }
@@ -143,14 +143,14 @@ impl Machine {
     pub fn new(setup: &Setup, id: u64) -> Machine {
         Machine {
             process: None,
-            is_driven: false,
+            runs_event_loop: false,
             replica_records: Vec::new(),
-            roster: Roster::default(),
+            member_registry: MemberRegistry::default(),
             peers: BTreeMap::new(),
             connections: 0,
             inbox: Vec::new(),
             replies: Vec::new(),
-            has_read: false,
+            has_confirmed_map: false,
             next_heartbeat: 0,
             last_view: Rc::default(),
             rng: Stream::new(setup.seed, Purpose::Peers, id),

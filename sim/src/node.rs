@@ -28,7 +28,7 @@ use raftwerk_kv::{DecodeError, Store};
 use raftwerk_node::node::{Input as NodeInput, MAIN};
 use raftwerk_node::{Replica, ReplicaOptions, Retention};
 use raftwerk_wire::view::NodeCondition;
-pub(crate) use snapshots::{ChunkOutcome, Sending, Snapshots, StreamStart};
+pub(crate) use snapshots::{ChunkOutcome, Snapshots, StreamStart, StreamStep};
 use std::collections::VecDeque;
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -90,7 +90,7 @@ pub(crate) struct Node {
     /// The clock that supplies the core's time.
     pub clock: Clock,
     /// The ID of the computer that it runs on. In group 0 (`main`), this equals `id`.
-    pub machine: u64,
+    pub machine_id: u64,
     /// The number of its Raft group.
     pub group: u32,
     pub stage: Stage,
@@ -157,7 +157,7 @@ impl Node {
             condition: NodeCondition::Crashed,
             presence,
             clock: Clock::starting_at(setup.created_at),
-            machine: id,
+            machine_id: id,
             group: MAIN,
             stage: Stage::Started,
             host_state: None,
@@ -368,7 +368,7 @@ impl NodeMut<'_> {
     /// Stops the replica at once. Every machine has a replica of group `main`, whose crash ends the
     /// whole process.
     pub fn crash(&mut self, now: u64, model: &DiskModel) {
-        self.last_ticket = self.view().last_ticket();
+        self.last_ticket = self.reborrow().last_ticket();
         match self.group {
             MAIN => self.machine.process = None,
             group => self.send_input(now, NodeInput::Stop(group)),

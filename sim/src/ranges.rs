@@ -26,7 +26,7 @@ mod writers;
 pub use error::ClusterError;
 pub use event::Event;
 pub use start::RANGES;
-pub use writers::{Receipt, Route};
+pub use writers::{AckedWrite, Route};
 
 use crate::{Action, GroupView, Op, Platform, Purpose, Run, Setup, Stream, World};
 use callers::MachineState;
@@ -173,7 +173,7 @@ impl Cluster {
         }
         self.world.run_to(self.now() + TICK);
         self.process_notices();
-        self.write_to_lost_groups();
+        self.write_to_replaced_groups();
         self.switch_off_removed_machines();
         self.send_admin_requests();
         self.step_writers();
@@ -254,7 +254,7 @@ impl Cluster {
     pub fn groups(&self) -> std::ops::Range<u32> {
         // A forced recovery creates a second group with the same number, so count only the newest.
         let groups = self.world.groups.all.iter();
-        let count = groups.filter(|group| group.lost_at.is_none()).count();
+        let count = groups.filter(|group| group.replaced_at.is_none()).count();
         0..count as u32
     }
 
@@ -284,7 +284,7 @@ impl Cluster {
     /// The nodes that have not left, and whether they run.
     pub fn nodes(&self) -> impl Iterator<Item = (u64, NodeCondition)> {
         let remaining = self.machines.iter().filter(|machine| !machine.is_gone);
-        remaining.map(|machine| (machine.id, self.world.main_host(machine.id).condition))
+        remaining.map(|machine| (machine.id, self.world.main_node(machine.id).condition))
     }
 
     /// The current group with this number. Its nodes are the replicas.
@@ -338,7 +338,7 @@ impl Cluster {
     }
 
     fn is_up(&self, node: u64) -> bool {
-        self.world.main_host(node).condition == NodeCondition::Up
+        self.world.main_node(node).condition == NodeCondition::Up
     }
 
     fn machine(&self, node: u64) -> &MachineState {

@@ -35,11 +35,11 @@ pub const URL_FRAGMENT: &str = "#run=";
 /// Maximum file size in bytes.
 pub const MAX_FILE: usize = 4 << 20;
 /// Maximum annotation length in characters.
-pub const MAX_REMARK: usize = 500;
+pub const MAX_ANNOTATION_CHARS: usize = 500;
 /// Maximum token length in characters.
 const MAX_TOKEN: usize = 1 << 20;
 const MAX_ACTIONS: u64 = 100_000;
-pub(crate) const MAX_REMARKS: usize = 100;
+pub(crate) const MAX_ANNOTATIONS: usize = 100;
 /// The format version, which is also a token's first character.
 const VERSION: u8 = 2;
 /// Length of a token's trailing checksum, in bytes.
@@ -75,7 +75,7 @@ pub struct RecordedBranch<A = Action> {
     pub actions: Vec<RecordedAction<A>>,
     /// The user's notes, in order.
     #[serde(default, rename = "remarks")]
-    pub remarks: Vec<Remark>,
+    pub annotations: Vec<Annotation>,
     /// The last recorded position.
     #[serde(default)]
     pub end: u64,
@@ -86,7 +86,7 @@ impl Default for RecordedBranch {
         RecordedBranch {
             from: None,
             actions: Vec::new(),
-            remarks: Vec::new(),
+            annotations: Vec::new(),
             end: 0,
         }
     }
@@ -123,7 +123,7 @@ pub struct SavedPosition {
 
 /// A user's note, which is shown when playback reaches its position.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Remark {
+pub struct Annotation {
     /// The event after which it is shown.
     pub event: u64,
     /// The note's text.
@@ -232,10 +232,10 @@ impl<S: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned> Recording
             "a branch is missing",
         )?;
 
-        let annotations = || branches.iter().flat_map(|branch| &branch.remarks);
+        let annotations = || branches.iter().flat_map(|branch| &branch.annotations);
         require(
-            annotations().count() <= MAX_REMARKS
-                && annotations().all(|note| note.text.chars().count() <= MAX_REMARK),
+            annotations().count() <= MAX_ANNOTATIONS
+                && annotations().all(|note| note.text.chars().count() <= MAX_ANNOTATION_CHARS),
             "its remarks are too many or too long",
         )
     }

@@ -27,7 +27,7 @@ pub struct Timeline {
     /// One row of the chart per node, in ID order.
     pub lanes: Vec<Lane>,
     /// The marks, in time order.
-    pub marks: Vec<Landmark>,
+    pub marks: Vec<TimelineMarker>,
 }
 
 /// One node's row in the timeline chart.
@@ -58,13 +58,13 @@ pub struct Span {
 
 /// A marker for a notable event on the timeline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Landmark {
+pub struct TimelineMarker {
     /// The time in microseconds.
     pub time: u64,
     /// Event number.
     pub position: u64,
     /// The kind of event.
-    pub kind: LandmarkKind,
+    pub kind: TimelineMarkerKind,
     /// A short description.
     pub text: String,
     /// For a fault: the action.
@@ -75,7 +75,7 @@ pub struct Landmark {
 /// Kinds of marks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum LandmarkKind {
+pub enum TimelineMarkerKind {
     /// Something was committed.
     Commit,
     /// A fault began or ended.
@@ -142,7 +142,7 @@ impl Recorder {
     }
 
     /// The last faults up to an event, newest first.
-    pub fn faults_until(&self, position: u64, count: usize) -> Vec<Landmark> {
+    pub fn faults_until(&self, position: u64, count: usize) -> Vec<TimelineMarker> {
         let marks = self.marks.iter().rev();
         let faults = marks.filter(|mark| {
             matches!(mark.subject, MarkSubject::Fault(_)) && mark.position <= position
@@ -151,7 +151,7 @@ impl Recorder {
     }
 
     /// The last note up to an event.
-    pub fn note_until(&self, position: u64) -> Option<Landmark> {
+    pub fn note_until(&self, position: u64) -> Option<TimelineMarker> {
         let mut notes = self
             .marks
             .iter()
@@ -316,11 +316,14 @@ pub enum MarkSubject {
 
 /// A mark whose text is rendered on demand, because the language can change during a run.
 #[derive(Clone)]
-pub struct Note(LandmarkKind, Arc<dyn Fn() -> String + Send + Sync>);
+pub struct Note(TimelineMarkerKind, Arc<dyn Fn() -> String + Send + Sync>);
 
 impl Note {
     /// `text` describes the event in the current language.
-    pub fn new(kind: LandmarkKind, text: impl Fn() -> String + Send + Sync + 'static) -> Note {
+    pub fn new(
+        kind: TimelineMarkerKind,
+        text: impl Fn() -> String + Send + Sync + 'static,
+    ) -> Note {
         Note(kind, Arc::new(text))
     }
 }
@@ -333,24 +336,30 @@ impl fmt::Debug for Note {
 
 impl Mark {
     /// Adds the text, in the current language.
-    fn to_marker(&self) -> Landmark {
+    fn to_marker(&self) -> TimelineMarker {
         let (kind, text, action) = match &self.subject {
-            MarkSubject::Commit(index) => {
-                (LandmarkKind::Commit, t!("landmark.commit", index), None)
-            }
-            MarkSubject::Leader(node) => (LandmarkKind::Leader, t!("landmark.leader", node), None),
+            MarkSubject::Commit(index) => (
+                TimelineMarkerKind::Commit,
+                t!("landmark.commit", index),
+                None,
+            ),
+            MarkSubject::Leader(node) => (
+                TimelineMarkerKind::Leader,
+                t!("landmark.leader", node),
+                None,
+            ),
             MarkSubject::Fault(action) => (
-                LandmarkKind::Fault,
+                TimelineMarkerKind::Fault,
                 action.to_string(),
                 Some(action.clone()),
             ),
             MarkSubject::Note(Note(kind, text)) => (*kind, text(), None),
             MarkSubject::Violation(check) => {
                 let title = crate::describe_check(check).map_or(*check, |(title, _)| title);
-                (LandmarkKind::Violation, title.to_string(), None)
+                (TimelineMarkerKind::Violation, title.to_string(), None)
             }
         };
-        Landmark {
+        TimelineMarker {
             time: self.time,
             position: self.position,
             kind,

@@ -35,11 +35,11 @@ pub(crate) fn as_compare_response(result: CommandResult) -> CommandResult {
         CommandResult::Transaction {
             succeeded,
             revision,
-            mut answers,
+            mut results,
         } => CommandResult::Compared {
             succeeded,
             revision,
-            current: match answers.pop() {
+            current: match results.pop() {
                 Some(OperationResult::Range { mut found, .. }) => found.items.pop(),
                 _ => None,
             },

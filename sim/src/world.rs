@@ -110,7 +110,7 @@ use raftwerk_wire::view::EventView;
 use sharding::Sharding;
 use std::ops::{Deref, DerefMut};
 
-pub use admission::Roster;
+pub use admission::MemberRegistry;
 pub use calls::{CallEvent, LockInput};
 pub use platform::{Handshake, HostAction, Platform};
 pub(crate) use preconditions::{MAX_CLOCK_JUMP, MAX_CLOCK_RATE};
@@ -141,7 +141,7 @@ pub struct World {
     observers: Observers,
     pub(crate) network: Network,
     /// The setup's host model, except that [`Action::StopFaults`] shortens the busy periods.
-    pub(crate) host: HostModel,
+    pub(crate) host_model: HostModel,
     pub(crate) queue: Queue,
 
     pub(crate) faults: Faults,
@@ -202,7 +202,7 @@ impl World {
             platforms: Platforms::default(),
             observers: Observers::default(),
             network: Network::new(setup.network, setup.nodes),
-            host: setup.host,
+            host_model: setup.host,
             queue: Queue::default(),
             faults: Faults::new(setup),
             is_tracing,
@@ -211,7 +211,7 @@ impl World {
             injected: FaultCounts::default(),
         };
         world.add_group(setup);
-        (1..=setup.nodes).for_each(|id| world.add_host(Node::new(setup, id)));
+        (1..=setup.nodes).for_each(|id| world.add_node(Node::new(setup, id)));
         for node_index in 0..world.nodes.len() {
             if world.nodes[node_index].is_present() {
                 world.boot(node_index);
@@ -233,11 +233,11 @@ impl World {
     }
 
     /// Adds a replica to the selected group, with its queue slot and network endpoint.
-    fn add_host(&mut self, node: Node) {
+    fn add_node(&mut self, node: Node) {
         let group = &mut *self.groups;
         self.queue.insert_slot(group.index, group.nodes.len());
         self.network
-            .add_replica(group.index, group.setup.seed, node.machine);
+            .add_replica(group.index, group.setup.seed, node.machine_id);
         group.nodes.push(node);
     }
 
@@ -268,7 +268,7 @@ impl World {
     }
 
     pub(crate) fn node(&self, node_index: usize) -> NodeRef<'_> {
-        self.nodes[node_index].on(&self.machines)
+        self.nodes[node_index].with_process(&self.machines)
     }
 
     pub(crate) fn node_mut(&mut self, node_index: usize) -> NodeMut<'_> {
@@ -313,7 +313,7 @@ impl World {
                 self.groups.all[group]
                     .nodes
                     .get(slot)
-                    .map(|node| node.machine)
+                    .map(|node| node.machine_id)
             }
             // One iteration of a server process's event loop.
             Next::Process(machine) => {
@@ -402,7 +402,7 @@ impl World {
         let Content::Reply(reply) = envelope.content else {
             return;
         };
-        let (client, mut env) = self.groups.client_at(client_index, self.now);
+        let (client, mut env) = self.groups.client_and_env(client_index, self.now);
         if let Some((node, request)) = client.handle_reply(&mut env, reply) {
             self.send_request(client_index, node, request);
         }
@@ -412,7 +412,7 @@ impl World {
     /// Handles a client's deadline. A new random operation is recorded as an action, so that a
     /// replay needs no workload.
     fn on_client_due(&mut self, client_index: usize) {
-        let (client, mut env) = self.groups.client_at(client_index, self.now);
+        let (client, mut env) = self.groups.client_and_env(client_index, self.now);
         let starts_operation = client.current.is_none();
         let next_request = client.on_deadline(&mut env);
         if starts_operation

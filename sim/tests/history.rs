@@ -126,10 +126,10 @@ fn perform(history: &mut History, step: UserStep) {
         }
         UserStep::Switch(id) => history.switch(id),
         UserStep::NextNotableEvent => {
-            history.next_landmark();
+            history.next_notable_event();
         }
         UserStep::PreviousNotableEvent => {
-            history.previous_landmark();
+            history.previous_notable_event();
         }
     }
 }
@@ -263,7 +263,7 @@ fn branch_keeps_spans_that_parent_merged_later() {
 fn notable_events(history: &mut History) -> Vec<u64> {
     history.seek(history.end());
     let mut all = Vec::new();
-    while history.previous_landmark() {
+    while history.previous_notable_event() {
         all.push(history.position());
     }
     all
@@ -388,7 +388,7 @@ fn notable_events_are_visited_in_order_both_ways() {
     history.run_until(3_000_000, 100_000);
     history.seek(0);
     let mut forward = Vec::new();
-    while history.position() < history.end() && history.next_landmark() {
+    while history.position() < history.end() && history.next_notable_event() {
         forward.push(history.position());
     }
     assert!(
@@ -397,7 +397,7 @@ fn notable_events_are_visited_in_order_both_ways() {
     );
     assert!(forward.is_sorted_by(|a, b| a < b));
     let mut back = vec![history.position()];
-    while history.previous_landmark() {
+    while history.previous_notable_event() {
         back.push(history.position());
     }
     back.reverse();
@@ -411,7 +411,7 @@ fn idle_cluster_has_no_next_notable_event() {
     history.run_until(3_000_000, 100_000);
     let position = history.position();
     let hash = history.hash();
-    assert!(!history.next_landmark());
+    assert!(!history.next_notable_event());
     assert_eq!((history.position(), history.hash()), (position, hash));
 }
 
@@ -556,7 +556,7 @@ fn branch_has_only_its_own_messages_and_notable_events() {
     let (mut history, messages) = branch_with_messages();
     let last = history.last_event();
     assert!(history.event(last).is_some() && history.event(last + 1).is_none());
-    let notable_events = history.landmarks(0);
+    let notable_events = history.notable_events(0);
     for message in messages.all().step_by(17) {
         history.seek(message.sent_in_event.expect("the whole branch is cached"));
         let view = history.stage(history.now(), None);
@@ -569,14 +569,14 @@ fn branch_has_only_its_own_messages_and_notable_events() {
         assert!(is_in_flight, "{message:?}");
     }
     assert_eq!(
-        history.landmarks(700),
+        history.notable_events(700),
         notable_events[notable_events.partition_point(|mark| mark.0 <= 700)..]
     );
     // Stepping forward visits the same (position, time) pairs as the list.
     let mut found = Vec::new();
     history.seek(0);
     let end = history.end();
-    while history.next_landmark() && history.position() <= end {
+    while history.next_notable_event() && history.position() <= end {
         found.push((history.position(), history.now()));
     }
     // Only the crash is missing, because it is an action and not a node's trace event.

@@ -213,7 +213,7 @@ fn write_routed_to_retired_leader_reaches_new_leader() {
     assert!(cluster.group(1).raft(old).is_some());
     let key = "cat".to_string();
     act(&mut cluster, Event::Write { node: from, key });
-    run_until(&mut cluster, |cluster| cluster.receipt("cat").is_some());
+    run_until(&mut cluster, |cluster| cluster.acked_write("cat").is_some());
     cluster.finish().unwrap();
 }
 

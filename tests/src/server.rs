@@ -61,7 +61,7 @@ impl Raftwerk {
     }
 
     /// Its temporary directory.
-    pub fn folder(&self) -> &Path {
+    pub fn dir(&self) -> &Path {
         self.dir.path()
     }
 }

@@ -47,7 +47,7 @@ pub use cursor::SeekOutcome;
 use gloo_timers::callback::{Interval, Timeout};
 pub use history::is_routine;
 use peer_streams::PeerStreams;
-use raftwerk_sim::{Action as SimAction, Landmark, Op};
+use raftwerk_sim::{Action as SimAction, Op, TimelineMarker};
 use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::view::{ClientView, ClusterView, EventView};
 use reader::{Batch, Item};
@@ -304,7 +304,7 @@ impl Live {
 
     /// The last faults up to the moment shown, newest last.
     #[must_use]
-    pub fn faults(&self, limit: usize) -> Vec<Landmark> {
+    pub fn faults(&self, limit: usize) -> Vec<TimelineMarker> {
         overview::last_faults(self.0.aggregator.borrow().history(), self.now(), limit)
     }
 

@@ -4,7 +4,7 @@ use super::{Checker, Verdict};
 use crate::cluster::{Sent, Step};
 use crate::narrate::{commit_change, log_change, response, standing, terms};
 use crate::protocol::{AppendEntries, Entry, Node, Role, common_prefix};
-use crate::{Failure, Remark, Rule};
+use crate::{Advisory, Failure, Rule};
 
 /// Duplicates and pipelining cannot explain this many rejections of the same index.
 const ENDLESS_REJECTIONS: usize = 500;
@@ -92,7 +92,7 @@ impl Checker {
             request.prev_log_index,
             before.index(before.commit)
         );
-        self.remark(Remark::AcknowledgesCommitIndex, example)?;
+        self.record_advisory(Advisory::AcknowledgesCommitIndex, example)?;
         Ok(true)
     }
 
@@ -148,7 +148,7 @@ impl Checker {
                 "{node}, in term {}, ignored `append_entries` from term {term}.",
                 before.term
             );
-            self.remark(Remark::IgnoresOldLeader, example)?;
+            self.record_advisory(Advisory::IgnoresOldLeader, example)?;
         }
         Ok(())
     }

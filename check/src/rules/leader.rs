@@ -4,7 +4,7 @@ use super::{Checker, Verdict, without_single_cause};
 use crate::cluster::{Sent, Step, Trigger};
 use crate::narrate::{commit_change, join, terms};
 use crate::protocol::{AppendEntries, Node, common_prefix};
-use crate::{Remark, Rule};
+use crate::{Advisory, Rule};
 
 /// A leader may skip a peer in fewer heartbeats than this, for example while a request is in flight.
 const MISSED_HEARTBEATS: u32 = 3;
@@ -120,7 +120,7 @@ impl Checker {
         let example = format!(
             "{node}, the leader in term {term}, committed entry {index} of an earlier term once every node had it."
         );
-        self.remark(Remark::CommitsEntryOnAllNodes, example)
+        self.record_advisory(Advisory::CommitsEntryOnAllNodes, example)
     }
 
     /// Collects the evidence for [`Checker::check_resends`].
@@ -141,7 +141,7 @@ impl Checker {
         }
         let example =
             "The leader always sends its whole log, even to followers that have acknowledged it.";
-        self.remark(Remark::SendsWholeLog, example.into())
+        self.record_advisory(Advisory::SendsWholeLog, example.into())
             .map_err(without_single_cause)
     }
 }

@@ -4,7 +4,7 @@ use super::{Checker, TermHistory, Verdict};
 use crate::cluster::{Step, Trigger};
 use crate::narrate::{commit_change, log_change, or_null, standing, summary};
 use crate::protocol::{Body, Role, State, common_prefix};
-use crate::{ErrorKind, Remark, Rule};
+use crate::{Advisory, ErrorKind, Rule};
 
 impl Checker {
     /// A node without saved data starts as an empty follower.
@@ -102,8 +102,8 @@ impl Checker {
         match &step.output.sent_before_save {
             // With peers, an acknowledged write was saved in an earlier step.
             Some(name) if name == "write_ok" && self.size > 1 => Ok(()),
-            Some(name) if needed_save => self.remark(
-                Remark::SendsBeforeSave,
+            Some(name) if needed_save => self.record_advisory(
+                Advisory::SendsBeforeSave,
                 format!("{node} sent `{name}` before `save`."),
             ),
             _ => Ok(()),

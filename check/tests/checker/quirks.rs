@@ -1,6 +1,6 @@
 //! The ways in which the model can deviate from Figure 2: legal variants, and bugs with their rules.
 
-use raftwerk_check::{Remark, Stage};
+use raftwerk_check::{Advisory, Stage};
 
 /// Defines [`Quirk`] and one table for each group of quirks.
 macro_rules! quirks {
@@ -20,7 +20,7 @@ macro_rules! quirks {
         /// Designs that pass even with `--strict`.
         pub const VARIANTS: &[Quirk] = &[$(Quirk::$variant,)*];
         /// Designs that pass with the advisory of the same name.
-        pub const ADVISORIES: &[(Quirk, Remark)] = &[$((Quirk::$advisory, Remark::$advisory),)*];
+        pub const ADVISORIES: &[(Quirk, Advisory)] = &[$((Quirk::$advisory, Advisory::$advisory),)*];
         /// Bugs that the default check finds, and the rule that it names.
         pub const BUGS: &[(Quirk, &str)] = &[$((Quirk::$bug, $rule),)*];
         /// Bugs that only an optional stage finds.

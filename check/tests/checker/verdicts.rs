@@ -165,7 +165,7 @@ fn advisories_fail_only_with_strict() {
         };
         let outcome = run(&[quirk], &options);
         assert_eq!(broken_rule(&outcome), None, "{quirk:?}");
-        assert_eq!(Vec::from_iter(outcome.remarks.keys()), [&advisory]);
+        assert_eq!(Vec::from_iter(outcome.advisories.keys()), [&advisory]);
         let heading = if advisory.is_warning() {
             "Warning"
         } else {

@@ -9,8 +9,8 @@ fn s9_an_install_waits_for_the_running_apply() {
     let mut cluster = Cluster::with(3, retain_no_entries);
     cluster.elect(S1);
     cluster.commit_all(S1, &["a"]);
-    cluster.fast_apply = false;
-    cluster.fast_streams = false;
+    cluster.auto_apply = false;
+    cluster.auto_deliver_snapshots = false;
     for (ticket, text) in [(1, "b"), (2, "c")] {
         cluster.propose(S1, Ticket(ticket), text).expect("accepted");
     }
@@ -23,15 +23,15 @@ fn s9_an_install_waits_for_the_running_apply() {
     );
     // The leader moves on without S3, and takes a snapshot that S3 then receives.
     cluster.partition(&[S3], &[S1, S2]);
-    cluster.fast_apply = true;
+    cluster.auto_apply = true;
     cluster.commit_all(S1, &["d", "e"]);
     cluster.finish_apply(S1);
     let snapshot = cluster.snapshot(S1);
     let state = cluster.node(S1).applied.clone();
-    cluster.fast_apply = false;
+    cluster.auto_apply = false;
     let applying = cluster.view(S3).applying();
     let last_entry = cluster.view(S3).last();
-    cluster.stage(S3, Term(1), &snapshot, &state);
+    cluster.receive_snapshot(S3, Term(1), &snapshot, &state);
     assert_eq!(
         (cluster.view(S3).last(), cluster.view(S3).installing()),
         (last_entry, false),
@@ -72,7 +72,7 @@ fn r22_requests_survive_an_install() {
     cluster.elect(S1);
     cluster.commit_all(S1, &["a"]);
     cluster.partition(&[S1], &[S2, S3]);
-    let settled = cluster.node(S1).settled.len();
+    let settled = cluster.node(S1).completed.len();
     cluster.propose(S1, Ticket(77), "lost?").expect("accepted");
     cluster.deliver_all();
     // Much later, S2 is elected and compacts the entries that S1 lacks.
@@ -81,14 +81,14 @@ fn r22_requests_survive_an_install() {
     cluster.commit_all(S2, &["b", "c"]);
     cluster.snapshot(S2);
     cluster.blocked_links.clear();
-    cluster.fast_streams = false;
+    cluster.auto_deliver_snapshots = false;
     cluster.run_heartbeats(S2);
     assert_eq!(
-        cluster.node(S1).settled[settled..],
+        cluster.node(S1).completed[settled..],
         [(Ticket(77), Outcome::Unknown)]
     );
     // S1 starts a read while it still waits for the snapshot.
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster
         .read(S1, Ticket(5), ReadPath::Follower)
         .expect("accepted");
@@ -113,8 +113,8 @@ fn r22_requests_survive_an_install() {
     assert_eq!(cluster.node(S1).reads, []);
     cluster.complete_write(S1);
     assert_eq!(cluster.node(S1).reads, [(Ticket(5), Ok(Index(6)))]);
-    assert_eq!(cluster.commands(S1), ["a", "b", "c"]);
-    assert_eq!(cluster.node(S1).settled.len(), settled + 1, "once");
+    assert_eq!(cluster.applied_commands(S1), ["a", "b", "c"]);
+    assert_eq!(cluster.node(S1).completed.len(), settled + 1, "once");
 }
 
 /// A snapshot offer, which is InstallSnapshot without the data, resets the election timer (pitfall
@@ -125,7 +125,7 @@ fn e8_offer_counts_as_a_heartbeat() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
     cluster.now = cluster.now + Span::millis(100);
     let offer = |term| Body::SnapshotOffer {
-        lane: lane(term),
+        lane: first_session(term),
         round: Round(50),
         meta: snapshot.clone().into(),
     };
@@ -143,7 +143,7 @@ fn e8_offer_counts_as_a_heartbeat() {
     let mut wrong = snapshot.clone();
     wrong.last.term = Term(2);
     let body = Body::SnapshotOffer {
-        lane: lane(1),
+        lane: first_session(1),
         round: Round(51),
         meta: wrong.into(),
     };
@@ -160,7 +160,7 @@ fn e8_offer_counts_as_a_heartbeat() {
     assert!(cluster.has_event(S3, malformed), "newer than its leader");
     // An offer from a second leader in the same term halts (fences) the node.
     cluster.inject(S2, S3, Term(1), offer(1));
-    assert_eq!(cluster.node(S3).fenced, Some(Fence::TwoLeaders));
+    assert_eq!(cluster.node(S3).halted, Some(Fence::TwoLeaders));
 }
 
 /// A snapshot offer from an old term is answered with the newer term, which deposes its sender
@@ -171,7 +171,7 @@ fn e11_stale_offer_gets_the_newer_term() {
     cluster.inject(S2, S3, Term(9), Body::VoteReply { granted: false });
     cluster.messages.clear();
     let offer = Body::SnapshotOffer {
-        lane: lane(1),
+        lane: first_session(1),
         round: Round(50),
         meta: snapshot.into(),
     };
@@ -200,7 +200,7 @@ fn e16_no_campaign_during_an_install() {
     cluster.now = Time(60_000_000);
     cluster.fire_election_timer(S3);
     assert_eq!(cluster.view(S3).role(), Role::PreCandidate);
-    cluster.stage(S3, Term(1), &snapshot, &state);
+    cluster.receive_snapshot(S3, Term(1), &snapshot, &state);
     assert_eq!(cluster.view(S3).role(), Role::Follower);
     assert_eq!(cluster.node(S3).installed, [snapshot]);
 }
@@ -209,7 +209,7 @@ fn e16_no_campaign_during_an_install() {
 fn leader_discards_a_snapshot_ahead_of_its_log() {
     let (mut cluster, mut ahead) = s3_behind_a_snapshot();
     ahead.last.index = Index(20);
-    cluster.stage(S1, Term(1), &ahead, &[]);
+    cluster.receive_snapshot(S1, Term(1), &ahead, &[]);
     assert_eq!(cluster.leaders(), [S1]);
     assert_eq!(cluster.node(S1).discarded, [ahead]);
 }
@@ -217,8 +217,8 @@ fn leader_discards_a_snapshot_ahead_of_its_log() {
 #[test]
 fn snapshot_from_a_future_term_does_not_block_applying() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
-    cluster.stage(S2, Term(2), &snapshot, &[]);
+    cluster.receive_snapshot(S2, Term(2), &snapshot, &[]);
     cluster.commit_all(S1, &["e"]);
     assert_eq!(cluster.view(S2).staged(), Some(&snapshot));
-    assert_eq!(cluster.commands(S2), ["a", "b", "c", "d", "e"]);
+    assert_eq!(cluster.applied_commands(S2), ["a", "b", "c", "d", "e"]);
 }

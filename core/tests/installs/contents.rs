@@ -35,7 +35,7 @@ fn s1_conflicting_log_is_replaced() {
     assert!(cluster.has_event(S1, conflict));
     assert_eq!(cluster.node(S1).disk.entries, []);
     cluster.commit_all(S2, &["d"]);
-    assert_eq!(cluster.commands(S1), ["a", "b", "c", "d"]);
+    assert_eq!(cluster.applied_commands(S1), ["a", "b", "c", "d"]);
     assert_eq!(
         cluster.count_events(S2, |kind| matches!(kind, Kind::SnapshotSent { .. })),
         1,
@@ -62,7 +62,7 @@ fn s2_already_committed_snapshot_is_discarded() {
         cluster.view(S3).base(),
     );
     for meta in [old, other] {
-        cluster.stage(S3, Term(1), &meta, &state);
+        cluster.receive_snapshot(S3, Term(1), &meta, &state);
         assert_eq!(
             (
                 cluster.view(S3).last(),
@@ -103,7 +103,7 @@ fn s2_matching_snapshot_only_advances_the_commit_index() {
     // The snapshot ends at an entry that S3 already has.
     let meta = cluster.snapshot(S1);
     let state = cluster.node(S1).applied.clone();
-    cluster.stage(S3, Term(1), &meta, &state);
+    cluster.receive_snapshot(S3, Term(1), &meta, &state);
     assert_eq!(cluster.view(S3).commit(), meta.last.index);
     assert_eq!(cluster.view(S3).base(), LogId::ORIGIN, "its own log stays");
     assert_eq!(cluster.node(S3).discarded, [meta]);
@@ -126,7 +126,7 @@ fn s2_matching_snapshot_only_advances_the_commit_index() {
 fn s2_offer_reply_reports_the_matching_index() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
     let body = |meta: &SnapshotMeta| Body::SnapshotOffer {
-        lane: lane(1),
+        lane: first_session(1),
         round: Round(99),
         meta: meta.clone().into(),
     };
@@ -143,7 +143,7 @@ fn s2_offer_reply_reports_the_matching_index() {
     // Nothing has been matched with the new leader yet, but it has all committed entries.
     cluster.messages.clear();
     let newer = Body::SnapshotOffer {
-        lane: lane(2),
+        lane: first_session(2),
         round: Round(1),
         meta: snapshot.clone().into(),
     };
@@ -155,13 +155,13 @@ fn s2_offer_reply_reports_the_matching_index() {
 #[test]
 fn s6_snapshot_membership_replaces_the_logs() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
-    cluster.fast_streams = false;
+    cluster.auto_deliver_snapshots = false;
     let membership_entry = |term, index, voters| Entry {
         id: LogId::new(term, index),
         body: EntryBody::Membership(Members::of_voters((1..=voters).map(NodeId)).into()),
     };
     let append = |term, prev, entries, round| Body::Append {
-        lane: lane(term),
+        lane: first_session(term),
         round: Round(round),
         prev,
         entries,
@@ -176,7 +176,7 @@ fn s6_snapshot_membership_replaces_the_logs() {
         Some(Index(4))
     );
     let state = cluster.node(S1).applied.clone();
-    cluster.stage(S3, Term(1), &snapshot, &state);
+    cluster.receive_snapshot(S3, Term(1), &snapshot, &state);
     assert_eq!(cluster.view(S3).membership(), Some(&snapshot.membership));
     let known = snapshot.membership.id;
     let took_effect =
@@ -212,7 +212,7 @@ fn leader_discards_a_snapshot() {
     let state = cluster.node(S1).applied.clone();
     cluster.now = Time(60_000_000);
     cluster.elect(S2);
-    cluster.stage(S2, Term(1), &snapshot, &state);
+    cluster.receive_snapshot(S2, Term(1), &snapshot, &state);
     assert_eq!(cluster.node(S2).discarded, [snapshot]);
     assert_eq!(cluster.view(S2).role(), Role::Leader);
 }
@@ -221,7 +221,7 @@ fn leader_discards_a_snapshot() {
 fn snapshot_newer_than_its_senders_term_is_discarded() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
     let state = cluster.node(S1).applied.clone();
-    cluster.stage(S3, Term(0), &snapshot, &state);
+    cluster.receive_snapshot(S3, Term(0), &snapshot, &state);
     assert_eq!(cluster.node(S3).installed, []);
     assert_eq!(cluster.node(S3).discarded, [snapshot]);
 }
@@ -245,7 +245,7 @@ fn install_does_not_count_compacted_entries() {
         ),
     );
     let state = cluster.node(S1).applied.clone();
-    cluster.stage(S3, Term(1), &snapshot, &state);
+    cluster.receive_snapshot(S3, Term(1), &snapshot, &state);
     let removed_one_entry =
         |kind: &Kind| matches!(kind, Kind::InstallingSnapshot { removed: 1, .. });
     assert!(cluster.has_event(S3, removed_one_entry));

@@ -12,7 +12,7 @@ fn s3_acknowledgement_and_load_wait_for_the_install() {
     assert!(cluster.view(S3).installing());
     assert_eq!(cluster.view(S3).commit(), snapshot.last.index);
     assert_eq!(
-        cluster.commands(S3),
+        cluster.applied_commands(S3),
         ["a"],
         "the snapshot is not loaded yet"
     );
@@ -31,7 +31,7 @@ fn s3_acknowledgement_and_load_wait_for_the_install() {
         cluster.is_in_flight(S3, S1, is_offer_reply),
         "the offer is answered once more"
     );
-    assert_eq!(cluster.commands(S3), ["a", "b", "c", "d"]);
+    assert_eq!(cluster.applied_commands(S3), ["a", "b", "c", "d"]);
     cluster.deliver_all();
     assert_eq!(cluster.peer(S1, S3).pace, Pace::Replicate);
 }
@@ -44,8 +44,8 @@ fn s3_crash_before_the_write_keeps_the_old_log() {
     cluster.restart(S3);
     assert_eq!(cluster.view(S3).last(), LogId::new(1, 3));
     assert_eq!(cluster.view(S3).snapshot(), None);
-    cluster.fast_disk = true;
-    cluster.fast_streams = true;
+    cluster.auto_persist = true;
+    cluster.auto_deliver_snapshots = true;
     cluster.run_for(Span::millis(1_500));
     assert_eq!(cluster.node(S3).installed, [snapshot], "it is sent again");
     assert_eq!(cluster.node(S3).applied, cluster.node(S1).applied);
@@ -64,8 +64,8 @@ fn s3_crash_after_the_write_keeps_the_snapshot() {
         (cluster.view(S3).last(), cluster.view(S3).applied()),
         (snapshot.last, snapshot.last.index)
     );
-    assert_eq!(cluster.commands(S3), ["a", "b", "c", "d"]);
-    cluster.fast_disk = true;
+    assert_eq!(cluster.applied_commands(S3), ["a", "b", "c", "d"]);
+    cluster.auto_persist = true;
     cluster.run_for(Span::millis(1_500));
     assert_eq!(cluster.node(S3).applied, cluster.node(S1).applied);
     assert_eq!(
@@ -79,9 +79,9 @@ fn s3_crash_after_the_write_keeps_the_snapshot() {
 #[test]
 fn s3_writes_around_an_install_stay_in_order() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
-    cluster.fast_streams = false;
+    cluster.auto_deliver_snapshots = false;
     cluster.run_heartbeats(S1);
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     // S3 is still persisting a new term when the snapshot arrives.
     cluster.inject(S2, S3, Term(2), Body::VoteReply { granted: false });
     cluster.deliver_snapshot();
@@ -94,7 +94,7 @@ fn s3_writes_around_an_install_stay_in_order() {
         body: EntryBody::Noop,
     };
     let append = Body::Append {
-        lane: lane(2),
+        lane: first_session(2),
         round: Round(1),
         prev: snapshot.last,
         entries: [entry.clone()].into(),
@@ -133,7 +133,7 @@ fn s3_consecutive_snapshots_install_in_order() {
         body: EntryBody::Noop,
     });
     second.hash = crate::kit::hash(&state);
-    cluster.stage(S3, Term(1), &second, &state);
+    cluster.receive_snapshot(S3, Term(1), &second, &state);
     assert_eq!(
         cluster.view(S3).staged(),
         Some(&second),
@@ -168,10 +168,10 @@ fn newer_staged_snapshot_replaces_the_older() {
     let second = cluster.snapshot(S1);
     let newer = cluster.node(S1).applied.clone();
     // Both snapshots come from a term that S3 has not seen, so they stay staged.
-    cluster.stage(S3, Term(7), &first, &state);
-    cluster.stage(S3, Term(7), &first, &state);
+    cluster.receive_snapshot(S3, Term(7), &first, &state);
+    cluster.receive_snapshot(S3, Term(7), &first, &state);
     assert_eq!(cluster.node(S3).discarded, []);
-    cluster.stage(S3, Term(7), &second, &newer);
+    cluster.receive_snapshot(S3, Term(7), &second, &newer);
     assert_eq!(cluster.node(S3).discarded, [first]);
     assert_eq!(cluster.view(S3).staged(), Some(&second));
     cluster.inject(S2, S3, Term(7), Body::VoteReply { granted: false });
@@ -188,7 +188,7 @@ fn snapshot_staged_again_before_a_drain_is_not_discarded() {
     cluster.partition(&[S3], &[S1, S2]);
     cluster.commit_all(S1, &["e"]);
     let second = cluster.snapshot(S1);
-    cluster.stage(S3, Term(7), &first, &state);
+    cluster.receive_snapshot(S3, Term(7), &first, &state);
     let lane = Lane {
         term: Term(7),
         ..Lane::default()
@@ -203,7 +203,7 @@ fn snapshot_staged_again_before_a_drain_is_not_discarded() {
 #[test]
 fn earlier_write_does_not_acknowledge_the_snapshot() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.inject(
         S1,
         S3,
@@ -217,7 +217,7 @@ fn earlier_write_does_not_acknowledge_the_snapshot() {
         ),
     );
     let state = cluster.node(S1).applied.clone();
-    cluster.stage(S3, Term(1), &snapshot, &state);
+    cluster.receive_snapshot(S3, Term(1), &snapshot, &state);
     cluster.complete_write(S3);
     assert_eq!(replies(&cluster, S3), []);
     cluster.complete_write(S3);

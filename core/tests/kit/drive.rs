@@ -27,7 +27,7 @@ impl Cluster {
     /// Delivers everything until nothing is in flight.
     pub fn deliver_all(&mut self) {
         for _ in 0..1_000 {
-            let streams = self.fast_streams && !self.streams.is_empty();
+            let streams = self.auto_deliver_snapshots && !self.snapshot_transfers.is_empty();
             if streams {
                 self.end_stream(true);
             }
@@ -184,7 +184,7 @@ impl Cluster {
 
     /// The ticket (request ID) and outcome of each completed request on a node, in order.
     pub fn outcomes(&self, id: u64) -> Vec<(u64, Outcome)> {
-        let settled = self.node(id).settled.iter();
+        let settled = self.node(id).completed.iter();
         settled
             .map(|(ticket, outcome)| (ticket.0, *outcome))
             .collect()
@@ -197,7 +197,7 @@ impl Cluster {
     }
 
     /// Commands applied by a node, as text.
-    pub fn commands(&self, id: u64) -> Vec<String> {
+    pub fn applied_commands(&self, id: u64) -> Vec<String> {
         let text = |entry: &Entry| match &entry.body {
             EntryBody::Command(bytes) => Some(String::from_utf8_lossy(bytes).into_owned()),
             _ => None,
@@ -206,7 +206,7 @@ impl Cluster {
     }
 
     /// The term of each entry in a node's in-memory log.
-    pub fn terms(&self, id: u64) -> Vec<u64> {
+    pub fn log_terms(&self, id: u64) -> Vec<u64> {
         let tail = self.view(id).tail(1_000);
         tail.iter().map(|entry| entry.id.term.0).collect()
     }

@@ -26,14 +26,15 @@ impl Node {
                     assert!(applied.any(|entry| entry.id == id), "applied first");
                 }
                 self.complete_ticket(ticket);
-                self.settled.push((ticket, outcome));
+                self.completed.push((ticket, outcome));
             }
             Output::ReadAt {
                 ticket,
                 index,
                 until,
             } => {
-                self.leased.extend(until.map(|until| (ticket, until)));
+                self.lease_reads_served
+                    .extend(until.map(|until| (ticket, until)));
                 assert!(
                     index <= self.last_applied,
                     "the read index is applied first"
@@ -47,8 +48,8 @@ impl Node {
             }
 
             // The node has halted.
-            Output::Fenced(cause) => self.fenced = Some(cause),
-            Output::Removed => self.removed += 1,
+            Output::Fenced(cause) => self.halted = Some(cause),
+            Output::Removed => self.removal_reports += 1,
             // The node has recovered its corrupt log.
             Output::Trusted => {
                 assert!(

@@ -14,7 +14,7 @@ pub enum Input {
     Persisted(WriteSeq),
     PersistFailed(WriteSeq),
     /// The host has found that the node lost its data.
-    Forgot,
+    DataLost,
     Evict,
     UncapLeaderCommit,
     Applied(Index),
@@ -48,7 +48,7 @@ impl Input {
             Input::PersistFailed(seq) => raft.persist_failed(now, seq),
             Input::Evict => while raft.evict_applied() {},
             Input::UncapLeaderCommit => raft.set_uncapped_leader_commit(true),
-            Input::Forgot => raft.forgot(now),
+            Input::DataLost => raft.forgot(now),
             Input::Applied(index) => raft.applied(now, index),
             Input::Link(peer, up) => raft.link(now, peer, up),
             Input::PeerStopped(peer) => raft.peer_stopped(now, peer),

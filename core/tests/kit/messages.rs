@@ -3,7 +3,7 @@
 use raftwerk_core::*;
 
 /// The first replication session of this term's leader, under the bootstrap membership.
-pub fn lane(term: u64) -> Lane {
+pub fn first_session(term: u64) -> Lane {
     Lane {
         term: Term(term),
         membership: Index(1),
@@ -40,7 +40,7 @@ pub fn pre_vote_reply(proposed: Term, granted: bool) -> Body {
 /// AppendEntries with no-op entries, from the leader of `term`.
 pub fn append(term: Term, round: Round, prev: LogId, entries: &[LogId], commit: Index) -> Body {
     Body::Append {
-        lane: lane(term.0),
+        lane: first_session(term.0),
         round,
         prev,
         entries: entries
@@ -58,7 +58,7 @@ pub fn heartbeat(term: Term, round: Round, prev: LogId, commit: Index) -> Body {
 
 pub fn append_reply(term: Term, round: Round, result: AppendResult) -> Body {
     Body::AppendReply {
-        lane: lane(term.0),
+        lane: first_session(term.0),
         round,
         result,
         token: AgeToken::default(),
@@ -79,7 +79,7 @@ pub fn refused(probe: LogId, hint: LogId) -> AppendResult {
 
 /// One message of every kind, as sent in `term`.
 pub fn every_body(term: u64) -> Vec<Body> {
-    let lane = lane(term);
+    let lane = first_session(term);
     let bodies = vec![
         pre_vote(Term(term + 1), LogId::new(term, 9)),
         pre_vote_reply(Term(term + 1), true),

@@ -56,15 +56,15 @@ pub struct Node {
     pub installed: Vec<SnapshotMeta>,
     pub discarded: Vec<SnapshotMeta>,
     /// The outcome of each completed request, by its ticket (request ID).
-    pub settled: Vec<(Ticket, Outcome)>,
+    pub completed: Vec<(Ticket, Outcome)>,
     pub reads: Vec<(Ticket, Result<Index, Refusal>)>,
     /// Reads served from a lease, with its end.
-    pub leased: Vec<(Ticket, Time)>,
+    pub lease_reads_served: Vec<(Ticket, Time)>,
     pub events: Vec<Event>,
     /// Why the node has halted, if it has.
-    pub fenced: Option<Fence>,
+    pub halted: Option<Fence>,
     /// How often it reported its removal.
-    pub removed: usize,
+    pub removal_reports: usize,
     pub recording: Recording,
 }
 
@@ -73,19 +73,19 @@ pub struct Cluster {
     pub nodes: BTreeMap<u64, Node>,
     pub messages: Vec<Message>,
     /// Snapshot transfers in flight.
-    pub streams: Vec<Transfer>,
+    pub snapshot_transfers: Vec<Transfer>,
     /// The number of tickets that `commit_all` has used.
     tickets: u64,
     /// Whether [`Cluster::deliver_all`] also completes snapshot transfers.
-    pub fast_streams: bool,
+    pub auto_deliver_snapshots: bool,
     pub now: Time,
     /// Whether writes complete immediately. Otherwise the test completes them.
-    pub fast_disk: bool,
-    /// Nodes whose writes the test completes manually, even if `fast_disk` is on.
+    pub auto_persist: bool,
+    /// Nodes whose writes the test completes manually, even if `auto_persist` is on.
     pub slow_disks: BTreeSet<u64>,
     /// Whether entries are reported as applied immediately. Otherwise the test feeds
     /// [`Input::Applied`].
-    pub fast_apply: bool,
+    pub auto_apply: bool,
     /// The `(from, to)` links that drop all messages.
     pub blocked_links: BTreeSet<(u64, u64)>,
     /// Whether to record each node's inputs and outputs for replay.
@@ -157,13 +157,13 @@ impl Cluster {
         let mut cluster = Cluster {
             nodes: BTreeMap::new(),
             messages: Vec::new(),
-            streams: Vec::new(),
+            snapshot_transfers: Vec::new(),
             tickets: 0,
-            fast_streams: true,
+            auto_deliver_snapshots: true,
             now: Time(0),
-            fast_disk: true,
+            auto_persist: true,
             slow_disks: BTreeSet::new(),
-            fast_apply: true,
+            auto_apply: true,
             blocked_links: BTreeSet::new(),
             is_recording: false,
             past_recordings: Vec::new(),
@@ -197,12 +197,12 @@ impl Cluster {
             snapshot_requests: Vec::new(),
             installed: Vec::new(),
             discarded: Vec::new(),
-            settled: Vec::new(),
+            completed: Vec::new(),
             reads: Vec::new(),
-            leased: Vec::new(),
+            lease_reads_served: Vec::new(),
             events: Vec::new(),
-            fenced: None,
-            removed: 0,
+            halted: None,
+            removal_reports: 0,
             recording,
         };
         self.nodes.insert(id, node);
@@ -275,12 +275,12 @@ impl Cluster {
             let node = &self.nodes[&id];
             let applied = node.last_applied;
             let mut has_progress = false;
-            if self.fast_apply && applied > node.raft.view().applied() {
+            if self.auto_apply && applied > node.raft.view().applied() {
                 self.input(id, Input::Applied(applied))
                     .expect("reports cannot fail");
                 has_progress = true;
             }
-            let fast = self.fast_disk && !self.slow_disks.contains(&id);
+            let fast = self.auto_persist && !self.slow_disks.contains(&id);
             if fast && !self.nodes[&id].writes.is_empty() {
                 let seq = self.perform_oldest(id);
                 self.input(id, Input::Persisted(seq))

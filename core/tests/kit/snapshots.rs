@@ -44,7 +44,7 @@ impl Cluster {
     pub(super) fn stream(&mut self, from: u64, to: NodeId, lane: Lane, meta: SnapshotMeta) {
         let state = self.node(from).files[&meta.last].1.clone();
         let to = to.0;
-        self.streams.push(Transfer {
+        self.snapshot_transfers.push(Transfer {
             from,
             to,
             lane,
@@ -55,7 +55,7 @@ impl Cluster {
 
     /// Completes the oldest snapshot transfer, successfully if `arrives` is set and the link is up.
     pub fn end_stream(&mut self, arrives: bool) {
-        let stream = self.streams.remove(0);
+        let stream = self.snapshot_transfers.remove(0);
         let from = stream.from;
         let to = stream.to;
         let lane = stream.lane;
@@ -85,7 +85,7 @@ impl Cluster {
     }
 
     /// Gives a node a snapshot to install, as if the leader of `term` had sent it.
-    pub fn stage(&mut self, id: u64, term: Term, meta: &SnapshotMeta, state: &[Entry]) {
+    pub fn receive_snapshot(&mut self, id: u64, term: Term, meta: &SnapshotMeta, state: &[Entry]) {
         let node = self.nodes.get_mut(&id).expect("known node");
         let file = (meta.clone(), state.to_vec());
         node.staged.insert(meta.last, file);
@@ -154,9 +154,9 @@ pub fn s3_behind_a_snapshot() -> (Cluster, SnapshotMeta) {
 /// is pending.
 pub fn installing_on_s3() -> (Cluster, SnapshotMeta) {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
-    cluster.fast_streams = false;
+    cluster.auto_deliver_snapshots = false;
     cluster.run_heartbeats(S1);
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.end_stream(true);
     (cluster, snapshot)
 }

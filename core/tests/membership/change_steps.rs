@@ -28,7 +28,7 @@ fn t4_1_single_voter_change_takes_one_entry() {
     );
     cluster.propose(S1, Ticket(3), "x").expect("accepted");
     cluster.deliver_all();
-    assert_eq!(cluster.commands(S4), ["x"]);
+    assert_eq!(cluster.applied_commands(S4), ["x"]);
 }
 
 /// Replacing a voter takes three entries: add the learner, enter joint consensus, and leave it
@@ -86,8 +86,12 @@ fn t4_3_demoted_voter_votes_until_joint_consensus_ends() {
     assert!((1..=5).all(|id| cluster.members(id) == target));
     cluster.propose(S1, Ticket(2), "x").expect("accepted");
     cluster.deliver_all();
-    assert_eq!(cluster.commands(S3), ["x"], "a learner receives the log");
-    assert_eq!(cluster.node(S3).removed, 0, "S3 is still a member");
+    assert_eq!(
+        cluster.applied_commands(S3),
+        ["x"],
+        "a learner receives the log"
+    );
+    assert_eq!(cluster.node(S3).removal_reports, 0, "S3 is still a member");
 }
 
 /// Runs 400 ms of steady writes, during which S4 completes only one round trip.
@@ -272,7 +276,7 @@ fn invalid_or_untimely_changes_are_rejected() {
     cluster.deliver_all();
     assert!(committed(&cluster, S2, Ticket(3)));
     assert_eq!(
-        cluster.node(S2).settled.len(),
+        cluster.node(S2).completed.len(),
         1,
         "rejected requests are not settled"
     );
@@ -303,7 +307,7 @@ fn r22_interrupted_change_settles_once() {
         depose(&mut cluster);
         assert_eq!(cluster.outcomes(S1), [(1, Outcome::Unknown)]);
         cluster.run_for(Span::millis(2_000));
-        assert_eq!(cluster.node(S1).settled.len(), 1);
+        assert_eq!(cluster.node(S1).completed.len(), 1);
     }
 }
 

@@ -30,7 +30,7 @@ fn m5_removed_node_leads_if_only_its_log_can_win() {
         S4,
         |kind| matches!(kind, Kind::BecameLeader { votes } if votes.len() == 2)
     ));
-    assert_eq!(cluster.node(S4).removed, 1);
+    assert_eq!(cluster.node(S4).removal_reports, 1);
     let term = cluster.view(S4).term();
     cluster.run_for(Span::millis(3_000));
     assert_eq!(
@@ -60,7 +60,7 @@ fn m6_removed_leader_commits_and_then_transfers() {
         cluster.view(S1).commit() < entry,
         "one of two, and the leader does not count"
     );
-    assert_eq!(cluster.node(S1).removed, 0);
+    assert_eq!(cluster.node(S1).removal_reports, 0);
 
     // S3's acknowledgement commits the removal.
     cluster.deliver_if(addressed_to(&[S3]));
@@ -74,10 +74,10 @@ fn m6_removed_leader_commits_and_then_transfers() {
     assert!(matches!(cluster.leaders()[..], [S2] | [S3]));
     let next = cluster.leaders()[0];
     assert!(!cluster.has_event(next, |kind| matches!(kind, Kind::StartedPreVote { .. })));
-    assert_eq!(cluster.node(S1).removed, 1);
+    assert_eq!(cluster.node(S1).removal_reports, 1);
     cluster.run_for(Span::millis(2_000));
     assert_eq!(cluster.leaders(), [next]);
-    assert_eq!(cluster.node(S1).removed, 1, "reported once");
+    assert_eq!(cluster.node(S1).removal_reports, 1, "reported once");
 }
 
 /// A leader outside the membership counts toward no quorum: commits, reads, check-quorum or
@@ -173,7 +173,7 @@ fn m7_removed_node_is_notified_and_stops_campaigning() {
         .reconfigure(S1, Ticket(1), &voters(&[S1, S2, S3]))
         .expect("accepted");
     cluster.run_for(Span::millis(250));
-    assert_eq!(cluster.node(S4).removed, 1);
+    assert_eq!(cluster.node(S4).removal_reports, 1);
     assert!(cluster.has_event(S1, |kind| matches!(
         kind,
         // The leader stopped replicating to S4, after S4 learned of its removal.
@@ -197,7 +197,7 @@ fn m7_removed_node_is_notified_and_stops_campaigning() {
     );
     let started_pre_vote = |kind: &Kind| matches!(kind, Kind::StartedPreVote { .. });
     assert!(!cluster.has_event(S4, started_pre_vote));
-    assert_eq!(cluster.node(S4).removed, 1, "once");
+    assert_eq!(cluster.node(S4).removal_reports, 1, "once");
 }
 
 /// A snapshot offer (InstallSnapshot without the data) carries no commit index, so a reply to it
@@ -220,7 +220,7 @@ fn m7_snapshot_offer_does_not_notify_of_removal() {
     cluster.snapshot(S1);
     cluster.feed(S1, [Input::Link(NodeId(4), LINK_DOWN)]);
     cluster.blocked_links.clear();
-    cluster.fast_streams = false;
+    cluster.auto_deliver_snapshots = false;
     cluster.run_heartbeats(S1);
     let peer = cluster.peer(S1, S4);
     assert!(
@@ -236,11 +236,11 @@ fn m7_snapshot_offer_does_not_notify_of_removal() {
         !cluster.has_event(S1, stopped_replicating),
         "and was never notified"
     );
-    assert_eq!(cluster.node(S4).removed, 0);
-    cluster.fast_streams = true;
+    assert_eq!(cluster.node(S4).removal_reports, 0);
+    cluster.auto_deliver_snapshots = true;
     cluster.deliver_snapshot();
     cluster.run_for(Span::millis(300));
-    assert_eq!(cluster.node(S4).removed, 1);
+    assert_eq!(cluster.node(S4).removal_reports, 1);
     assert!(cluster.has_event(S1, |kind| {
         let peer = NodeId(4);
         *kind == Kind::Parted { peer, told: true }
@@ -262,7 +262,7 @@ fn m7_the_next_leader_notifies_a_removed_node() {
     cluster.blocked_links.remove(&(S4, S1));
     cluster.run_for(Span::millis(2_000));
     assert!(!cluster.leaders().is_empty());
-    assert_eq!(cluster.node(S4).removed, 1);
+    assert_eq!(cluster.node(S4).removal_reports, 1);
 }
 
 /// A leadership transfer is aborted if a membership change removes its target (pitfall M11).
@@ -312,7 +312,7 @@ fn m12_outgoing_voter_counts_until_the_change_commits() {
         voters(&[S1, S4, S5]),
         "it has the entry that removes it"
     );
-    assert_eq!(cluster.node(S2).removed, 0, "that is not committed");
+    assert_eq!(cluster.node(S2).removal_reports, 0, "that is not committed");
 
     // S2 still grants a vote.
     cluster.messages.clear();
@@ -393,7 +393,7 @@ fn new_leader_notifies_of_a_removal_that_it_commits() {
     cluster.deliver_if(addressed_to(&[S2, S3]));
     cluster.messages.clear();
     cluster.elect(S2);
-    assert_eq!(cluster.node(S4).removed, 1);
+    assert_eq!(cluster.node(S4).removal_reports, 1);
 }
 
 /// The leader stops notifying a removed node only after a reply to a later heartbeat round. A reply

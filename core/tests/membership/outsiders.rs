@@ -18,7 +18,7 @@ fn remove_s4_unnoticed(mut cluster: Cluster) -> Cluster {
     cluster.run_for(Span::millis(2_000));
     let gave_up_notifying = |kind: &Kind| matches!(kind, Kind::Parted { told: false, .. });
     assert!(cluster.has_event(S1, gave_up_notifying));
-    assert_eq!(cluster.node(S4).removed, 0);
+    assert_eq!(cluster.node(S4).removal_reports, 0);
     cluster
 }
 
@@ -33,7 +33,11 @@ fn assert_s4_is_notified(mut cluster: Cluster) -> Cluster {
     let term = cluster.view(S1).term();
     cluster.blocked_links.clear();
     cluster.run_for(Span::millis(1_000));
-    assert_eq!(cluster.node(S4).removed, 1, "S4 knows of its removal");
+    assert_eq!(
+        cluster.node(S4).removal_reports,
+        1,
+        "S4 knows of its removal"
+    );
     assert_eq!(cluster.members(S4), voters(&[S1, S2, S3]));
     let notified = |kind: &Kind| {
         let peer = NodeId(4);
@@ -53,7 +57,7 @@ fn assert_s4_is_notified(mut cluster: Cluster) -> Cluster {
         (leaders, term)
     );
     assert_eq!(
-        (cluster.node(S4).removed, cluster.view(S4).role()),
+        (cluster.node(S4).removal_reports, cluster.view(S4).role()),
         (1, Role::Follower)
     );
     cluster
@@ -105,7 +109,7 @@ fn m7_later_leader_notifies_with_a_snapshot() {
     assert!(cluster.view(S2).first() > Index(2), "the log starts later");
     let cluster = assert_s4_is_notified(cluster);
     assert_eq!(cluster.node(S4).installed.len(), 1);
-    assert_eq!(cluster.commands(S4), ["a", "b", "c"]);
+    assert_eq!(cluster.applied_commands(S4), ["a", "b", "c"]);
 }
 
 /// The leader keeps replicating to a removed node (an outsider) for as long as it replies, even if
@@ -117,7 +121,10 @@ fn m7_responsive_outsider_does_not_time_out() {
     cluster.blocked_links.clear();
     cluster.run_for(Span::millis(5_000));
     assert_eq!(
-        (cluster.node(S4).removed, outsider_sessions(&cluster, S1)),
+        (
+            cluster.node(S4).removal_reports,
+            outsider_sessions(&cluster, S1)
+        ),
         (0, 1),
         "one session"
     );
@@ -125,7 +132,10 @@ fn m7_responsive_outsider_does_not_time_out() {
     cluster.complete_writes(S4);
     cluster.run_for(Span::millis(200));
     assert_eq!(
-        (cluster.node(S4).removed, outsider_sessions(&cluster, S1)),
+        (
+            cluster.node(S4).removal_reports,
+            outsider_sessions(&cluster, S1)
+        ),
         (1, 1)
     );
 }
@@ -265,7 +275,7 @@ fn r4_readded_outsider_starts_a_new_session() {
     cluster.run_for(Span::millis(300));
     assert_eq!(cluster.members(S4), with_learners(&[S1, S2, S3], &[S4]));
     assert_eq!(cluster.peer(S1, S4).matched, cluster.view(S1).last().index);
-    assert_eq!(cluster.node(S4).removed, 0);
+    assert_eq!(cluster.node(S4).removal_reports, 0);
 }
 
 /// With the mutant that never notifies removed nodes, such a node campaigns forever (pitfall M7).
@@ -284,7 +294,7 @@ fn m7_mutant_campaigns_forever() {
     cluster.run_for(Span::millis(2_000));
     cluster.blocked_links.clear();
     cluster.run_for(Span::millis(5_000));
-    assert_eq!(cluster.node(S4).removed, 0);
+    assert_eq!(cluster.node(S4).removal_reports, 0);
     assert!(cluster.count_events(S4, |kind| matches!(kind, Kind::StartedPreVote { .. })) > 10);
 }
 
@@ -300,7 +310,7 @@ fn a_node_that_was_never_a_member_is_not_removed() {
         heartbeat(Term(1), Round(1), LogId::new(0, 1), Index(1)),
     );
     assert_eq!(
-        (cluster.view(S4).commit(), cluster.node(S4).removed),
+        (cluster.view(S4).commit(), cluster.node(S4).removal_reports),
         (Index(1), 0)
     );
 }

@@ -169,7 +169,7 @@ fn m3_uncommitted_change_survives_restart_until_truncated() {
         )
     };
     assert!(cluster.has_event(S1, rolled_back));
-    assert_eq!(cluster.node(S1).removed, 0);
+    assert_eq!(cluster.node(S1).removal_reports, 0);
 }
 
 /// During joint consensus, a commit needs a majority of both the old and the new voters (pitfall
@@ -311,7 +311,13 @@ fn m9_new_leader_completes_joint_consensus() {
     )));
     cluster.run_for(Span::millis(300));
     assert_eq!(cluster.members(S4), voters(&[S1, S4, S5]));
-    assert_eq!((cluster.node(S2).removed, cluster.node(S3).removed), (1, 1));
+    assert_eq!(
+        (
+            cluster.node(S2).removal_reports,
+            cluster.node(S3).removal_reports
+        ),
+        (1, 1)
+    );
 }
 
 /// Shrinking from three voters to one still needs the old majority until the change commits

@@ -98,19 +98,19 @@ fn figure_2_leader_sends_initial_and_idle_heartbeats() {
 fn figure_2_leader_responds_after_applying() {
     let mut cluster = Cluster::with(3, |config| config.limits.unapplied_entries = 1);
     cluster.elect(S1);
-    cluster.fast_apply = false;
+    cluster.auto_apply = false;
     cluster.propose(S1, Ticket(1), "a").expect("accepted");
     cluster.propose(S1, Ticket(2), "b").expect("accepted");
     cluster.deliver_all();
     assert_eq!(cluster.view(S1).commit(), Index(4));
     assert_eq!(
-        cluster.node(S1).settled.len(),
+        cluster.node(S1).completed.len(),
         1,
         "b is committed and not delivered to the state machine"
     );
     cluster.feed(S1, [Input::Applied(Index(3))]);
-    assert_eq!(cluster.node(S1).settled.len(), 2);
-    assert_eq!(cluster.commands(S1), ["a", "b"]);
+    assert_eq!(cluster.node(S1).completed.len(), 2);
+    assert_eq!(cluster.applied_commands(S1), ["a", "b"]);
 }
 
 /// Figure 2: nextIndex, initialized to leader last log index + 1; matchIndex, initialized to 0.

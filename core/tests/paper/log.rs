@@ -14,15 +14,15 @@ fn p5_3_write_commits_on_a_majority() {
     cluster.propose(S1, Ticket(1), "x=1").expect("accepted");
     cluster.deliver_all();
     assert_eq!(
-        cluster.node(S1).settled,
+        cluster.node(S1).completed,
         [(Ticket(1), Outcome::Committed(LogId::new(1, 3)))]
     );
-    assert_eq!(cluster.commands(S1), ["x=1"]);
-    assert!(cluster.commands(S3).is_empty());
+    assert_eq!(cluster.applied_commands(S1), ["x=1"]);
+    assert!(cluster.applied_commands(S3).is_empty());
     cluster.blocked_links.clear();
     cluster.run_for(Span::millis(120));
     assert_eq!(
-        (cluster.commands(S2), cluster.commands(S3)),
+        (cluster.applied_commands(S2), cluster.applied_commands(S3)),
         (vec!["x=1".into()], vec!["x=1".into()])
     );
 }
@@ -49,7 +49,7 @@ fn p5_3_figure_7_all_logs_converge() {
     expected_terms.push(8);
     cluster.run_for(Span::millis(200));
     for id in 1..=7 {
-        assert_eq!(cluster.terms(id), expected_terms, "S{id}");
+        assert_eq!(cluster.log_terms(id), expected_terms, "S{id}");
     }
 
     // S4 (a longer log of the same term) and S5 (last term 7) had rejected S1's vote request.
@@ -77,7 +77,7 @@ fn p5_3_backtracking_takes_one_probe_per_term() {
     let mut cluster = with_logs(&[&leader, &leader, &follower], 4);
     cluster.elect(S1);
     cluster.run_for(Span::millis(100));
-    assert_eq!(cluster.terms(S3), cluster.terms(S1));
+    assert_eq!(cluster.log_terms(S3), cluster.log_terms(S1));
     let probes = cluster
         .node(S1)
         .events
@@ -128,10 +128,10 @@ fn p5_5_a_repeated_append_changes_nothing() {
     let copies: Vec<Message> = cluster.messages.clone();
     cluster.propose(S1, Ticket(2), "b").expect("accepted");
     cluster.deliver_all();
-    let before = (cluster.terms(S2), cluster.view(S2).commit());
+    let before = (cluster.log_terms(S2), cluster.view(S2).commit());
     cluster.messages = copies;
     cluster.deliver_all();
-    assert_eq!((cluster.terms(S2), cluster.view(S2).commit()), before);
+    assert_eq!((cluster.log_terms(S2), cluster.view(S2).commit()), before);
 }
 
 /// A new leader appends and commits a no-op entry (paper 8).
@@ -175,7 +175,7 @@ fn t3_8_only_term_vote_and_log_survive_a_restart() {
 fn t10_2_1_leader_counts_only_its_durable_entries() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.deliver_if(|_| true);
     assert_eq!(cluster.view(S1).durable(), Index(2));
@@ -194,9 +194,9 @@ fn t10_2_1_leader_counts_only_its_durable_entries() {
         "two followers commit before the leader's own disk"
     );
     assert!(
-        cluster.commands(S1).is_empty(),
+        cluster.applied_commands(S1).is_empty(),
         "but it applies only what it has itself"
     );
     cluster.complete_write(S1);
-    assert_eq!(cluster.commands(S1), ["x"]);
+    assert_eq!(cluster.applied_commands(S1), ["x"]);
 }

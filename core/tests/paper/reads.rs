@@ -47,7 +47,7 @@ fn t6_4_a_follower_serves_a_read_at_the_leaders_index() {
         [(Ticket(5), Ok(Index(3))), (Ticket(6), Ok(Index(3)))]
     );
     assert_eq!(
-        cluster.commands(S2),
+        cluster.applied_commands(S2),
         ["x"],
         "the read came after the apply that covers it"
     );

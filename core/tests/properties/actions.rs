@@ -72,8 +72,8 @@ pub enum Action {
 #[derive(Clone, Copy, Debug)]
 pub struct Setup {
     pub size: u64,
-    pub fast_disk: bool,
-    pub fast_apply: bool,
+    pub auto_persist: bool,
+    pub auto_apply: bool,
     pub pre_vote: bool,
     pub check_quorum: bool,
     pub stickiness: bool,
@@ -103,8 +103,8 @@ pub fn setup() -> impl Strategy<Value = Setup> {
     let size = prop_oneof![1 => Just(1u64), 1 => Just(2), 6 => Just(3), 2 => Just(5)];
     (size, any::<[bool; 7]>(), 0..=2u64).prop_map(|(size, flags, joiners)| {
         let [
-            fast_disk,
-            fast_apply,
+            auto_persist,
+            auto_apply,
             pre_vote,
             check_quorum,
             stickiness,
@@ -113,8 +113,8 @@ pub fn setup() -> impl Strategy<Value = Setup> {
         ] = flags;
         Setup {
             size,
-            fast_disk,
-            fast_apply,
+            auto_persist,
+            auto_apply,
             pre_vote,
             check_quorum,
             // Without pre-vote or stickiness, a node that missed its removal disrupts elections

@@ -13,10 +13,10 @@ use std::collections::BTreeMap;
 const NODES: u64 = 6;
 
 pub fn setup() -> impl Strategy<Value = Setup> {
-    (1..=4u64, any::<[bool; 2]>()).prop_map(|(size, [fast_disk, pre_vote])| Setup {
+    (1..=4u64, any::<[bool; 2]>()).prop_map(|(size, [auto_persist, pre_vote])| Setup {
         size,
-        fast_disk,
-        fast_apply: true,
+        auto_persist,
+        auto_apply: true,
         pre_vote,
         check_quorum: true,
         stickiness: true,
@@ -67,7 +67,7 @@ impl World {
         assert_eq!(result, Ok(()));
         self.cluster.run_for(Span::millis(1_500));
         self.check();
-        let results = self.cluster.node(leaders[0]).settled.iter();
+        let results = self.cluster.node(leaders[0]).completed.iter();
         let outcome = results
             .rev()
             .find(|(settled_ticket, _)| *settled_ticket == ticket);
@@ -140,7 +140,7 @@ fn schedules_cover_all_membership_events() {
         for node in world.cluster.nodes.values() {
             let kinds = node.events.iter().map(|event| format!("{:?}", event.kind));
             let outcomes = node
-                .settled
+                .completed
                 .iter()
                 .map(|(_, outcome)| format!("{outcome:?}"));
             for text in kinds.chain(outcomes) {

@@ -15,8 +15,8 @@ const SEEDS: u64 = 300;
 fn setup(rng: &mut Rng, evicts: bool) -> Setup {
     Setup {
         size: [1, 3, 3, 5][rng.below(4) as usize],
-        fast_disk: false,
-        fast_apply: false,
+        auto_persist: false,
+        auto_apply: false,
         pre_vote: true,
         check_quorum: true,
         stickiness: true,
@@ -106,7 +106,7 @@ fn committed_state_survives_snapshots_and_crashes_in_any_order() {
         world.heal();
         world.check_end();
         for node in world.cluster.nodes.values() {
-            assert_eq!(node.fenced, None, "seed {seed}");
+            assert_eq!(node.halted, None, "seed {seed}");
         }
     }
     println!("{counts:?}");

@@ -57,8 +57,8 @@ impl World {
                 config.limits.open_reads = 3;
             }
         });
-        cluster.fast_disk = setup.fast_disk;
-        cluster.fast_apply = setup.fast_apply;
+        cluster.auto_persist = setup.auto_persist;
+        cluster.auto_apply = setup.auto_apply;
         World {
             cluster,
             setup,
@@ -144,8 +144,8 @@ impl World {
             Action::Snapshot(id, postpones) => self.snapshot(node(*id), *postpones),
             // End a random snapshot transfer, by moving it to the front of the queue.
             Action::EndStream(pick, arrives) => {
-                if let Some(at) = pick.checked_rem(self.cluster.streams.len()) {
-                    self.cluster.streams.swap(0, at);
+                if let Some(at) = pick.checked_rem(self.cluster.snapshot_transfers.len()) {
+                    self.cluster.snapshot_transfers.swap(0, at);
                     self.cluster.end_stream(*arrives);
                 }
             }
@@ -237,7 +237,7 @@ impl World {
     /// change.
     fn may_fail(&self, id: u64) -> bool {
         let is_healthy = |(other, node): &(&u64, &Node)| {
-            **other != id && node.fenced.is_none() && node.raft.view().suspect().is_none()
+            **other != id && node.halted.is_none() && node.raft.view().suspect().is_none()
         };
         let left = self.cluster.nodes.iter().filter(is_healthy).count();
         !self.setup.changes && left >= quorum::majority(self.cluster.nodes.len())
@@ -337,10 +337,10 @@ impl World {
     /// Ends all faults, and runs the cluster until it has recovered.
     pub fn heal(&mut self) {
         self.cluster.blocked_links.clear();
-        self.cluster.fast_disk = true;
-        self.cluster.fast_apply = true;
+        self.cluster.auto_persist = true;
+        self.cluster.auto_apply = true;
         for id in self.cluster.nodes.keys().copied().collect::<Vec<_>>() {
-            if self.cluster.node(id).fenced.is_none() {
+            if self.cluster.node(id).halted.is_none() {
                 self.finish(id);
             }
         }
@@ -380,10 +380,10 @@ impl World {
                 "S{id} has pending tickets {:?}",
                 node.pending_tickets
             );
-            if node.fenced.is_none() && members.contains(NodeId(*id)) {
+            if node.halted.is_none() && members.contains(NodeId(*id)) {
                 assert_eq!(node.applied, self.agreed, "S{id} has applied every entry");
             }
-            for (ticket, outcome) in &node.settled {
+            for (ticket, outcome) in &node.completed {
                 self.check_outcome(*ticket, *outcome);
             }
         }

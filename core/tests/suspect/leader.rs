@@ -101,7 +101,7 @@ fn d3_acknowledgement_before_the_new_session_may_commit() {
     assert_ne!(cluster.leaders(), [S3], "S3 does not lead without \"c\"");
     cluster.blocked_links.clear();
     cluster.run_for(Span::millis(2_000));
-    assert!((1..=3).all(|id| cluster.commands(id) == ["a", "b", "c"]));
+    assert!((1..=3).all(|id| cluster.applied_commands(id) == ["a", "b", "c"]));
 }
 
 /// Each new corruption of a recovering (suspect) peer starts another replication session, which
@@ -119,7 +119,7 @@ fn d3_further_corruption_starts_another_session() {
     cluster.restart_corrupted(S2, Index(2));
     cluster.run_heartbeats(S1);
     assert_eq!(cluster.peer(S1, S2).matched, Index(5));
-    assert_eq!(cluster.commands(S2), ["a", "b", "c"]);
+    assert_eq!(cluster.applied_commands(S2), ["a", "b", "c"]);
     let is_new_session = |kind: &Kind| matches!(kind, Kind::PeerSuspect { .. });
     assert_eq!(cluster.count_events(S1, is_new_session), 2);
 }
@@ -148,7 +148,7 @@ fn r5_peer_that_silently_lost_entries_is_not_trusted() {
         Err(Refusal::Suspect)
     );
     // S2's copy no longer forms a quorum with the leader's.
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.propose(S1, Ticket(6), "late").expect("accepted");
     cluster.deliver_all();
     let committed = cluster.view(S1).commit();
@@ -157,7 +157,7 @@ fn r5_peer_that_silently_lost_entries_is_not_trusted() {
     cluster.deliver_all();
     assert_eq!(cluster.view(S1).commit(), committed);
     // Nor is it chosen as the target when a transfer names none.
-    cluster.fast_disk = true;
+    cluster.auto_persist = true;
     cluster.complete_writes(S1);
     cluster.blocked_links.clear();
     cluster.run_heartbeats(S1);

@@ -88,7 +88,7 @@ fn e16_suspect_node_never_campaigns() {
     cluster.messages.clear();
     let timeout_now = Body::TimeoutNow {
         last: LogId::new(1, 3),
-        lane: lane(1),
+        lane: first_session(1),
     };
     cluster.inject(S1, S2, Term(1), timeout_now);
     let ignored = cluster.has_event(S2, |kind| {
@@ -187,7 +187,7 @@ fn d3_suspect_node_still_replicates_and_serves_reads() {
     cluster.run_for(Span::millis(100));
     assert_eq!(cluster.node(S1).reads, [(Ticket(8), Ok(Index(5)))]);
     assert_eq!(cluster.node(S2).reads, [(Ticket(9), Ok(Index(5)))]);
-    assert_eq!(cluster.commands(S2), ["a", "b", "c"]);
+    assert_eq!(cluster.applied_commands(S2), ["a", "b", "c"]);
     cluster.run_for(Span::millis(2_000));
     assert_eq!(
         cluster.leaders(),

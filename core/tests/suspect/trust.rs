@@ -91,7 +91,7 @@ fn d3_matching_prefix_is_not_enough() {
         .propose(cluster.leaders()[0], Ticket(99), "c")
         .expect("accepted");
     cluster.run_for(Span::millis(500));
-    assert!((1..=3).all(|id| cluster.commands(id) == ["a", "b", "c"]));
+    assert!((1..=3).all(|id| cluster.applied_commands(id) == ["a", "b", "c"]));
 }
 
 /// A committed entry survives the corruption of one copy (pitfall D3). "b" is on S1, S2 and S3, and
@@ -116,7 +116,7 @@ fn d3_committed_entry_survives_corruption() {
     cluster.partition(&[S2], &[S1, S3, S4, S5]);
     cluster.run_for(Span::millis(5_000));
     assert!(!cluster.is_suspect(S3));
-    assert_eq!(cluster.commands(S3), ["a", "b"]);
+    assert_eq!(cluster.applied_commands(S3), ["a", "b"]);
 }
 
 /// If the end of the lost range is unknown, only a durable entry from a newer term ends the
@@ -194,7 +194,7 @@ fn d3_trusted_after_installing_a_snapshot() {
         reason(&cluster, S2),
         Some(TrustReason::Covered { to: Index(4) })
     );
-    assert_eq!(cluster.commands(S2), ["a", "b"]);
+    assert_eq!(cluster.applied_commands(S2), ["a", "b"]);
     assert!(!cluster.peer(S1, S2).suspect);
 }
 
@@ -206,7 +206,7 @@ fn d3_node_recovers_its_whole_log() {
     assert!(cluster.view(S2).membership().is_none());
     cluster.run_for(Span::millis(500));
     assert!(!cluster.is_suspect(S2));
-    assert_eq!(cluster.commands(S2), ["a", "b"]);
+    assert_eq!(cluster.applied_commands(S2), ["a", "b"]);
 }
 
 /// Corrupting every node in turn loses nothing if each has time to recover (pitfall D3).
@@ -224,5 +224,5 @@ fn d3_sequential_corruption_of_all_nodes_loses_nothing() {
         cluster.run_for(Span::millis(500));
     }
     let all = ["a", "b", "x", "x", "x", "x"];
-    assert!((1..=3).all(|id| cluster.commands(id) == all));
+    assert!((1..=3).all(|id| cluster.applied_commands(id) == all));
 }

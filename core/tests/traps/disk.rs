@@ -43,7 +43,7 @@ fn d1_an_acknowledgement_waits_for_the_disk() {
 fn d2_failed_write_halts_the_node() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster
         .read(S1, Ticket(2), ReadPath::Leader)
@@ -51,8 +51,8 @@ fn d2_failed_write_halts_the_node() {
     let seq = cluster.node(S1).writes[0].seq;
     cluster.messages.clear();
     cluster.feed(S1, [Input::PersistFailed(seq)]);
-    assert_eq!(cluster.node(S1).fenced, Some(Fence::Storage));
-    assert_eq!(cluster.node(S1).settled, [(Ticket(1), Outcome::Unknown)]);
+    assert_eq!(cluster.node(S1).halted, Some(Fence::Storage));
+    assert_eq!(cluster.node(S1).completed, [(Ticket(1), Outcome::Unknown)]);
     assert!(cluster.node(S1).pending_tickets.is_empty());
     cluster.now = Time(60_000_000);
     let writes = cluster.node(S1).writes.len();
@@ -88,12 +88,12 @@ fn d3_torn_tail_is_not_corruption() {
 fn d9_leader_halts_on_reported_data_loss() {
     let mut cluster = Cluster::new(1);
     cluster.elect(S1);
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     // The host reports the data loss, which halts (fences) the node.
-    cluster.feed(S1, [Input::Forgot]);
-    assert_eq!(cluster.node(S1).fenced, Some(Fence::Forgot));
-    assert_eq!(cluster.node(S1).settled, [(Ticket(1), Outcome::Unknown)]);
+    cluster.feed(S1, [Input::DataLost]);
+    assert_eq!(cluster.node(S1).halted, Some(Fence::Forgot));
+    assert_eq!(cluster.node(S1).completed, [(Ticket(1), Outcome::Unknown)]);
     let view = cluster.node(S1).raft.view();
     assert_eq!((view.role(), view.leader()), (Role::Follower, None));
     assert_eq!(cluster.node(S1).raft.deadline(), Time::NEVER);
@@ -138,24 +138,27 @@ fn d5_restart_reapplies_the_log() {
     for _ in 0..3 {
         cluster.restart(S3);
         assert_eq!(
-            (cluster.view(S3).applied(), cluster.commands(S3).len()),
+            (
+                cluster.view(S3).applied(),
+                cluster.applied_commands(S3).len()
+            ),
             (Index(0), 0)
         );
         cluster.run_for(Span::millis(100));
-        assert_eq!(cluster.commands(S3), ["a", "b"]);
+        assert_eq!(cluster.applied_commands(S3), ["a", "b"]);
     }
 }
 
 #[test]
 fn failed_write_drops_undrained_messages() {
     let mut cluster = Cluster::new(3);
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.inject(S2, S1, Term(1), vote(LogId::new(0, 1)));
     let seq = cluster.node(S1).writes[0].seq;
     cluster.feed(
         S1,
         [Input::Fire(Timer::Election), Input::PersistFailed(seq)],
     );
-    assert_eq!(cluster.node(S1).fenced, Some(Fence::Storage));
+    assert_eq!(cluster.node(S1).halted, Some(Fence::Storage));
     assert_eq!(cluster.messages, []);
 }

@@ -321,7 +321,7 @@ fn e18_maximum_term_halts_instead_of_wrapping() {
         disk.hard_state.term = Term(u64::MAX);
         let mut cluster = Cluster::on([(1, disk)], |config| config.switches.pre_vote = pre_vote);
         cluster.fire_election_timer(S1);
-        assert_eq!(cluster.node(S1).fenced, Some(Fence::Overflow));
+        assert_eq!(cluster.node(S1).halted, Some(Fence::Overflow));
         assert_eq!(cluster.view(S1).term(), Term(u64::MAX));
     }
 }
@@ -366,13 +366,13 @@ fn e18_absurd_indexes_are_harmless() {
         // Replies go to the leader, and requests to a follower.
         let to = if body.is_reply() { 1 } else { 3 };
         cluster.inject(if to == 1 { 2 } else { 1 }, to, Term(1), body.clone());
-        assert_eq!(cluster.terms(to), [0, 1], "{body:?}");
+        assert_eq!(cluster.log_terms(to), [0, 1], "{body:?}");
         assert_eq!(cluster.view(S1).commit(), Index(2), "{body:?}");
         cluster
             .propose(S1, Ticket(1), "still works")
             .expect("accepted");
         cluster.run_for(Span::millis(200));
-        assert_eq!(cluster.commands(S2), ["still works"], "{body:?}");
+        assert_eq!(cluster.applied_commands(S2), ["still works"], "{body:?}");
     }
 }
 
@@ -396,7 +396,7 @@ fn e19_two_leaders_in_one_term_fence_the_node() {
             ),
         );
         assert_eq!(
-            cluster.node(receiver).fenced,
+            cluster.node(receiver).halted,
             Some(Fence::TwoLeaders),
             "S{receiver}"
         );

@@ -38,7 +38,7 @@ fn r8_oversized_entry_is_still_sent() {
     }
     assert_eq!(batch_sizes(&cluster, S2), [1], "one at a time");
     cluster.run_for(Span::millis(200));
-    assert!((1..=3).all(|id| cluster.commands(id).len() == 5));
+    assert!((1..=3).all(|id| cluster.applied_commands(id).len() == 5));
 }
 
 /// Proposals are accepted up to exactly `uncommitted_bytes`, and again after a commit (pitfall C5).
@@ -89,8 +89,8 @@ fn r8_conflict_is_repaired_with_one_entry_per_request() {
     );
     cluster.blocked_links.clear();
     cluster.run_for(Span::millis(2_000));
-    assert_eq!(cluster.terms(S3), cluster.terms(S1));
-    assert_eq!(cluster.commands(S3).len(), 5);
+    assert_eq!(cluster.log_terms(S3), cluster.log_terms(S1));
+    assert_eq!(cluster.applied_commands(S3).len(), 5);
 }
 
 /// While the leader is probing a peer, new proposals send no further requests to it (pitfall R10).
@@ -145,7 +145,7 @@ fn r11_lost_window_is_resent() {
     );
     cluster.run_for(Span::millis(400));
     assert_eq!(cluster.leaders(), [S1]);
-    assert!((1..=3).all(|id| cluster.commands(id).len() == 6));
+    assert!((1..=3).all(|id| cluster.applied_commands(id).len() == 6));
     let empty = |peer: &Peer| peer.in_flight == 0 && !peer.full;
     assert!(cluster.view(S1).peers().iter().all(empty), "nothing leaked");
 }
@@ -181,7 +181,7 @@ fn r11_entries_lost_in_a_crash_are_resent() {
     cluster.run_for(Span::millis(400));
     assert_eq!(cluster.leaders(), [S1]);
     assert_eq!(
-        (cluster.commands(S1), cluster.commands(S2)),
+        (cluster.applied_commands(S1), cluster.applied_commands(S2)),
         (vec!["x".into()], vec!["x".into()])
     );
 }
@@ -206,7 +206,7 @@ fn r12_a_small_window_makes_large_batches() {
     cluster.deliver_if(|message| message.from == NodeId(2));
     assert_eq!(batch_sizes(&cluster, S2), [50 - window], "the rest in one");
     cluster.deliver_all();
-    assert_eq!(cluster.node(S1).settled.len(), 50);
+    assert_eq!(cluster.node(S1).completed.len(), 50);
 }
 
 /// The flow control window limits bytes as well as messages (pitfall R12).
@@ -282,7 +282,7 @@ fn rejections_report_their_cause() {
 fn proposals_before_one_drain_are_batched() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     let propose = |ticket| Input::Propose(Ticket(ticket), Payload::from(&b"x"[..]));
     let results = cluster.feed(S1, (0..500).map(propose));
     assert!(results.iter().all(Result::is_ok));
@@ -327,7 +327,7 @@ fn empty_probe_gets_a_reply_despite_a_slow_disk() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
     cluster.deliver_all();
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     let round = 1;
     let last = cluster.view(S2).last().index.0;
     let replies = |cluster: &Cluster| {

@@ -88,7 +88,7 @@ fn l6_lease_starts_when_the_heartbeat_is_sent() {
         "at once"
     );
     assert_eq!(
-        cluster.node(S1).leased,
+        cluster.node(S1).lease_reads_served,
         [(Ticket(2), sent + timing().lease())]
     );
     assert!(cluster.messages.is_empty(), "no messages are sent");
@@ -135,7 +135,7 @@ fn l6_expired_lease_falls_back_to_read_index() {
     cluster.heartbeat(S1);
     cluster.deliver_all();
     assert_eq!(cluster.node(S1).reads, [(Ticket(2), Ok(Index(3)))]);
-    assert!(cluster.node(S1).leased.is_empty());
+    assert!(cluster.node(S1).lease_reads_served.is_empty());
 }
 
 /// A new leader has a lease at once, but serves a lease read only after its no-op is committed
@@ -261,7 +261,7 @@ fn l7_no_lease_while_timeout_now_may_arrive() {
     cluster.deliver_all();
     assert_eq!(cluster.node(S1).reads, [(Ticket(2), Ok(Index(3)))]);
     assert!(
-        cluster.node(S1).leased.is_empty(),
+        cluster.node(S1).lease_reads_served.is_empty(),
         "the read used ReadIndex"
     );
     // A new entry makes the delayed TimeoutNow stale, which restores the lease.

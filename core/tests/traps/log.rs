@@ -52,7 +52,7 @@ fn r1_conflict_truncates_from_the_first_difference() {
     for ticket in 1..=3 {
         cluster.propose(S1, Ticket(ticket), "x").expect("accepted");
     }
-    assert_eq!(cluster.terms(S1), [0, 1, 1, 1, 1]);
+    assert_eq!(cluster.log_terms(S1), [0, 1, 1, 1, 1]);
     cluster.inject(
         S2,
         S1,
@@ -65,7 +65,7 @@ fn r1_conflict_truncates_from_the_first_difference() {
             Index(2),
         ),
     );
-    assert_eq!(cluster.terms(S1), [0, 1, 1, 2]);
+    assert_eq!(cluster.log_terms(S1), [0, 1, 1, 2]);
     assert!(cluster.has_event(S1, |kind| matches!(
         kind,
         Kind::CutLog {
@@ -106,8 +106,8 @@ fn r1_committed_entry_is_never_truncated() {
         ),
     );
     // The request conflicts with committed entry 3, so the node halts instead of truncating.
-    assert_eq!(cluster.node(S1).fenced, Some(Fence::CommittedCut));
-    assert_eq!(cluster.terms(S1), [0, 1, 1]);
+    assert_eq!(cluster.node(S1).halted, Some(Fence::CommittedCut));
+    assert_eq!(cluster.log_terms(S1), [0, 1, 1]);
 }
 
 /// A follower acknowledges and commits only the prefix that it has matched against the current
@@ -181,15 +181,15 @@ fn r4_reply_from_another_session_is_ignored() {
     let other = [
         Lane {
             generation: 8,
-            ..lane(1)
+            ..first_session(1)
         },
         Lane {
             membership: Index(0),
-            ..lane(1)
+            ..first_session(1)
         },
         Lane {
             term: Term(0),
-            ..lane(1)
+            ..first_session(1)
         },
     ];
     for lane in other {
@@ -242,7 +242,7 @@ fn r2_match_with_an_old_leader_is_not_acknowledged() {
         ..SnapshotMeta::default()
     };
     // The leader of term 2 offers a snapshot. S3 has matched nothing with that leader yet.
-    let lane = lane(2);
+    let lane = first_session(2);
     let round = Round(1);
     let meta = meta.into();
     cluster.inject(S2, S3, Term(2), Body::SnapshotOffer { lane, round, meta });
@@ -312,13 +312,13 @@ fn r5_follower_that_lost_its_log_does_not_halt() {
         (cluster.leaders(), cluster.view(S1).term()),
         (vec![1], Term(1))
     );
-    assert_eq!(cluster.commands(S1), ["x", "y"]);
+    assert_eq!(cluster.applied_commands(S1), ["x", "y"]);
     assert_eq!(
         cluster.peer(S1, S2).matched,
         Index(3),
         "matchIndex never decreases"
     );
-    assert!(cluster.node(S2).fenced.is_none());
+    assert!(cluster.node(S2).halted.is_none());
 }
 
 /// An AppendEntries whose entries are not contiguous, or have impossible terms, is ignored (pitfall
@@ -388,7 +388,10 @@ fn r16_entries_are_applied_only_when_durable() {
         (Index(3), Index(2))
     );
     assert_eq!(
-        (cluster.view(S1).applying(), cluster.node(S1).settled.len()),
+        (
+            cluster.view(S1).applying(),
+            cluster.node(S1).completed.len()
+        ),
         (Index(2), 0)
     );
     cluster.restart(S1);
@@ -398,7 +401,7 @@ fn r16_entries_are_applied_only_when_durable() {
     );
     cluster.slow_disks.clear();
     cluster.run_for(Span::millis(2_000));
-    assert!((1..=3).all(|id| cluster.commands(id) == ["x"]));
+    assert!((1..=3).all(|id| cluster.applied_commands(id) == ["x"]));
 }
 
 /// The commit index never decreases, although a new leader may send a lower `leaderCommit` for a
@@ -437,7 +440,10 @@ fn r17_commit_index_never_decreases() {
         ),
     );
     assert_eq!(
-        (cluster.view(S2).commit(), cluster.commands(S2).len()),
+        (
+            cluster.view(S2).commit(),
+            cluster.applied_commands(S2).len()
+        ),
         (Index(5), 3)
     );
 }
@@ -447,7 +453,7 @@ fn r17_commit_index_never_decreases() {
 #[test]
 fn r18_write_of_replaced_entries_acknowledges_nothing() {
     let mut cluster = Cluster::new(3);
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     let acknowledged = |cluster: &Cluster| {
         cluster.is_in_flight(S1, S3, |body| match body {
             Body::AppendReply {
@@ -510,9 +516,13 @@ fn r20_commit_before_the_write_is_remembered() {
         Term(1),
         heartbeat(Term(1), Round(99), LogId::new(1, 3), Index(3)),
     );
-    assert!(cluster.commands(S2).is_empty());
+    assert!(cluster.applied_commands(S2).is_empty());
     cluster.complete_write(S2);
-    assert_eq!(cluster.commands(S2), ["x"], "no further message was needed");
+    assert_eq!(
+        cluster.applied_commands(S2),
+        ["x"],
+        "no further message was needed"
+    );
 }
 
 /// A `leaderCommit` that arrives before its entries takes effect when they arrive (pitfall R20).
@@ -584,9 +594,9 @@ fn r22_proposal_is_unknown_after_losing_leadership() {
         (Ticket(1), Outcome::Committed(LogId::new(1, 3))),
         (Ticket(2), Outcome::Unknown),
     ];
-    assert_eq!(cluster.node(S1).settled, expect);
+    assert_eq!(cluster.node(S1).completed, expect);
     assert_eq!(
-        cluster.commands(S1),
+        cluster.applied_commands(S1),
         ["kept", "instead"],
         "the uncommitted entry was cut"
     );
@@ -603,10 +613,10 @@ fn r22_unknown_proposal_is_not_settled_again() {
     cluster.deliver_all();
     cluster.now = cluster.now + Span::millis(1_000);
     cluster.feed(S1, [Input::Expire]);
-    assert_eq!(cluster.node(S1).settled, [(Ticket(1), Outcome::Unknown)]);
+    assert_eq!(cluster.node(S1).completed, [(Ticket(1), Outcome::Unknown)]);
     cluster.blocked_links.clear();
     cluster.elect(S1);
     cluster.run_for(Span::millis(200));
-    assert!((1..=3).all(|id| cluster.commands(id) == ["x"]));
-    assert_eq!(cluster.node(S1).settled.len(), 1);
+    assert!((1..=3).all(|id| cluster.applied_commands(id) == ["x"]));
+    assert_eq!(cluster.node(S1).completed.len(), 1);
 }

@@ -56,7 +56,7 @@ fn commits(cluster: &mut Cluster, text: &str) -> bool {
     cluster
         .nodes
         .keys()
-        .any(|id| cluster.commands(*id).contains(&text.to_string()))
+        .any(|id| cluster.applied_commands(*id).contains(&text.to_string()))
 }
 
 /// With pre-vote and stickiness, one broken link causes no election (pitfall E15). The link between
@@ -163,7 +163,7 @@ fn e15_inner_node_of_a_chain_leads() {
     cluster.blocked_links.clear();
     cluster.run_for(Span::millis(2_000));
     assert_eq!(cluster.leaders().len(), 1);
-    assert!((1..=5).all(|id| cluster.commands(id) == ["x"]));
+    assert!((1..=5).all(|id| cluster.applied_commands(id) == ["x"]));
 }
 
 /// A well-connected node with a stale log cannot lead (pitfall E15). The only node that reaches a
@@ -203,5 +203,5 @@ fn e15_hub_with_a_stale_log_cannot_lead() {
         "{:?}",
         cluster.leaders()
     );
-    assert_eq!(cluster.commands(S3), ["kept"]);
+    assert_eq!(cluster.applied_commands(S3), ["kept"]);
 }

@@ -31,7 +31,7 @@ fn e10a_longest_log_wins_despite_a_lower_term() {
     cluster.run_for(Span::millis(3_000));
     assert_eq!(cluster.leaders(), [S1]);
     assert!(cluster.view(S1).term() > Term(40));
-    assert_eq!(cluster.commands(S2), ["only here"]);
+    assert_eq!(cluster.applied_commands(S2), ["only here"]);
 }
 
 /// A node in an older term grants pre-votes, and the candidate counts them (pitfall E10a).

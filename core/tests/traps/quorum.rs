@@ -67,7 +67,7 @@ fn l13_read_waits_for_the_highest_mark() {
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.deliver_all();
     let done = Outcome::Committed(LogId::new(1, 3));
-    assert_eq!(cluster.node(S1).settled, [(Ticket(1), done)]);
+    assert_eq!(cluster.node(S1).completed, [(Ticket(1), done)]);
 
     // "x" is on S1, S2 and S3. The reader S5 reaches only S3 and S4.
     cluster.blocked_links.clear();
@@ -89,7 +89,7 @@ fn l13_read_waits_for_the_highest_mark() {
     cluster.blocked_links.clear();
     cluster.run_for(Span::millis(200));
     assert_eq!(cluster.node(S5).reads, [(Ticket(2), OK_AT_INDEX_3)]);
-    assert_eq!(cluster.commands(S5), ["x"]);
+    assert_eq!(cluster.applied_commands(S5), ["x"]);
 }
 
 /// Concurrent quorum reads share one round of requests for the voters' last indexes (marks), and at
@@ -159,7 +159,7 @@ fn l13_replies_to_an_earlier_round_are_ignored() {
     cluster.blocked_links.clear();
     cluster.run_for(Span::millis(500));
     assert_eq!(cluster.node(S2).reads[1].0, Ticket(3));
-    assert_eq!(cluster.commands(S2), ["x", "y"]);
+    assert_eq!(cluster.applied_commands(S2), ["x", "y"]);
 }
 
 /// A quorum read resends its request to the voters that have not reported their last index (mark)
@@ -320,7 +320,7 @@ fn l11_quorum_read_after_boot_waits_for_the_commit_index() {
     assert!(cluster.messages.is_empty() && fell_back(&cluster, S2));
     cluster.run_for(Span::millis(200));
     assert_eq!(cluster.node(S2).reads, [(Ticket(1), OK_AT_INDEX_3)]);
-    assert_eq!(cluster.commands(S2), ["x"]);
+    assert_eq!(cluster.applied_commands(S2), ["x"]);
 }
 
 /// A node that halts after a failed write fails its own quorum reads, and does not answer those of

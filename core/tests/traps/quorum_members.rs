@@ -177,7 +177,7 @@ fn l13_memberships_are_compared_by_term_first() {
         S2,
         Term(2),
         Body::Append {
-            lane: lane(2),
+            lane: first_session(2),
             round: Round(1),
             prev: LogId::new(1, 3),
             entries: [entry].into(),

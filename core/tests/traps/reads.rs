@@ -25,7 +25,7 @@ fn l1_new_leader_reads_at_its_noop() {
     cluster.messages.clear();
     let done = Outcome::Committed(LogId::new(1, 3));
     assert_eq!(
-        cluster.node(S1).settled,
+        cluster.node(S1).completed,
         [(Ticket(1), done)],
         "the write has completed"
     );
@@ -42,7 +42,7 @@ fn l1_new_leader_reads_at_its_noop() {
     cluster.deliver_all();
     let expect = [(Ticket(1), Ok(Index(4)))];
     assert_eq!(cluster.node(S2).reads, expect, "the no-op entry is at 4");
-    assert_eq!(cluster.commands(S2), ["x"]);
+    assert_eq!(cluster.applied_commands(S2), ["x"]);
 }
 
 /// Reads that arrive before the leader's first commit wait instead of failing, up to `open_reads`
@@ -150,7 +150,7 @@ fn l5_leader_read_waits_for_apply() {
     assert!(cluster.node(S1).reads.is_empty());
     cluster.complete_write(S1);
     assert_eq!(cluster.node(S1).reads, [(Ticket(2), Ok(Index(3)))]);
-    assert_eq!(cluster.commands(S1), ["x"]);
+    assert_eq!(cluster.applied_commands(S1), ["x"]);
 }
 
 /// A follower read waits until the follower has applied the leader's read index (pitfall L5).
@@ -170,7 +170,7 @@ fn l5_follower_read_waits_for_apply() {
     cluster.complete_write(S2);
     cluster.deliver_all();
     assert_eq!(cluster.node(S2).reads, [(Ticket(1), Ok(Index(3)))]);
-    assert_eq!(cluster.commands(S2), ["x"]);
+    assert_eq!(cluster.applied_commands(S2), ["x"]);
 }
 
 /// A confirmed read waits while the state machine is behind the read index (pitfall L5).
@@ -178,7 +178,7 @@ fn l5_follower_read_waits_for_apply() {
 fn l5_a_read_waits_for_a_slow_state_machine() {
     let mut cluster = Cluster::with(3, |config| config.limits.unapplied_entries = 1);
     cluster.elect(S1);
-    cluster.fast_apply = false;
+    cluster.auto_apply = false;
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.propose(S1, Ticket(2), "y").expect("accepted");
     cluster.deliver_all();
@@ -231,7 +231,7 @@ fn l11_restarted_node_serves_no_stale_read() {
     assert!(cluster.node(S2).reads.is_empty());
     cluster.deliver_all();
     assert_eq!(cluster.node(S2).reads, [(Ticket(2), Ok(Index(3)))]);
-    assert_eq!(cluster.commands(S2), ["x"]);
+    assert_eq!(cluster.applied_commands(S2), ["x"]);
 }
 
 /// A restarted sole voter serves reads only after its no-op commits (pitfall L11). Its leadership
@@ -243,7 +243,7 @@ fn l11_restarted_sole_voter_reads_after_its_noop() {
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.restart(S1);
     assert!(cluster.read(S1, Ticket(1), ReadPath::Leader).is_err());
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.fire_election_timer(S1);
     cluster.complete_write(S1);
     cluster
@@ -253,7 +253,7 @@ fn l11_restarted_sole_voter_reads_after_its_noop() {
     assert!(cluster.node(S1).reads.is_empty());
     cluster.complete_write(S1);
     assert_eq!(cluster.node(S1).reads, [(Ticket(2), Ok(Index(4)))]);
-    assert_eq!(cluster.commands(S1), ["x"]);
+    assert_eq!(cluster.applied_commands(S1), ["x"]);
 }
 
 /// Pending reads fail on both the leader and its followers when the leader is lost (pitfall L12).
@@ -384,7 +384,7 @@ fn confirmed_read_survives_leader_loss_but_not_a_halt() {
     cluster.complete_writes(S2);
     assert_eq!(cluster.node(S2).reads, [(Ticket(1), Ok(Index(3)))]);
     let mut cluster = confirmed_before_the_disk();
-    cluster.feed(S2, [Input::Forgot]);
+    cluster.feed(S2, [Input::DataLost]);
     assert_eq!(cluster.node(S2).reads, [(Ticket(1), Err(Refusal::Fenced))]);
 }
 

@@ -8,13 +8,13 @@ use raftwerk_core::*;
 fn r15_sole_voter_commits_only_durable_entries() {
     let mut cluster = Cluster::new(1);
     cluster.elect(S1);
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
-    assert!(cluster.node(S1).settled.is_empty());
+    assert!(cluster.node(S1).completed.is_empty());
     assert_eq!(cluster.view(S1).commit(), Index(2));
     cluster.complete_write(S1);
     let done = Outcome::Committed(LogId::new(1, 3));
-    assert_eq!(cluster.node(S1).settled, [(Ticket(1), done)]);
+    assert_eq!(cluster.node(S1).completed, [(Ticket(1), done)]);
 }
 
 /// An entry never reaches the disk before its term does (pitfall R19). Otherwise a leader of an
@@ -22,7 +22,7 @@ fn r15_sole_voter_commits_only_durable_entries() {
 #[test]
 fn r19_entry_is_never_durable_before_its_term() {
     let mut cluster = Cluster::new(3);
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.inject(
         S2,
         S1,
@@ -108,18 +108,21 @@ fn r23_commit_index_is_relearned_after_a_restart() {
     cluster.elect(S1);
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.run_for(Span::millis(100));
-    assert_eq!(cluster.commands(S2), ["x"]);
+    assert_eq!(cluster.applied_commands(S2), ["x"]);
     cluster.restart(S2);
     cluster.run_for(Span::millis(10));
     assert_eq!(
-        (cluster.view(S2).commit(), cluster.commands(S2).len()),
+        (
+            cluster.view(S2).commit(),
+            cluster.applied_commands(S2).len()
+        ),
         (Index(0), 0)
     );
     cluster.heartbeat(S1);
     cluster.deliver_all();
     assert_eq!(cluster.view(S2).commit(), Index(3));
     assert_eq!(
-        cluster.commands(S2),
+        cluster.applied_commands(S2),
         ["x"],
         "applied once since the restart"
     );
@@ -153,7 +156,7 @@ fn r23_old_entries_commit_with_the_new_noop() {
     cluster.deliver_all();
     assert_eq!(cluster.view(S2).commit(), Index(4));
     cluster.run_for(Span::millis(100));
-    assert!((1..=3).all(|id| cluster.commands(id) == ["x"]));
+    assert!((1..=3).all(|id| cluster.applied_commands(id) == ["x"]));
 }
 
 /// A restarted sole voter applies its log again once its no-op is durable (pitfall R23).
@@ -163,17 +166,20 @@ fn r23_sole_voter_reapplies_its_log_once() {
     cluster.elect(S1);
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.restart(S1);
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.fire_election_timer(S1);
     cluster.complete_write(S1);
     assert_eq!(cluster.view(S1).noop(), Some(Index(4)));
     assert_eq!(
-        (cluster.view(S1).commit(), cluster.commands(S1).len()),
+        (
+            cluster.view(S1).commit(),
+            cluster.applied_commands(S1).len()
+        ),
         (Index(0), 0)
     );
     cluster.complete_write(S1);
     assert_eq!(cluster.view(S1).commit(), Index(4));
-    assert_eq!(cluster.commands(S1), ["x"]);
+    assert_eq!(cluster.applied_commands(S1), ["x"]);
 }
 
 /// `Raft::recall` restores the commit index to an entry that was applied before the restart, so it

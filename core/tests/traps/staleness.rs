@@ -65,7 +65,7 @@ fn l14_new_leader_is_stale_until_its_noop_is_applied() {
 #[test]
 fn l14_age_grows_while_entries_are_unapplied() {
     let mut cluster = running_cluster();
-    cluster.fast_apply = false;
+    cluster.auto_apply = false;
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.run_for(Span::millis(1_000));
     for id in 1..=3 {
@@ -90,14 +90,14 @@ fn l14_age_grows_with_a_stalled_disk() {
     cluster.slow_disks.insert(S3);
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.run_for(Span::millis(1_000));
-    assert_eq!(cluster.commands(S2), ["x"]);
+    assert_eq!(cluster.applied_commands(S2), ["x"]);
     assert!(age(&cluster, S3) >= Some(Span::millis(1_000)), "it lacks x");
     // S3 persists "x", but still lacks "y".
     cluster.propose(S1, Ticket(2), "y").expect("accepted");
     cluster.run_for(Span::millis(300));
     cluster.complete_write(S3);
     cluster.deliver_all();
-    assert_eq!(cluster.commands(S3), ["x"]);
+    assert_eq!(cluster.applied_commands(S3), ["x"]);
     assert!(age(&cluster, S3) >= Some(Span::millis(300)), "it lacks y");
 }
 
@@ -211,7 +211,7 @@ fn l14_sole_voter_is_fresh_once_applied() {
     cluster.elect(S1);
     cluster.run_for(Span::millis(300));
     assert_eq!(age(&cluster, S1), Some(Span(0)));
-    cluster.fast_apply = false;
+    cluster.auto_apply = false;
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.now = cluster.now + Span::millis(30);
     assert!(
@@ -223,7 +223,7 @@ fn l14_sole_voter_is_fresh_once_applied() {
 #[test]
 fn age_drops_when_the_state_machine_catches_up() {
     let mut cluster = running_cluster();
-    cluster.fast_apply = false;
+    cluster.auto_apply = false;
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.run_for(Span::millis(300));
     assert!(age(&cluster, S2).expect("present") >= Span::millis(300));

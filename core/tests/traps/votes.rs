@@ -16,7 +16,7 @@ fn without_pre_vote(size: u64) -> Cluster {
 #[test]
 fn e1_vote_waits_for_the_disk() {
     let mut cluster = Cluster::new(3);
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.inject(S2, S1, Term(5), vote(LogId::new(4, 9)));
     assert!(!granted(&cluster, S1, S2));
     let expect = HardState {
@@ -38,7 +38,7 @@ fn e1_vote_waits_for_the_disk() {
 #[test]
 fn e1_candidate_wins_only_once_its_term_is_durable() {
     let mut cluster = without_pre_vote(3);
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.fire_election_timer(S1);
     for from in [2, 3] {
         cluster.inject(from, S1, Term(1), vote_reply(true));
@@ -226,7 +226,7 @@ fn e6_repeated_request_is_granted_again() {
 fn e7_vote_compares_the_log_in_memory() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
-    cluster.fast_disk = false;
+    cluster.auto_persist = false;
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.deliver_if(|message| message.to == NodeId(2));
     assert_eq!(

@@ -129,12 +129,12 @@ pub(crate) fn write_result(out: &mut impl Sink, result: &CommandResult, key_form
         CommandResult::Transaction {
             succeeded,
             revision,
-            answers,
+            results,
         } => {
             out.byte(9);
             out.flag(*succeeded);
             out.number(*revision);
-            write_operation_results(out, answers, key_format);
+            write_operation_results(out, results, key_format);
         }
         CommandResult::Compacted { revision } => {
             out.byte(10);
@@ -242,7 +242,7 @@ pub(crate) fn read_result(
         9 if key_format != KeyFormat::WithoutLeases => CommandResult::Transaction {
             succeeded: from.flag("comparison result")?,
             revision: from.number()?,
-            answers: read_operation_results(from, Limits::MAX.operations)?,
+            results: read_operation_results(from, Limits::MAX.operations)?,
         },
         10 if key_format != KeyFormat::WithoutLeases => CommandResult::Compacted {
             revision: from.number()?,

@@ -239,11 +239,11 @@ fn read_range(from: &mut Reader) -> Result<Range, DecodeError> {
 /// Writes the number of operation results, then each one's tag and fields.
 pub(super) fn write_operation_results(
     out: &mut impl Sink,
-    answers: &[OperationResult],
+    results: &[OperationResult],
     key_format: KeyFormat,
 ) {
-    out.number(answers.len() as u64);
-    for result in answers {
+    out.number(results.len() as u64);
+    for result in results {
         match result {
             OperationResult::Range { revision, found } => {
                 out.byte(0);
@@ -267,10 +267,10 @@ pub(super) fn write_operation_results(
                 out.number(*count);
                 write_items(out, previous, key_format);
             }
-            OperationResult::Transaction { succeeded, answers } => {
+            OperationResult::Transaction { succeeded, results } => {
                 out.byte(3);
                 out.flag(*succeeded);
-                write_operation_results(out, answers, key_format);
+                write_operation_results(out, results, key_format);
             }
         }
     }
@@ -283,9 +283,9 @@ pub(super) fn read_operation_results(
 ) -> Result<Vec<OperationResult>, DecodeError> {
     let count = usize::try_from(from.number()?).unwrap_or(usize::MAX);
     let max_ops = nested_limit(max_ops, [count, 0, 0])?;
-    let mut answers = Vec::new();
+    let mut results = Vec::new();
     for _ in 0..count {
-        answers.push(match from.byte()? {
+        results.push(match from.byte()? {
             0 => OperationResult::Range {
                 revision: from.number()?,
                 found: RangeResult {
@@ -305,12 +305,12 @@ pub(super) fn read_operation_results(
             },
             3 => OperationResult::Transaction {
                 succeeded: from.flag("comparison result")?,
-                answers: read_operation_results(from, max_ops)?,
+                results: read_operation_results(from, max_ops)?,
             },
             found => return invalid_tag("result", found),
         });
     }
-    Ok(answers)
+    Ok(results)
 }
 
 fn write_items(out: &mut impl Sink, items: &[KeyValue], key_format: KeyFormat) {

@@ -9,7 +9,7 @@ const KEY_RECORD_BYTES: u64 = 49;
 
 impl Store {
     /// The approximate snapshot size that compaction cannot free: current and staged keys.
-    pub fn present_bytes(&self) -> u64 {
+    pub fn live_bytes(&self) -> u64 {
         let staged = self.staged().or(self.migrating());
         let keys = self.keys.len() + staged.map_or(0, |staged| staged.keys.len());
         self.bytes + staged.map_or(0, |staged| staged.bytes) + KEY_RECORD_BYTES * keys as u64

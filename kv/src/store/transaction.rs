@@ -34,11 +34,11 @@ impl Store {
     ) -> Result<CommandResult, StoreError> {
         let plan = self.plan(transaction)?;
         let succeeded = plan.succeeded;
-        let answers = self.execute_plan(batch, plan);
+        let results = self.execute_plan(batch, plan);
         Ok(CommandResult::Transaction {
             succeeded,
             revision: self.revision,
-            answers,
+            results,
         })
     }
 
@@ -107,7 +107,7 @@ impl Store {
 
     fn execute_plan(&mut self, batch: &mut Batch, plan: Plan) -> Vec<OperationResult> {
         let steps = plan.steps.into_iter();
-        let answers = steps.map(|step| match step {
+        let results = steps.map(|step| match step {
             PlannedOp::Result(found) => OperationResult::Range {
                 revision: self.revision,
                 found,
@@ -120,10 +120,10 @@ impl Store {
             PlannedOp::Delete { keys, previous } => self.execute_delete(batch, &keys, previous),
             PlannedOp::Transaction(inner) => OperationResult::Transaction {
                 succeeded: inner.succeeded,
-                answers: self.execute_plan(batch, inner),
+                results: self.execute_plan(batch, inner),
             },
         });
-        answers.collect()
+        results.collect()
     }
 
     fn execute_put(&mut self, batch: &mut Batch, put: Put) -> OperationResult {

@@ -62,7 +62,7 @@ impl Log {
     /// Executes operations without a comparison; returns their results.
     fn run(&mut self, operations: Vec<Operation>) -> Vec<OperationResult> {
         match self.transact(vec![], operations, vec![]) {
-            CommandResult::Transaction { answers, .. } => answers,
+            CommandResult::Transaction { results, .. } => results,
             other => panic!("expected results, got {other:?}"),
         }
     }
@@ -370,7 +370,7 @@ fn t1_t2_t3_t30_one_revision_for_all_changes() {
     let nothing = CommandResult::Transaction {
         succeeded: true,
         revision: 1,
-        answers: vec![],
+        results: vec![],
     };
     assert_eq!(log.transact(vec![], vec![], vec![]), nothing);
     log.run(vec![put("a", "1"), put("b", "1")]);
@@ -379,7 +379,7 @@ fn t1_t2_t3_t30_one_revision_for_all_changes() {
     let absent = equals("a", Target::Version(0));
     let failed = log.transact(vec![absent], vec![put("a", "2")], vec![put("c", "1")]);
     let previous = None;
-    let answers = vec![OperationResult::Put {
+    let results = vec![OperationResult::Put {
         revision: 3,
         previous,
     }];
@@ -390,7 +390,7 @@ fn t1_t2_t3_t30_one_revision_for_all_changes() {
         CommandResult::Transaction {
             succeeded,
             revision,
-            answers
+            results
         }
     );
 }
@@ -457,28 +457,28 @@ fn t6_t8_double_delete_and_exclusive_puts_are_allowed() {
 #[test]
 fn t10_t11_t12_each_operation_sees_the_ones_before_it() {
     let mut log = store_with_four_keys();
-    let revisions = |answers: &[OperationResult]| -> Vec<u64> {
+    let revisions = |results: &[OperationResult]| -> Vec<u64> {
         let revision = |result: &OperationResult| match result {
             OperationResult::Range { revision, .. }
             | OperationResult::Put { revision, .. }
             | OperationResult::Deleted { revision, .. } => *revision,
             OperationResult::Transaction { .. } => 0,
         };
-        answers.iter().map(revision).collect()
+        results.iter().map(revision).collect()
     };
-    let answers = log.run(vec![get("a"), put("a", "2"), get("a")]);
-    assert_eq!(revisions(&answers), [5, 6, 6]);
+    let results = log.run(vec![get("a"), put("a", "2"), get("a")]);
+    assert_eq!(revisions(&results), [5, 6, 6]);
     let value = |result: &OperationResult| match result {
         OperationResult::Range { found, .. } => found.items[0].value.clone(),
         other => panic!("{other:?}"),
     };
     assert_eq!(
-        (value(&answers[0]), value(&answers[2])),
+        (value(&results[0]), value(&results[2])),
         (bytes("1"), bytes("2"))
     );
     let nothing = || delete(single_key("x"));
-    let answers = log.run(vec![nothing(), put("a", "3"), nothing()]);
-    assert_eq!(revisions(&answers), [6, 7, 7]);
+    let results = log.run(vec![nothing(), put("a", "3"), nothing()]);
+    assert_eq!(revisions(&results), [6, 7, 7]);
 }
 
 /// A nested comparison sees the state before the transaction, but a nested read sees its writes.
@@ -487,15 +487,15 @@ fn t14_t15_nested_comparisons_see_initial_state() {
     let mut log = empty();
     let absent = || vec![equals("a", Target::Version(0))];
     let inner = nested(absent(), vec![get("a")], vec![]);
-    let answers = log.run(vec![put("a", "1"), inner]);
+    let results = log.run(vec![put("a", "1"), inner]);
     let OperationResult::Transaction {
         succeeded: true,
-        answers,
-    } = &answers[1]
+        results,
+    } = &results[1]
     else {
-        panic!("{answers:?}");
+        panic!("{results:?}");
     };
-    assert!(matches!(&answers[..], [OperationResult::Range { found, .. }] if found.count == 1));
+    assert!(matches!(&results[..], [OperationResult::Range { found, .. }] if found.count == 1));
 }
 
 /// A missing key compares as 0 in every numeric field, and fails every value comparison.
@@ -598,9 +598,9 @@ fn t27_t28_t29_nothing_is_written_if_something_fails() {
     );
     assert_eq!(&*log.store.get(b"a").unwrap().value, b"1");
     // The revision before the transaction can still be read after a put.
-    let answers = log.run(vec![put("a", "2"), at(5)]);
-    let OperationResult::Range { found, .. } = &answers[1] else {
-        panic!("{answers:?}");
+    let results = log.run(vec![put("a", "2"), at(5)]);
+    let OperationResult::Range { found, .. } = &results[1] else {
+        panic!("{results:?}");
     };
     assert_eq!(found.items, [item("a", "1", [2, 2, 1])]);
 }

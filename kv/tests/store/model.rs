@@ -168,9 +168,9 @@ impl Model {
         } else {
             &transaction.failure
         };
-        let mut answers = Vec::new();
+        let mut results = Vec::new();
         for operation in branch {
-            answers.push(match operation {
+            results.push(match operation {
                 Operation::Range(range) => {
                     let is_historical = range.revision != 0;
                     let found = if is_historical {
@@ -215,12 +215,12 @@ impl Model {
                     }
                 }
                 Operation::Transaction(inner) => {
-                    let (succeeded, answers) = self.transact(before, inner)?;
-                    OperationResult::Transaction { succeeded, answers }
+                    let (succeeded, results) = self.transact(before, inner)?;
+                    OperationResult::Transaction { succeeded, results }
                 }
             });
         }
-        Ok((succeeded, answers))
+        Ok((succeeded, results))
     }
 
     /// Executes a request, unless its session has already used that sequence number.
@@ -228,20 +228,20 @@ impl Model {
         let Some(tag) = request.session else {
             return self.execute(index, &request.command, detail);
         };
-        let Some(answers) = self.sessions.get(&tag.session) else {
+        let Some(results) = self.sessions.get(&tag.session) else {
             return CommandResult::UnknownSession;
         };
-        let last = answers.keys().last().copied().unwrap_or(0);
+        let last = results.keys().last().copied().unwrap_or(0);
         if tag.sequence <= last || tag.sequence == 0 {
-            let kept = answers
+            let kept = results
                 .get(&tag.sequence)
                 .filter(|_| tag.sequence == last)
                 .cloned();
             return kept.unwrap_or(CommandResult::StaleSequence { last });
         }
         let result = self.execute(index, &request.command, detail);
-        if let Some(answers) = self.sessions.get_mut(&tag.session) {
-            answers.insert(tag.sequence, result.clone());
+        if let Some(results) = self.sessions.get_mut(&tag.session) {
+            results.insert(tag.sequence, result.clone());
         }
         result
     }
@@ -303,12 +303,12 @@ impl Model {
                 let mut after = self.clone();
                 match after.transact(self, transaction) {
                     Err(error) => CommandResult::Rejected(error),
-                    Ok((succeeded, answers)) => {
+                    Ok((succeeded, results)) => {
                         *self = after;
                         CommandResult::Transaction {
                             succeeded,
                             revision: self.revision(),
-                            answers,
+                            results,
                         }
                     }
                 }

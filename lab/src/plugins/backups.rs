@@ -28,7 +28,7 @@ const MAX_KEPT: usize = 4;
 /// A backup file.
 #[derive(Clone)]
 pub struct Backup {
-    pub head: BackupHeader,
+    pub header: BackupHeader,
     pub store: Store,
     /// The ranges that the header lists.
     pub ranges: Vec<Backup>,
@@ -37,7 +37,7 @@ pub struct Backup {
 impl Backup {
     pub fn new(head: BackupHeader, store: Store) -> Backup {
         Backup {
-            head,
+            header: head,
             store,
             ranges: Vec::new(),
         }
@@ -105,8 +105,8 @@ impl Plugin for Backups {
             return Ok(());
         };
         // Remember each state of the cluster's keys, because the backup must equal one of them.
-        if running.version.replace(cx.ledger.version) != Some(cx.ledger.version) {
-            running.expected_states.push(cx.ledger.items());
+        if running.version.replace(cx.expected.version) != Some(cx.expected.version) {
+            running.expected_states.push(cx.expected.items());
         }
         let succeeded = running.advance(&mut cx.cluster, BACKUP_CLIENT);
         // Simulate the write pause that a round may request by stopping the background load.
@@ -179,7 +179,7 @@ impl Backups {
         let mut backup = Backup::new(BackupHeader::default(), stores.remove(0).1);
         for (range, (_, store)) in map.ranges.iter().zip(stores) {
             let saved = SavedRange::new(&map, range, store.revision(), store.keys() as u64);
-            backup.head.ranges.push(saved);
+            backup.header.ranges.push(saved);
             backup
                 .ranges
                 .push(Backup::new(BackupHeader::default(), store));

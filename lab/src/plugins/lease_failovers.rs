@@ -8,7 +8,7 @@
 //! - There is first no leader for a full TTL, which must not expire the leases.
 
 use super::clients::{Response, leader_read, write};
-use super::ledger::{Incarnation, LedgerChecker};
+use super::ledger::{Incarnation, StateChecker};
 use crate::runner::{CheckError, Context, Plugin};
 use raftwerk_kv::Command;
 use raftwerk_node::node::MAIN;
@@ -36,7 +36,7 @@ pub struct LeaseFailovers;
 
 impl Plugin for LeaseFailovers {
     fn finish(&mut self, cx: &mut Context) -> Result<(), CheckError> {
-        LedgerChecker.tick(cx)?;
+        StateChecker.tick(cx)?;
         let variant = match cx.seed % 3 {
             0 => Variant::RenewalDuringTransfer,
             1 => Variant::RollingRestart,
@@ -56,7 +56,7 @@ impl Plugin for LeaseFailovers {
         let deadline = cx.cluster.now() + MAX_LIFETIME;
         while let Some(lease) = leases
             .iter()
-            .find(|lease| !cx.ledger.leases.has_ended(**lease))
+            .find(|lease| !cx.expected.leases.has_ended(**lease))
         {
             if cx.cluster.now() > deadline {
                 return Err(format!("leader changes keep a lease alive: {lease}").into());
@@ -71,7 +71,7 @@ impl Plugin for LeaseFailovers {
 fn grant(cx: &mut Context, ttl: u64) -> Result<i64, CheckError> {
     let lease = cx.clients.next_id().cast_signed();
     let seconds = ttl / 1_000_000;
-    cx.ledger.leases.register(lease, seconds);
+    cx.expected.leases.register(lease, seconds);
     start_ttl(cx, lease, &write(Command::GrantLease { lease, seconds }))?;
     Ok(lease)
 }
@@ -82,7 +82,7 @@ fn renew(cx: &mut Context, lease: i64) -> Result<(), CheckError> {
 
 /// Retries a grant or a renewal until it is acknowledged.
 fn start_ttl(cx: &mut Context, lease: i64, request: &Request) -> Result<(), CheckError> {
-    let sent_at = cx.ledger.leases.now;
+    let sent_at = cx.expected.leases.now;
     let mut call = None;
     run_until(cx, |cx| {
         // Wait while the call is pending. Send it again if it has failed, or has not been sent.
@@ -97,9 +97,9 @@ fn start_ttl(cx: &mut Context, lease: i64, request: &Request) -> Result<(), Chec
         }
         false
     })?;
-    cx.ledger
+    cx.expected
         .leases
-        .renewed(lease, sent_at, Incarnation::of(&cx.cluster, MAIN, None))
+        .record_renewal(lease, sent_at, Incarnation::of(&cx.cluster, MAIN, None))
 }
 
 /// The TTLs that a leader logs for its successor must not undo a later renewal.
@@ -138,7 +138,7 @@ fn check_transfer_after_election(cx: &mut Context) -> Result<(), CheckError> {
     // Far more than the lease has left, but less than its full TTL.
     let deadline = cx.cluster.now() + 2 * TTL;
     run_until(cx, |cx| {
-        cx.ledger.leases.has_ended(lease) || cx.cluster.now() >= deadline
+        cx.expected.leases.has_ended(lease) || cx.cluster.now() >= deadline
     })?;
     // A further election or an installed snapshot may restart the TTL.
     let after = counts(cx);
@@ -146,7 +146,7 @@ fn check_transfer_after_election(cx: &mut Context) -> Result<(), CheckError> {
         && (after.elections, after.installs) == (before.elections + 2, before.installs)
     {
         cx.count("transfers.delayed_after_election", is_delayed.into());
-        if !cx.ledger.leases.has_ended(lease) {
+        if !cx.expected.leases.has_ended(lease) {
             return Err(format!("a leadership transfer resets a TTL: lease {lease}").into());
         }
     }
@@ -164,7 +164,7 @@ fn request_transfer(cx: &mut Context, to: Option<u64>) {
 fn check_outage(cx: &mut Context, mut leases: Vec<i64>) -> Result<(), CheckError> {
     // Lets the followers apply the grants.
     sleep(cx, PAUSE)?;
-    leases.retain(|lease| cx.ledger.leases.time_left(*lease) > TTL / 2);
+    leases.retain(|lease| cx.expected.leases.time_left(*lease) > TTL / 2);
     cx.perform(Event::Crash(leader(cx)));
     for (node, _) in Vec::from_iter(cx.cluster.nodes()) {
         cx.cluster
@@ -177,7 +177,7 @@ fn check_outage(cx: &mut Context, mut leases: Vec<i64>) -> Result<(), CheckError
     sleep(cx, PAUSE)?;
     match leases
         .iter()
-        .find(|lease| cx.ledger.leases.has_ended(**lease))
+        .find(|lease| cx.expected.leases.has_ended(**lease))
     {
         Some(lease) => Err(format!("a lease expires before it can be renewed: {lease}").into()),
         None => Ok(()),
@@ -241,7 +241,7 @@ fn run_until(
             return Err("`main` makes no progress after healing".into());
         }
         cx.tick()?;
-        LedgerChecker.tick(cx)?;
+        StateChecker.tick(cx)?;
     }
     Ok(())
 }

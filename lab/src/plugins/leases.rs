@@ -134,7 +134,7 @@ impl Plugin for Leases {
     }
 
     fn is_idle(&self, cx: &Context) -> bool {
-        !cx.ledger.leases.has_guarantees()
+        !cx.expected.leases.has_guarantees()
     }
 
     fn finish(&mut self, cx: &mut Context) -> Result<(), CheckError> {
@@ -222,7 +222,7 @@ impl Client {
         self.plan.truncate(key_count as usize);
         self.home_group = self.map.group_of(self.key.as_bytes());
         self.plan.push(LeaseRequest::Grant { seconds });
-        cx.ledger.leases.register(self.lease, seconds);
+        cx.expected.leases.register(self.lease, seconds);
         Some(())
     }
 
@@ -256,7 +256,7 @@ impl Client {
             LeaseRequest::Revoke(command, group) => (*group, write(command.clone())),
             LeaseRequest::VerifyRevoked { .. } => return None,
         };
-        self.sent_at = cx.ledger.leases.now;
+        self.sent_at = cx.expected.leases.now;
         let target = match self.behavior {
             Behavior::Erratic => cx.any_replica(group, &mut self.rng),
             _ => cx.leader(group),
@@ -284,7 +284,7 @@ impl Client {
                 self.rng.below(1_500_000)
             }
             (Behavior::Erratic, None) if self.has_lease && self.rng.below(16) == 0 => {
-                cx.ledger.leases.time_left(self.lease) + self.rng.below(60_000)
+                cx.expected.leases.time_left(self.lease) + self.rng.below(60_000)
             }
             (_, None) => self.rng.below(200_000),
             _ => 0,
@@ -308,9 +308,9 @@ impl Client {
                 if *lease == self.lease =>
             {
                 self.has_lease = true;
-                cx.ledger
+                cx.expected
                     .leases
-                    .renewed(*lease, self.sent_at, self.incarnation(cx))?;
+                    .record_renewal(*lease, self.sent_at, self.incarnation(cx))?;
             }
             (LeaseRequest::Attach(_), CommandResult::Rejected(StoreError::NoSuchLease)) => {
                 self.check_not_found(cx)?
@@ -324,7 +324,9 @@ impl Client {
             // The renewal is a compare-and-swap in `main`. It fails if the lease has already ended.
             (LeaseRequest::RenewInMain, CommandResult::Compared { .. }) => {
                 self.has_lease = false;
-                cx.ledger.leases.ended(self.lease, self.incarnation(cx))?;
+                cx.expected
+                    .leases
+                    .record_end(self.lease, self.incarnation(cx))?;
             }
             (
                 LeaseRequest::Revoke(Command::RevokeLeases { .. }, _),
@@ -340,7 +342,7 @@ impl Client {
                 LeaseRequest::Revoke(Command::RevokeLeases { .. }, _),
                 CommandResult::LeasesRevoked { .. },
             ) => {
-                let now = cx.ledger.leases.now;
+                let now = cx.expected.leases.now;
                 self.plan.retain(|step| match step {
                     LeaseRequest::VerifyRevoked { guaranteed_until } => now < *guaranteed_until,
                     _ => false,
@@ -404,7 +406,7 @@ impl Client {
         self.plan.clear();
         // A migration may be about to deliver the lease.
         if self.map.migration.is_some() || self.has_raced_with_migration(cx) {
-            self.has_lease = !cx.ledger.leases.has_ended(self.lease);
+            self.has_lease = !cx.expected.leases.has_ended(self.lease);
             return Ok(());
         }
         self.has_lease = false;
@@ -424,19 +426,19 @@ impl Client {
     fn check_renewal(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let lease = self.lease;
         let search = &self.search;
-        let predates_recovery = cx.ledger.leases.predates_recovery(lease);
+        let predates_recovery = cx.expected.leases.predates_recovery(lease);
         // A gap is a group that should have a copy of the lease, but does not.
         if !search.has_gap() {
             cx.count("leases.renewed", 1);
             cx.count("leases.renewed_after_recovery", predates_recovery.into());
             return cx
-                .ledger
+                .expected
                 .leases
-                .renewed(lease, self.sent_at, self.incarnation(cx));
+                .record_renewal(lease, self.sent_at, self.incarnation(cx));
         }
         // A migration can explain the gap. So can a recovery or an expiry, but nothing else.
         self.has_lease = search.overlaps_migration(&self.map) || self.has_raced_with_migration(cx);
-        if !self.has_lease && !predates_recovery && cx.ledger.leases.time_left(lease) > 0 {
+        if !self.has_lease && !predates_recovery && cx.expected.leases.time_left(lease) > 0 {
             return Err(format!("lease {lease} has lost a copy: {search:?}").into());
         }
         Ok(())
@@ -446,12 +448,12 @@ impl Client {
     /// group's last.
     fn plan_revocation(&mut self, cx: &mut Context) {
         // The plan is a stack, so the steps are pushed in reverse order.
-        if let time_left @ 1.. = cx.ledger.leases.time_left(self.lease) {
-            let guaranteed_until = cx.ledger.leases.now + time_left;
+        if let time_left @ 1.. = cx.expected.leases.time_left(self.lease) {
+            let guaranteed_until = cx.expected.leases.now + time_left;
             self.plan
                 .push(LeaseRequest::VerifyRevoked { guaranteed_until });
         }
-        cx.ledger.leases.revoking(self.lease);
+        cx.expected.leases.allow_early_end(self.lease);
         self.has_lease = false;
         let release = match self.search.lease() {
             None => Command::RevokeLeases {
@@ -484,8 +486,8 @@ impl Client {
 
     /// Fails with `violation` if the lease still has a key, unless a recovery may have restored it.
     fn check_no_keys(&self, cx: &Context, violation: &str) -> Result<(), CheckError> {
-        match cx.ledger.key_of_lease(self.lease) {
-            Some(item) if !cx.ledger.leases.predates_recovery(self.lease) => {
+        match cx.expected.key_of_lease(self.lease) {
+            Some(item) if !cx.expected.leases.predates_recovery(self.lease) => {
                 Err(format!("{violation}: {item:?}").into())
             }
             _ => Ok(()),

@@ -10,7 +10,7 @@ pub use leases::Incarnation;
 
 use crate::plugins::LATEST;
 use crate::runner::{CheckError, Context, Plugin};
-use leases::LeaseLedger;
+use leases::ExpectedLeases;
 use raftwerk_kv::{KeyValue, Keys, Payload, Range, Store, StoreError};
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::ModelChange;
@@ -34,11 +34,11 @@ struct KeyHistory {
 
 /// The expected state of all keys and leases.
 #[derive(Default)]
-pub struct Ledger {
+pub struct ExpectedState {
     keys: BTreeMap<Payload, KeyHistory>,
     /// The number of changes that have been processed, by group.
     processed: Vec<usize>,
-    pub leases: LeaseLedger,
+    pub leases: ExpectedLeases,
     /// The map at the previous tick.
     previous_map: RangeMap,
     /// The map generation at the last ownership check.
@@ -50,19 +50,19 @@ pub struct Ledger {
 }
 
 /// Polls the clients, and keeps the context's expected state up to date.
-pub struct LedgerChecker;
+pub struct StateChecker;
 
-impl Plugin for LedgerChecker {
+impl Plugin for StateChecker {
     fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         cx.poll_clients()?;
-        cx.ledger.follow(&cx.cluster)?;
-        cx.ledger.leases.follow(&cx.cluster, &cx.clients)
+        cx.expected.update(&cx.cluster)?;
+        cx.expected.leases.update(&cx.cluster, &cx.clients)
     }
 
     fn finish(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         self.tick(cx)?;
-        cx.count("leases.ended", cx.ledger.leases.count_ended());
-        let writes = &cx.ledger.writes_before_switch;
+        cx.count("leases.ended", cx.expected.leases.count_ended());
+        let writes = &cx.expected.writes_before_switch;
         let total = writes.len();
         let in_main = writes.iter().filter(|group| **group == MAIN).count();
         cx.count("writes.before_switch_in_main", in_main as u64);
@@ -71,9 +71,9 @@ impl Plugin for LedgerChecker {
     }
 }
 
-impl Ledger {
+impl ExpectedState {
     /// Checks new changes. A key can migrate within one tick, so the groups are merged by revision.
-    pub fn follow(&mut self, cluster: &Cluster) -> Result<(), CheckError> {
+    pub fn update(&mut self, cluster: &Cluster) -> Result<(), CheckError> {
         self.processed.resize(cluster.groups().len(), 0);
         let views = Vec::from_iter(cluster.groups().map(|group| cluster.group(group)));
         while let Some((group, change)) = cluster

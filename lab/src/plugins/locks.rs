@@ -148,7 +148,7 @@ impl Locks {
                 Some(Response::Written(write, _))
                     if matches!(write.result, CommandResult::LeaseGranted { .. }) =>
                 {
-                    cx.ledger.leases.renewed(
+                    cx.expected.leases.record_renewal(
                         lease,
                         sent_at,
                         Incarnation::of(&cx.cluster, lease_group, None),
@@ -160,11 +160,11 @@ impl Locks {
             };
             return Ok(());
         }
-        let has_lease = state != State::NoLease && !cx.ledger.leases.has_ended(lease);
+        let has_lease = state != State::NoLease && !cx.expected.leases.has_ended(lease);
         if has_lease && state == State::Holding {
             // Mutual exclusion: the holder's key must be the oldest under the lock's name.
-            check_first(cx.ledger.with_prefix(&self.name), lease)?;
-            let is_moving = cx.ledger.in_transit().any(|item| item.lease == lease);
+            check_first(cx.expected.with_prefix(&self.name), lease)?;
+            let is_moving = cx.expected.in_transit().any(|item| item.lease == lease);
             cx.count("locks.held_during_migration", is_moving.into());
         }
         if cx.cluster.now() >= next_call_at {
@@ -187,8 +187,8 @@ impl Locks {
             cx.leader(lease_group)?,
             write(Command::GrantLease { lease, seconds }),
         )?;
-        cx.ledger.leases.register(lease, seconds);
-        let sent_at = cx.ledger.leases.now;
+        cx.expected.leases.register(lease, seconds);
+        let sent_at = cx.expected.leases.now;
         Some(Client {
             state: State::Granting { call, sent_at },
             lease,
@@ -263,7 +263,7 @@ impl Locks {
                 let (last_token, _) = self.last_grant;
                 let grant = (token, client.lease);
                 // The response to an expired holder may arrive after its successor's.
-                if grant != self.last_grant && !cx.ledger.leases.has_ended(client.lease) {
+                if grant != self.last_grant && !cx.expected.leases.has_ended(client.lease) {
                     if token <= last_token {
                         return Err(
                             format!("a fencing token falls from {last_token} to {token}").into(),

@@ -104,7 +104,9 @@ impl Readers {
         let replica = route.local_replica.unwrap_or(route.leader);
         let owner = cluster.map().range_of(key.as_bytes());
         // The revision of the key's last acknowledged write.
-        let written = cluster.receipt(&key).map_or(0, |receipt| receipt.revision);
+        let written = cluster
+            .acked_write(&key)
+            .map_or(0, |receipt| receipt.revision);
         let read = Read {
             mode: self.modes[self.rng.below(self.modes.len() as u64) as usize],
             group,

@@ -8,7 +8,7 @@ mod task;
 use super::backups::Backup;
 use super::ledger::awaits_keys;
 use crate::runner::{CheckError, Context, Phase, Plugin, Source, Streams};
-use driver::Content;
+use driver::PlannedStore;
 use raftwerk_disk::recover::range::RecoverySource;
 use raftwerk_sim::Stream;
 use raftwerk_wire::ranges::KeyRange;
@@ -31,12 +31,12 @@ pub struct Recoveries {
 #[derive(Default)]
 struct RangeState {
     /// The store that the last command staged, and the file that it came from.
-    content: Option<Content>,
+    content: Option<PlannedStore>,
     file: Option<Backup>,
     /// The coverage counter for the operator's choice of data.
     counter: &'static str,
     /// The keys that the lost group rejected because they had migrated away.
-    fenced: Vec<&'static str>,
+    migrated_keys: Vec<&'static str>,
     /// How often the range's Raft group has been replaced.
     recoveries: u64,
     /// Whether the new group is still empty, because no import has finished.
@@ -48,7 +48,7 @@ impl Plugin for Recoveries {
         for (group, (state, _)) in &mut self.ranges {
             state.follow(cx, *group)?;
         }
-        cx.ledger.follow(&cx.cluster)?;
+        cx.expected.update(&cx.cluster)?;
         // Now and then look for lost ranges, if the operator's view of the range map is current.
         if self.rng.below(MEAN_INTERVAL) == 0
             && cx.cluster.view().map.generation == cx.cluster.map().generation
@@ -134,7 +134,7 @@ impl RangeState {
             let items = content
                 .map(|content| content.items.clone())
                 .unwrap_or_default();
-            cx.ledger.recover(cluster, group, items);
+            cx.expected.recover(cluster, group, items);
             cx.recovered.push(group);
             let migration = map.migration.as_ref();
             let is_migrating = migration
@@ -143,7 +143,7 @@ impl RangeState {
         } else if self.awaits_keys && !range.is_some_and(|range| awaits_keys(cluster, range)) {
             self.awaits_keys = false;
             checks::check_revision(cluster, group)?;
-            checks::check_fence(cluster, group, &self.fenced)?;
+            checks::check_fence(cluster, group, &self.migrated_keys)?;
             let keys = self
                 .content
                 .as_ref()

@@ -1,7 +1,7 @@
 //! The state that plug-ins share, including the coverage counters.
 
 use super::CheckError;
-use crate::plugins::{backups::Backup, clients::Clients, ledger::Ledger};
+use crate::plugins::{backups::Backup, clients::Clients, ledger::ExpectedState};
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{Action, HostAction, World};
@@ -56,7 +56,7 @@ pub struct Context {
     /// The current phase.
     pub phase: Phase,
     /// The expected state of every key and lease, maintained by the `ledger` plug-in.
-    pub(crate) ledger: Ledger,
+    pub(crate) expected: ExpectedState,
     /// The most recent backups, oldest first.
     pub(crate) backups: Vec<Backup>,
     /// The groups that a recovery replaced in this tick.
@@ -81,7 +81,7 @@ impl Context {
             cluster,
             seed,
             phase: Phase::Faults,
-            ledger: Ledger::default(),
+            expected: ExpectedState::default(),
             backups: Vec::new(),
             recovered: Vec::new(),
             clients: Clients::default(),

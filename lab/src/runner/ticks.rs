@@ -146,7 +146,7 @@ impl Runner<'_> {
         for node in nodes.into_iter().cycle().take(TIMEOUT as usize) {
             self.tick()?;
             // Keep the keys whose write has not been acknowledged yet.
-            keys.retain(|key| self.cx.cluster.receipt(key).is_none());
+            keys.retain(|key| self.cx.cluster.acked_write(key).is_none());
             let Some(key) = keys.last().cloned() else {
                 self.cx.count("liveness.majority_only", 1);
                 return Ok(());

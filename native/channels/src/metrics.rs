@@ -140,7 +140,7 @@ pub struct Metrics {
     /// Voters and learners.
     pub members: Gauge,
     /// Internal reads that the console hides: its own, and range map confirmations.
-    pub console_reads: Counter,
+    pub internal_reads: Counter,
     /// Terms whose leader this node has seen.
     pub leader_changes: Counter,
     /// Replica comparisons completed as the leader.

@@ -91,7 +91,7 @@ pub struct Remote {
     /// Whether it presented a valid peer certificate.
     pub is_node: bool,
     /// Whether it may use the routes for nodes. On a peer port without TLS, anyone may.
-    pub node_routes: bool,
+    pub may_use_node_routes: bool,
 }
 
 /// Where the certificates of a node come from.

@@ -55,7 +55,7 @@ struct Registration<'a> {
 
 impl Drop for Registration<'_> {
     fn drop(&mut self) {
-        if self.peers.contacts.ended(self.node, self.number) {
+        if self.peers.contacts.unregister(self.node, self.number) {
             self.peers.drop_links(&[self.node]);
         }
     }
@@ -79,7 +79,7 @@ pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket
     let registration = Registration {
         peers,
         node,
-        number: peers.contacts.opened(node, closer),
+        number: peers.contacts.register(node, closer),
         closed,
     };
     let accepted = validate_sender(peers, &peer_hello).await;

@@ -67,7 +67,7 @@ impl Contacts {
 
     /// Registers a connection that a node has opened, and returns its number. Dropping `close`
     /// closes it.
-    pub fn opened(&self, node: u64, close: oneshot::Sender<()>) -> u64 {
+    pub fn register(&self, node: u64, close: oneshot::Sender<()>) -> u64 {
         let mut state = lock(&self.0);
         state.count += 1;
         let number = state.count;
@@ -96,7 +96,7 @@ impl Contacts {
     }
 
     /// Unregisters a closed connection. Returns whether its node should now be forgotten.
-    pub fn ended(&self, node: u64, number: u64) -> bool {
+    pub fn unregister(&self, node: u64, number: u64) -> bool {
         let mut state = lock(&self.0);
         if let Some(open) = state.open.get_mut(&node) {
             open.retain(|open| open.number != number);

@@ -12,7 +12,7 @@
 use crate::handshake::{
     self, CLOSE_OTHER_DISK, CLOSE_REJECTED, close_code, decode_handshake, truncate_reason,
 };
-use crate::limits::{PEER_CONNECT, PEER_REFUSED_PAUSE, PEER_WRITE_BATCH};
+use crate::limits::{PEER_CONNECT, PEER_REJECTED_BACKOFF, PEER_WRITE_BATCH};
 use crate::link::Link;
 use crate::queue::Outgoing;
 use crate::{Peers, lock};
@@ -52,7 +52,7 @@ impl Backoff {
     fn new(timing: &Timing) -> Backoff {
         let max = duration(timing.heartbeat) * 2;
         let next = INITIAL_BACKOFF.min(max);
-        let rejected = PEER_REFUSED_PAUSE.min(duration(timing.election_min) / 2);
+        let rejected = PEER_REJECTED_BACKOFF.min(duration(timing.election_min) / 2);
         Backoff {
             next,
             max,
@@ -72,7 +72,7 @@ impl Backoff {
     fn after(&mut self, disconnect: &Disconnect, is_known_address: bool) -> Duration {
         match disconnect {
             Disconnect::RejectedByPeer(..) | Disconnect::Incompatible(_) if is_known_address => {
-                PEER_REFUSED_PAUSE
+                PEER_REJECTED_BACKOFF
             }
             Disconnect::Rejected(_) if is_known_address => {
                 let pause = self.rejected;
@@ -365,7 +365,7 @@ async fn send_queued(peers: &Peers, link: &Link, socket: &mut Socket) -> Result<
         }
     }
     // Status reports of the ranges that this node leads, followed by the snapshot chunk.
-    let leaders = link.queue().leaders.take();
+    let leaders = link.queue().leader_reports.take();
     for bytes in leaders.into_iter().chain(bulk) {
         peers.metrics.peer_sent_bytes.inc_by(bytes.len() as u64);
         let sent = socket.feed(Ws::binary(bytes)).await;
@@ -458,6 +458,6 @@ mod tests {
             assert_eq!(pause, lost.after(&failure(false), true));
             assert!(pause <= 2 * duration(timing.heartbeat));
         }
-        assert_eq!(mixed.after(&failure(true), true), PEER_REFUSED_PAUSE);
+        assert_eq!(mixed.after(&failure(true), true), PEER_REJECTED_BACKOFF);
     }
 }

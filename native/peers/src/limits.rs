@@ -23,7 +23,7 @@ pub(crate) const PEER_CONNECTIONS: usize = 64;
 pub const PEER_CONNECT: Duration = Duration::from_millis(1_000);
 
 /// The retry delay after a peer has rejected this node.
-pub(crate) const PEER_REFUSED_PAUSE: Duration = Duration::from_millis(1_000);
+pub(crate) const PEER_REJECTED_BACKOFF: Duration = Duration::from_millis(1_000);
 
 /// The size of a snapshot chunk.
 pub(crate) const SNAPSHOT_CHUNK_BYTES: usize = 128 << 10;

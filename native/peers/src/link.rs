@@ -113,7 +113,7 @@ impl Link {
 
     /// Marks the link as connected, and discards everything that was queued for earlier
     /// connections.
-    pub fn begin(&self) {
+    pub fn mark_connected(&self) {
         *lock(&self.error) = None;
         lock(&self.logged).clear();
         self.queue().clear();

@@ -139,7 +139,7 @@ impl Links {
     pub fn send_reports(&self, reports: &[LeaderReport]) {
         let frame = frame::encode_leaders(reports);
         for link in self.all().iter().filter(|link| !self.is_cut(link.id)) {
-            link.queue().leaders = Some(frame.clone());
+            link.queue().leader_reports = Some(frame.clone());
             link.wake_sender.notify_one();
         }
     }
@@ -158,7 +158,7 @@ impl Links {
     }
 
     pub(crate) fn on_connected(&self, link: &Link) {
-        link.begin();
+        link.mark_connected();
         self.metrics.connected.set(self.connected().count() as u64);
         info!(parent: &self.span, "connected to node {} at {}", link.id, link.url());
         self.groups

@@ -47,7 +47,7 @@ impl Outgoing {
 #[derive(Debug, Default)]
 pub struct Queue {
     /// The latest encoded reports of the ranges that this node leads.
-    pub leaders: Option<Vec<u8>>,
+    pub leader_reports: Option<Vec<u8>>,
     appends: VecDeque<Outgoing>,
     others: VecDeque<Outgoing>,
     bytes: u64,
@@ -96,7 +96,7 @@ impl Queue {
 
     /// Takes everything.
     pub fn clear(&mut self) -> Vec<Outgoing> {
-        self.leaders = None;
+        self.leader_reports = None;
         self.take(usize::MAX)
     }
 }

@@ -232,7 +232,7 @@ pub async fn join_cluster(
                 Ok((Err(AddError::UrlInUse(err)), _)) if options.placement.expect.is_none() => {
                     return Err(NodeError::Options(vec![format!("cannot join: {err}")]));
                 }
-                Ok((Err(AddError::Permanent(reason)), _)) if !options.names.assigned_id => {
+                Ok((Err(AddError::Permanent(reason)), _)) if !options.names.cluster_assigns_id => {
                     return Err(NodeError::Data(format!("cannot join: {reason}")));
                 }
                 // An assigned ID cannot belong to another node. Either the cluster does not know the

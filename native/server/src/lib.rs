@@ -82,7 +82,7 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<ExitR
     }
     let ended = tokio::select! {
         ended = node.ended() => ended.map(|()| ExitReason::Stopped),
-        () = join::removal::wait(&options, &client), if options.names.assigned_id => {
+        () = join::removal::wait(&options, &client), if options.names.cluster_assigns_id => {
             info!(parent: &span, "no longer a member; rejoining as a new node");
             join::archive::schedule(&options.data).map(|()| ExitReason::Removed)
         }
@@ -118,12 +118,12 @@ async fn start_node(options: &mut NodeOptions) -> Result<(RunningNode, Client), 
         if options.advertise.is_none() {
             options.advertise = Some(join::address::advertised_url(options, &listener).await?);
         }
-        if options.names.assigned_id {
+        if options.names.cluster_assigns_id {
             join::assign::complete(options, &listener).await?;
         }
         let checked = options.check().map_err(NodeError::Options)?;
         client = Client::for_node(options.certificates(&checked)?);
-        if !options.names.assigned_id {
+        if !options.names.cluster_assigns_id {
             options.cluster_info = join::fetch_cluster_info(options, &client).await?;
         }
     }

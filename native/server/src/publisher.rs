@@ -148,20 +148,20 @@ impl Publisher {
     }
 
     /// Call this before each input: its events are not caused by those of the previous one.
-    pub fn input(&mut self) {
+    pub fn begin_input(&mut self) {
         self.last_cause = None;
     }
 
     /// Starts recording in full, because a peer has probably stopped. If it was the leader, a replay
     /// measures the detection time from the probe that this node sends next.
     pub fn on_peer_stopped(&mut self) {
-        self.sampler.note_election();
+        self.sampler.on_election();
     }
 
     /// Publishes a trace event.
     pub fn publish(&mut self, event: Event) {
         if is_election(&event.kind) {
-            self.sampler.note_election();
+            self.sampler.on_election();
         }
         self.event += 1;
         if priority(&event.kind) == EventPriority::Routine && !self.sampler.take(self.is_observed) {
@@ -205,14 +205,14 @@ impl Publisher {
     }
 
     /// A write was passed to the disk.
-    pub fn wrote(&mut self, seq: WriteSeq) {
+    pub fn on_write(&mut self, seq: WriteSeq) {
         if self.is_observed && self.sampler.is_open() && self.event > 0 {
             push_bounded(&mut self.writes, (seq, self.event));
         }
     }
 
     /// Entries were passed to the state machine.
-    pub fn applying(&mut self, to: Index) {
+    pub fn on_apply(&mut self, to: Index) {
         if self.is_observed && self.sampler.is_open() && self.event > 0 {
             push_bounded(&mut self.applies, (to, self.event));
         }
@@ -248,7 +248,7 @@ impl Publisher {
     pub fn received(&mut self, frame: &Frame) {
         // This node's election events come after the first vote request, so start recording now.
         if matches!(frame.message.body, Body::PreVote { .. } | Body::Vote { .. }) {
-            self.sampler.note_election();
+            self.sampler.on_election();
         }
         if frame.serial > 0 && (self.is_observed || self.sampler.take(false)) {
             let serial = frame.serial;

@@ -76,7 +76,7 @@ impl NodeCommand {
         }
         let names = NameOptions {
             // With --join but no --id, the cluster assigns the node ID.
-            assigned_id: self.id.is_none() && !self.options.join.is_empty(),
+            cluster_assigns_id: self.id.is_none() && !self.options.join.is_empty(),
             dns: dns.map(|dns| dns.address),
             ..NameOptions::default()
         };
@@ -118,13 +118,13 @@ impl NodeCommand {
         let cluster_flag = self.cluster;
         let mut options = self.flag_options()?;
         let data = &options.data;
-        let cluster_assigns_id = options.names.assigned_id;
+        let cluster_assigns_id = options.names.cluster_assigns_id;
         if cluster_assigns_id {
             archive_removed_data(&options)?;
         }
         let previous = PreviousRun::read(data)?;
         // If nothing names a cluster, a joining node accepts whichever cluster responds.
-        options.names.any_cluster = previous.is_none() && cluster_flag.is_none();
+        options.names.accepts_any_cluster = previous.is_none() && cluster_flag.is_none();
         // A log without an identity file must not be mistaken for a new node.
         let lost_identity = data.join("log").exists() && !data.join(JOINING_FILE).exists();
         // Flags win over the stored identity. ID 0 is a placeholder until the cluster assigns one.

@@ -23,14 +23,14 @@ pub struct BootstrapPlan {
     pub cluster: String,
     /// The tokens of the initial members, in node ID order. Node 1 is the proposer.
     #[serde(rename = "founders")]
-    pub founders: Vec<u64>,
+    pub member_tokens: Vec<u64>,
 }
 
 impl BootstrapPlan {
     /// The ID of the node with this token, if it is an initial member.
     #[must_use]
     pub fn id_of(&self, token: u64) -> Option<u64> {
-        let mut ids = self.founders.iter().zip(1..);
+        let mut ids = self.member_tokens.iter().zip(1..);
         ids.find(|(member_token, _)| **member_token == token)
             .map(|(_, id)| id)
     }
@@ -129,7 +129,12 @@ pub fn step(
         .collect();
     // Every address has responded. Any plan at this point is this node's own proposal.
     match &local.plan {
-        Some(plan) if !plan.founders.iter().all(|token| tokens.contains(token)) => {
+        Some(plan)
+            if !plan
+                .member_tokens
+                .iter()
+                .all(|token| tokens.contains(token)) =>
+        {
             BootstrapStep::DropPlan
         }
         Some(plan) if others.iter().all(|other| other.plan == local.plan) => {
@@ -201,7 +206,7 @@ mod tests {
                                 let cluster = time.to_string();
                                 nodes[node_index].plan = Some(BootstrapPlan {
                                     cluster,
-                                    founders: tokens,
+                                    member_tokens: tokens,
                                 });
                             }
                             BootstrapStep::Accept(plan) => nodes[node_index].plan = Some(plan),

@@ -34,7 +34,7 @@ pub struct Assignment {
     pub cluster: String,
     /// The cluster's initial members.
     #[serde(rename = "founders")]
-    pub founders: Vec<u64>,
+    pub initial_members: Vec<u64>,
     /// The URLs of other members.
     pub urls: Vec<(u64, String)>,
 }
@@ -50,7 +50,7 @@ impl Assignment {
         Assignment {
             id,
             cluster: status.cluster.clone(),
-            founders: status.initial_members.clone(),
+            initial_members: status.initial_members.clone(),
             urls: known
                 .map(|member| (member.id, member.url.clone()))
                 .collect(),
@@ -87,7 +87,7 @@ pub enum JoinDecision {
 #[derive(Clone, Debug, Default)]
 pub struct Discovery {
     /// Its persistent state.
-    pub record: JoinState,
+    pub state: JoinState,
     /// Its URL.
     pub url: String,
     /// `--expect`: the number of nodes needed to bootstrap.
@@ -100,12 +100,12 @@ impl Discovery {
     /// The state to publish to other new nodes.
     #[must_use]
     pub fn published_state(&self) -> UnassignedNode {
-        let may_bootstrap = self.cluster.is_none() && !self.record.was_member;
+        let may_bootstrap = self.cluster.is_none() && !self.state.was_member;
         UnassignedNode {
-            token: self.record.token,
+            token: self.state.token,
             url: self.url.clone(),
             expect: self.expect.filter(|_| may_bootstrap),
-            plan: self.record.plan.clone(),
+            plan: self.state.plan.clone(),
         }
     }
 
@@ -122,7 +122,7 @@ impl Discovery {
     /// No cluster was discovered, so takes the next step toward bootstrapping one.
     fn bootstrap(&self, round: &DiscoveryRound, random_cluster_id: ClusterId) -> JoinDecision {
         let mut others = round.unassigned.clone();
-        others.retain(|other| other.token != self.record.token);
+        others.retain(|other| other.token != self.state.token);
         match bootstrap::step(&self.published_state(), &others, &round.unreachable) {
             BootstrapStep::Wait(reason) => JoinDecision::Wait(reason),
             BootstrapStep::Propose(tokens) => {
@@ -130,7 +130,7 @@ impl Discovery {
                 JoinDecision::Plan(
                     Some(BootstrapPlan {
                         cluster,
-                        founders: tokens,
+                        member_tokens: tokens,
                     }),
                     bootstrap::PROPOSED,
                 )
@@ -146,7 +146,7 @@ impl Discovery {
                 JoinDecision::Start(Assignment {
                     id: 1,
                     urls: others.into_iter().filter_map(url).collect(),
-                    founders: (1..=plan.founders.len() as u64).collect(),
+                    initial_members: (1..=plan.member_tokens.len() as u64).collect(),
                     cluster: plan.cluster,
                 })
             }
@@ -156,8 +156,8 @@ impl Discovery {
     /// Picks the discovered cluster to join. An initial member of the accepted plan already has its
     /// ID.
     fn join(&self, members: &[Status]) -> JoinDecision {
-        if let Some(plan) = &self.record.plan
-            && let Some(id) = plan.id_of(self.record.token)
+        if let Some(plan) = &self.state.plan
+            && let Some(id) = plan.id_of(self.state.token)
             && let Some(status) = members.iter().find(|status| status.cluster == plan.cluster)
         {
             return JoinDecision::Start(Assignment::new(id, status));
@@ -331,7 +331,7 @@ mod tests {
     #[test]
     fn a_node_that_could_bootstrap_waits_for_a_cluster_without_a_leader() {
         let discovery = Discovery {
-            record: JoinState::default(),
+            state: JoinState::default(),
             url: String::new(),
             expect: Some(1),
             cluster: None,

@@ -22,7 +22,7 @@ pub enum ReplicaStep {
 
 /// The latest replica of a range on this node.
 #[derive(Clone, Default)]
-pub(super) struct HostedReplica {
+pub(super) struct ReplicaSlot {
     /// 0: there was none.
     pub id: u64,
     /// It is not destroyed.
@@ -41,12 +41,12 @@ enum Campaign {
     At(Time),
 }
 
-impl HostedReplica {
+impl ReplicaSlot {
     fn destroy(&mut self) -> ReplicaStep {
         let id = self.id;
-        *self = HostedReplica {
+        *self = ReplicaSlot {
             id,
-            ..HostedReplica::default()
+            ..ReplicaSlot::default()
         };
         ReplicaStep::Destroy(id)
     }
@@ -106,7 +106,7 @@ impl Placement {
 /// one.
 fn reconcile(
     range: &KeyRange,
-    local: &mut HostedReplica,
+    local: &mut ReplicaSlot,
     options: &PlacementConfig,
 ) -> Option<ReplicaStep> {
     let assigned = range.replica_on(options.id);
@@ -118,7 +118,7 @@ fn reconcile(
     // Replica IDs only grow, so a higher ID has never existed on this node.
     if id > local.id {
         let is_preferred_leader = id <= range.last_initial_replica && id == range.preferred;
-        *local = HostedReplica {
+        *local = ReplicaSlot {
             id,
             is_live: true,
             is_running: false,

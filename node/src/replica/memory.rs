@@ -48,7 +48,7 @@ impl<C> Replica<C> {
     pub(crate) fn fit_memory(&mut self, now: Time, usage: MemoryUsage) -> bool {
         let history = self.store.history_bytes();
         self.history_limit = usage.history_limit(history);
-        let bytes = usage.snapshot_bytes(self.store.present_bytes() + history);
+        let bytes = usage.snapshot_bytes(self.store.live_bytes() + history);
         let bytes = bytes.min(self.configured_snapshot_bytes);
         // A large store postpones its snapshots, but its whole log must fit in memory: a restart loads
         // it, and a leader keeps it for a lagging peer.

@@ -105,7 +105,7 @@ impl<C> Replica<C> {
     /// Schedules the snapshot that the core has requested, unless the log is still small relative
     /// to the store.
     pub(super) fn on_snapshot_requested(&mut self, at_least: Index) {
-        let store_bytes = self.store.present_bytes() + self.store.history_bytes();
+        let store_bytes = self.store.live_bytes() + self.store.history_bytes();
         // The core repeats the request after the log has grown by its limit again.
         if !is_log_large_enough(self.snapshots.log_bytes, store_bytes) {
             self.snapshots.evict_at = Some(0);

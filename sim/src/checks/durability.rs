@@ -100,7 +100,7 @@ impl Checks {
     /// A follower may acknowledge index `durable` only if its disk holds the same entry as its log.
     fn on_append_ack(&mut self, raft: &Raft, disk: &Disk, message: &Message, durable: Index) {
         // Compacted entries are committed.
-        let committed = self.ledger.committed_term(durable.0);
+        let committed = self.global_log.committed_term(durable.0);
         let log_term = raft.view().term_at(durable).map(|term| term.0);
         let log_term = log_term.or(committed);
         // Only the failure message uses this.

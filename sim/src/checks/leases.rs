@@ -17,7 +17,7 @@ impl Checks {
         let now = self.now;
         // Use each node's own clock, since the node decides by that clock.
         let lease_expiry = |node: &Node| {
-            let expiry = node.on(machines).raft()?.view().lease()?;
+            let expiry = node.with_process(machines).raft()?.view().lease()?;
             (expiry > node.time(now)).then(|| node.clock.when(expiry))
         };
         let node = &nodes[node_index];

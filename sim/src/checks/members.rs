@@ -33,7 +33,7 @@ impl Checks {
         let node = view.id();
         let membership = view.membership();
         let is_removal_committed = membership.is_some_and(|membership| {
-            self.ledger.is_committed(membership.id) && !membership.members.contains(node)
+            self.global_log.is_committed(membership.id) && !membership.members.contains(node)
         });
         if !is_removal_committed {
             let id = membership.map(|membership| membership.id);
@@ -55,7 +55,7 @@ impl Checks {
     ) -> Option<String> {
         let view = raft.view();
         let active = view.membership().map(|membership| membership.id);
-        let mut log_memberships = self.ledger.members_in(raft, after.last.index);
+        let mut log_memberships = self.global_log.members_in(raft, after.last.index);
         let newest = log_memberships.next();
         let in_log = newest.map(|(id, _)| id);
         if in_log != active {
@@ -140,8 +140,8 @@ pub(super) fn has_entry_on_disk(nodes: &[Node], node: NodeId, id: LogId) -> bool
     let holds = |device: &Device| device.has_entry(id.index.0, Some(id.term.0));
     let node = nodes.get(node.0 as usize - 1);
     node.is_some_and(|node| {
-        let mut lost_copies = node.disk.corruption.lost_copies.iter();
-        holds(node.disk.device()) || lost_copies.any(|device| holds(device))
+        let mut copies_before_loss = node.disk.corruption.copies_before_loss.iter();
+        holds(node.disk.device()) || copies_before_loss.any(|device| holds(device))
     })
 }
 

@@ -1,6 +1,6 @@
 //! Checks a node after each input against its previous state, the global log and the disks.
 
-use super::ledger::{CommitRecord, EntryRecord, hash_of};
+use super::global_log::{CommitRecord, EntryRecord, hash_of};
 use super::members::has_entry_on_disk;
 use super::quorum::Quorum;
 use super::{Check, Checks};
@@ -73,7 +73,7 @@ impl Checks {
         // Index 1 is always allowed. A range that was recovered by force may restore its bootstrap
         // entry as committed, because the replaced group's has the same ID.
         let snapshot_index = summary.snapshot.index.0;
-        if summary.commit > self.ledger.committed().max(snapshot_index).max(1) {
+        if summary.commit > self.global_log.committed().max(snapshot_index).max(1) {
             let detail = format!(
                 "S{} recalls the uncommitted index {}",
                 node.id, summary.commit
@@ -92,7 +92,7 @@ impl Checks {
         machines: &[Machine],
         node_index: usize,
     ) -> NodeSummary {
-        let node = nodes[node_index].on(machines);
+        let node = nodes[node_index].with_process(machines);
         if let Some(raft) = node.raft() {
             if let Err(broken) = raft.check() {
                 self.fail(Check::Node, broken.to_string());
@@ -118,7 +118,7 @@ impl Checks {
         machines: &[Machine],
         node_index: usize,
     ) -> NodeSummary {
-        let node = nodes[node_index].on(machines);
+        let node = nodes[node_index].with_process(machines);
         let Some(raft) = node.raft() else {
             return node.summary;
         };
@@ -184,16 +184,16 @@ impl Checks {
             }
         }
         // By Log Matching, it is enough to look for the last entry that earlier terms committed.
-        let index = self.ledger.committed_before(term);
+        let index = self.global_log.committed_before(term);
         let expected = self
-            .ledger
+            .global_log
             .committed_at(index)
             .map(|entry| (entry.term, entry.hash));
         let first = raft.view().first().0;
         let last = raft.view().last().index.0;
         if index < first {
             // The entry was compacted, so the log's base must be committed.
-            self.first_index(node, raft);
+            self.checked_first_index(node, raft);
             return;
         }
         // Compare the leader's entry with the committed entry, as (term, hash).
@@ -253,7 +253,7 @@ impl Checks {
     /// Records the entries `from..=to` in the log of everything seen on any node, which checks Log
     /// Matching and finds gaps.
     fn record_entries(&mut self, node: u64, raft: &Raft, from: u64, to: u64) {
-        let Some(first) = self.first_index(node, raft) else {
+        let Some(first) = self.checked_first_index(node, raft) else {
             return;
         };
         let from = from.max(first);
@@ -276,7 +276,7 @@ impl Checks {
                 before: prev_term,
                 hash: hash_of(entry),
             };
-            if let Some(known) = self.ledger.record(entry.id.index.0, seen) {
+            if let Some(known) = self.global_log.record(entry.id.index.0, seen) {
                 self.fail(
                     Check::LogMatching,
                     format!(
@@ -285,7 +285,7 @@ impl Checks {
                     ),
                 );
             }
-            self.ledger.record_members(entry);
+            self.global_log.record_members(entry);
             prev_term = term;
         }
         if next_index <= to {
@@ -305,7 +305,7 @@ impl Checks {
         before: &NodeSummary,
         after: &NodeSummary,
     ) {
-        let previously_committed = self.ledger.committed();
+        let previously_committed = self.global_log.committed();
         let last = after.last.index.0;
         let commit_term = raft.view().term_at(Index(after.commit)).map(|term| term.0);
         let members = raft
@@ -322,7 +322,7 @@ impl Checks {
             );
             self.fail(Check::CommitRule, detail);
         }
-        let Some(first) = self.first_index(node, raft) else {
+        let Some(first) = self.checked_first_index(node, raft) else {
             return;
         };
         // Compare each newly committed entry with what other nodes have committed, or record it if
@@ -331,7 +331,7 @@ impl Checks {
         for entry in raft.entries(Index(from), Index(after.commit.min(last))) {
             let id = entry.id;
             let hash = hash_of(entry);
-            match self.ledger.committed_at(id.index.0) {
+            match self.global_log.committed_at(id.index.0) {
                 Some(committed) if (committed.term, committed.hash) != (id.term.0, hash) => {
                     self.fail(
                         Check::CommittedStays,
@@ -342,7 +342,7 @@ impl Checks {
                 Some(_) => {}
                 None => {
                     self.on_committed(id);
-                    self.ledger.commit(CommitRecord {
+                    self.global_log.commit(CommitRecord {
                         term: id.term.0,
                         hash,
                         leader_term: after.term,
@@ -351,15 +351,15 @@ impl Checks {
                 }
             }
         }
-        if self.ledger.committed() > previously_committed {
-            self.check_durable_on_quorum(nodes, self.ledger.committed());
+        if self.global_log.committed() > previously_committed {
+            self.check_durable_on_quorum(nodes, self.global_log.committed());
         }
     }
 
     /// A committed entry must be on a quorum of disks. A crashed node's disk counts too (pitfall
     /// X2).
     fn check_durable_on_quorum(&mut self, nodes: &[Node], index: u64) {
-        let Some(committed) = self.ledger.committed_at(index) else {
+        let Some(committed) = self.global_log.committed_at(index) else {
             return;
         };
         let id = LogId::new(committed.term, index);
@@ -396,7 +396,7 @@ impl Checks {
     }
 
     fn check_all(&mut self, nodes: &[Node], machines: &[Machine]) {
-        for node in nodes.iter().map(|node| node.on(machines)) {
+        for node in nodes.iter().map(|node| node.with_process(machines)) {
             if let Some((raft, store)) = node.raft().zip(node.store()) {
                 self.record_entries(node.id, raft, 1, raft.view().last().index.0);
                 let commit = raft.view().commit().0;
@@ -420,7 +420,7 @@ impl Checks {
 
     /// After a disk truncates its log at `from`, committed entries must still be on a quorum.
     pub fn on_disk_truncated(&mut self, nodes: &[Node], from: u64) {
-        let indexes = from..=self.ledger.committed();
+        let indexes = from..=self.global_log.committed();
         indexes.for_each(|index| self.check_durable_on_quorum(nodes, index));
     }
 }

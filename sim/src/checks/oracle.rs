@@ -46,7 +46,7 @@ pub(super) struct ExecutedRequest {
     /// The entry that executed it. Later duplicates only repeat the response.
     pub index: u64,
     pub command: Command,
-    pub answer: CommandResult,
+    pub response: CommandResult,
 }
 
 /// A client session, as the reference store tracks it.
@@ -134,7 +134,7 @@ impl Oracle {
         let last = session.newest.as_ref().map_or(0, |newest| newest.sequence);
         match &session.newest {
             Some(newest) if last == tag.sequence => {
-                return ExpectedResponse::Again(newest.answer.clone());
+                return ExpectedResponse::Again(newest.response.clone());
             }
             _ if last >= tag.sequence => {
                 return ExpectedResponse::Again(CommandResult::StaleSequence { last });
@@ -148,7 +148,7 @@ impl Oracle {
                 sequence: tag.sequence,
                 index,
                 command: request.command,
-                answer: result.clone(),
+                response: result.clone(),
             });
         }
         ExpectedResponse::First(result)
@@ -289,7 +289,7 @@ impl Oracle {
             other => panic!("no client of the simulator sends {other:?}"),
         });
         CommandResult::Transaction {
-            answers: results.collect(),
+            results: results.collect(),
             succeeded,
             revision: self.revision,
         }

@@ -47,9 +47,9 @@ impl Checks {
         response: &CommandResult,
     ) {
         // The first node to apply an index sets the expected digest.
-        match self.ledger.digest(index) {
+        match self.global_log.digest(index) {
             None => {
-                self.ledger.set_digest(index, digest);
+                self.global_log.set_digest(index, digest);
                 self.execute(node, index, entry, response);
             }
             Some(known) if known != digest => self.fail(
@@ -110,7 +110,7 @@ impl Checks {
     pub fn on_acknowledged(&mut self, write: WriteResponse) {
         let id = write.id;
         let index = write.id.index.0;
-        let found = self.ledger.committed_term(index);
+        let found = self.global_log.committed_term(index);
         if found != Some(id.term.0) {
             self.fail(
                 Check::Acknowledged,
@@ -181,8 +181,8 @@ impl Checks {
         let is_session_expired =
             *write.result == CommandResult::UnknownSession && !self.oracle.is_open(session);
         let problem = match self.oracle.executed(tag) {
-            Some(executed) if executed.answer != *write.result => {
-                let expected = &executed.answer;
+            Some(executed) if executed.response != *write.result => {
+                let expected = &executed.response;
                 let reported = write.result;
                 let detail =
                     format!("request {sequence} of session {session}: {expected:?}, {reported:?}");

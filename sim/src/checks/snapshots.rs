@@ -22,7 +22,7 @@ impl Checks {
         self.snapshots.insert(meta.last, meta.hash);
         self.check_snapshot_committed(node, meta.last);
         let membership = &meta.membership;
-        let committed = self.ledger.members_at(meta.last.index.0);
+        let committed = self.global_log.members_at(meta.last.index.0);
         if committed != Some((membership.id, &membership.members)) {
             let detail = format!(
                 "S{node} has a snapshot up to {} with the members {membership:?}; there they were \
@@ -50,7 +50,7 @@ impl Checks {
 
     /// A node's new active snapshot must end at a committed entry.
     pub(super) fn check_snapshot_committed(&mut self, node: u64, last: LogId) {
-        let committed = self.ledger.committed_term(last.index.0);
+        let committed = self.global_log.committed_term(last.index.0);
         if committed != Some(last.term.0) {
             self.fail(
                 Check::CommittedStays,
@@ -60,9 +60,9 @@ impl Checks {
     }
 
     /// The first index in a node's log. Fails if the compacted prefix is not committed.
-    pub(super) fn first_index(&mut self, node: u64, raft: &Raft) -> Option<u64> {
+    pub(super) fn checked_first_index(&mut self, node: u64, raft: &Raft) -> Option<u64> {
         let base = raft.view().base();
-        let committed = self.ledger.committed_term(base.index.0);
+        let committed = self.global_log.committed_term(base.index.0);
         if base.index.0 > 0 && committed != Some(base.term.0) {
             self.fail(
                 Check::CommittedStays,
@@ -79,7 +79,7 @@ impl Checks {
         let applied = store.applied();
         let known = match applied {
             0 => Some(Store::new().digest()),
-            _ => self.ledger.digest(applied),
+            _ => self.global_log.digest(applied),
         };
         if known != Some(store.digest()) {
             let digest = store.digest();
@@ -95,7 +95,7 @@ impl Checks {
             );
         }
         // Commands between that index and the snapshot's end would be lost.
-        let missing = (applied + 1..=last).find(|index| self.ledger.digest(*index).is_some());
+        let missing = (applied + 1..=last).find(|index| self.global_log.digest(*index).is_some());
         if let Some(index) = missing {
             let detail = format!("S{node} has the state up to {last} without index {index}");
             self.fail(Check::SameState, detail);

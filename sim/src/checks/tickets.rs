@@ -113,10 +113,10 @@ impl Checks {
 
     /// Checks that the reported outcome of a proposal agrees with the committed log.
     fn on_settled(&mut self, node: u64, id: LogId, outcome: Outcome, emitted: u64) {
-        let committed = self.ledger.committed_term(id.index.0);
+        let committed = self.global_log.committed_term(id.index.0);
         let problem = match outcome {
             Outcome::Committed(other) if other != id => format!("committed as {other}"),
-            Outcome::Committed(_) if !self.ledger.is_committed(id) => {
+            Outcome::Committed(_) if !self.global_log.is_committed(id) => {
                 format!("committed; committed there: {committed:?}")
             }
             Outcome::Committed(_) if emitted < id.index.0 => {

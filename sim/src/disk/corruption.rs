@@ -44,7 +44,7 @@ pub(crate) struct Corruption {
     pub suspicion: Option<Suspicion>,
     /// The device's contents before each loss. The checks count these copies, because the node's
     /// earlier acknowledgements still bind the cluster.
-    pub lost_copies: Vec<Arc<Device>>,
+    pub copies_before_loss: Vec<Arc<Device>>,
 }
 
 impl Corruption {
@@ -110,7 +110,7 @@ impl Device {
         let end = self.end().0 - 1;
         // Without the snapshot, a log that does not cover it from index 1 cannot be replayed.
         if self.base > 0 || end < covered {
-            corruption.lost_copies.push(Arc::new(self.clone()));
+            corruption.copies_before_loss.push(Arc::new(self.clone()));
             corruption.suspect(1, end.max(covered), self.hard_state.term);
             corruption.corrupt_indexes.clear();
             self.entries = SharedList::default();
@@ -137,7 +137,7 @@ impl Device {
         let Some(first) = corruption.corrupt_indexes.first().copied() else {
             return;
         };
-        corruption.lost_copies.push(Arc::new(self.clone()));
+        corruption.copies_before_loss.push(Arc::new(self.clone()));
         corruption.suspect(first, self.end().0 - 1, self.hard_state.term);
         self.entries.truncate((first - 1 - self.base) as usize);
         corruption.corrupt_indexes.clear();
@@ -174,7 +174,7 @@ mod tests {
         assert_eq!((suspicion.from, suspicion.to), (Index(4), Some(Index(9))));
         assert_eq!(device.end(), Index(4));
         assert!(
-            corruption.lost_copies[0].has_entry(9, Some(1)),
+            corruption.copies_before_loss[0].has_entry(9, Some(1)),
             "the checks keep the log as it was before the loss"
         );
         corruption.corrupt_indexes.insert(2);

@@ -84,7 +84,7 @@ fn pending_writes_share_one_fsync() {
     disk.start_sync();
     let synced = disk.finish_sync().unwrap();
     assert_eq!((synced.seq, synced.cause), (WriteSeq(2), 7));
-    assert_eq!(synced.cut, Some(Index(2)));
+    assert_eq!(synced.truncated_from, Some(Index(2)));
     assert_eq!(disk.id_at(2), Some(LogId::new(2, 2)));
 }
 

@@ -50,7 +50,7 @@ use raftwerk_core::{Members, NodeId};
 
 /// Whether every membership keeps a quorum if the `lost` nodes never return and `abstaining` others
 /// abstain until they are repaired.
-pub(crate) fn survives_without<'a>(
+pub(crate) fn keeps_quorum_without<'a>(
     memberships: impl IntoIterator<Item = &'a Members>,
     lost: impl Fn(NodeId) -> bool,
     abstaining: usize,
@@ -64,7 +64,7 @@ pub(crate) fn survives_without<'a>(
 }
 
 /// Whether `voters` voters keep a quorum with `missing` of them lost or abstaining.
-pub(crate) fn survive_any(voters: u64, missing: u64) -> bool {
+pub(crate) fn keeps_quorum_despite(voters: u64, missing: u64) -> bool {
     2 * voters.saturating_sub(missing) > voters
 }
 
@@ -82,7 +82,7 @@ mod tests {
     #[test]
     fn only_a_minority_may_be_lost() {
         let survives = |members: &[Members], lost: &[u64]| {
-            survives_without(members, |node| lost.contains(&node.0), 0)
+            keeps_quorum_without(members, |node| lost.contains(&node.0), 0)
         };
         // The arguments of `membership` are the voters and, during joint consensus, the old voters.
         assert!(survives(&[membership(&[1, 2, 3], &[])], &[3]));
@@ -96,8 +96,12 @@ mod tests {
         ));
         assert!(survives(&[membership(&[1, 2, 3], &[])], &[7]));
         let five = [membership(&[1, 2, 3, 4, 5], &[])];
-        assert!(survives_without(&five, |node| node.0 == 1, 1));
-        assert!(!survives_without(&five, |node| node.0 == 1, 2));
-        assert!(survive_any(5, 2) && !survive_any(5, 3) && !survive_any(3, 2));
+        assert!(keeps_quorum_without(&five, |node| node.0 == 1, 1));
+        assert!(!keeps_quorum_without(&five, |node| node.0 == 1, 2));
+        assert!(
+            keeps_quorum_despite(5, 2)
+                && !keeps_quorum_despite(5, 3)
+                && !keeps_quorum_despite(3, 2)
+        );
     }
 }

@@ -42,8 +42,12 @@ impl Group {
             elections: self.checks.elections(),
             learner_campaigns: self.checks.learner_campaigns,
             commits: self.checks.committed(),
-            answered: self.clients.iter().map(|client| client.answered).sum(),
-            unknown: self.clients.iter().map(|client| client.unknown).sum(),
+            answered: self
+                .clients
+                .iter()
+                .map(|client| client.response_count)
+                .sum(),
+            unknown: self.clients.iter().map(|client| client.unknown_count).sum(),
             snapshots,
             installs,
         }

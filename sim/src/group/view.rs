@@ -3,7 +3,7 @@
 use super::Group;
 use crate::World;
 use crate::clients::Client;
-use crate::faults::survives_without;
+use crate::faults::keeps_quorum_without;
 use crate::node::{Node, NodeRef};
 use raftwerk_core::{Members, NodeId, Raft, StableHasher};
 use raftwerk_kv::{Keys, Store};
@@ -53,7 +53,7 @@ impl<'a> GroupView<'a> {
         self.group
             .nodes
             .iter()
-            .map(move |node| node.on(&self.world.machines))
+            .map(move |node| node.with_process(&self.world.machines))
     }
 
     pub(crate) fn replica(self, id: u64) -> Option<NodeRef<'a>> {
@@ -61,7 +61,7 @@ impl<'a> GroupView<'a> {
             .group
             .nodes
             .get(usize::try_from(id.checked_sub(1)?).ok()?)?;
-        Some(node.on(&self.world.machines))
+        Some(node.with_process(&self.world.machines))
     }
 
     /// The core of a replica, while it runs.
@@ -147,7 +147,7 @@ impl<'a> GroupView<'a> {
             down.contains(&id) || self.nodes.get(id as usize - 1).is_none_or(is_unavailable)
         };
         // Nodes with corrupt disks already count as lost, so no further nodes abstain.
-        survives_without(self.possible_memberships(), lost, 0)
+        keeps_quorum_without(self.possible_memberships(), lost, 0)
     }
 
     /// Every membership that may take effect without a new request, except for those known only to

@@ -97,13 +97,16 @@ pub(super) fn survives_restart(world: &mut World) -> bool {
 /// Every node whose log was corrupted must have recovered all that it acknowledged, and trust its
 /// log again (pitfall D3).
 pub(super) fn logs_are_trusted(world: &mut World) -> bool {
-    let trusted = |world: &World| world.suspects().next().is_none();
+    let trusted = |world: &World| world.nodes_with_corrupt_log().next().is_none();
     if trusted(world) {
         return true;
     }
     let done = run_until(world, |world| trusted(world));
     if !done {
-        let suspects: Vec<String> = world.suspects().map(|node| format!("S{node}")).collect();
+        let suspects: Vec<String> = world
+            .nodes_with_corrupt_log()
+            .map(|node| format!("S{node}"))
+            .collect();
         let message = format!("the logs of {} were not trusted again", suspects.join(" "));
         report_timeout(world, &message);
     }

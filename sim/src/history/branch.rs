@@ -26,7 +26,7 @@ pub(super) struct Branch<S: Simulation = World> {
     /// Actions and their times, by position.
     pub actions: BTreeMap<u64, (u64, S::Action)>,
     /// The user's annotations, by position.
-    pub remarks: BTreeMap<u64, String>,
+    pub annotations: BTreeMap<u64, String>,
     /// Copies of the whole simulation to seek from, by position.
     pub snapshots: BTreeMap<u64, S>,
     pub snapshot_bytes: u64,
@@ -48,7 +48,7 @@ impl<S: Simulation> Branch<S> {
             fork_event: world.as_world().map_or(0, |world| world.trace_count),
             end: world.events(),
             actions: BTreeMap::new(),
-            remarks: BTreeMap::new(),
+            annotations: BTreeMap::new(),
             snapshots: BTreeMap::new(),
             snapshot_bytes: 0,
             snapshot_interval: S::SNAPSHOT_INTERVAL,

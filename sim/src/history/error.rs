@@ -2,7 +2,7 @@
 
 use super::{MAX_BRANCHES, MAX_POSITION};
 use crate::action::ActionError;
-use crate::recording::{MAX_REMARK, MAX_REMARKS};
+use crate::recording::{MAX_ANNOTATION_CHARS, MAX_ANNOTATIONS};
 use crate::text::t;
 use std::fmt;
 
@@ -16,9 +16,9 @@ pub enum HistoryError {
     /// The branch limit has been reached, and no branch can be evicted.
     TooManyBranches,
     /// The annotation is longer than [`MAX_ANNOTATION_CHARS`].
-    RemarkTooLong,
+    AnnotationTooLong,
     /// The run has reached its limit of annotations.
-    TooManyRemarks,
+    TooManyAnnotations,
 }
 
 impl From<ActionError> for HistoryError {
@@ -33,12 +33,12 @@ impl fmt::Display for HistoryError {
             Self::Action(err) => err.fmt(f),
             Self::RunFull => f.write_str(&t!("error.run_full", MAX_POSITION)),
             Self::TooManyBranches => f.write_str(&t!("error.too_many_branches", MAX_BRANCHES)),
-            Self::RemarkTooLong => {
-                let limit = MAX_REMARK;
+            Self::AnnotationTooLong => {
+                let limit = MAX_ANNOTATION_CHARS;
                 write!(f, "A remark has at most {limit} characters.")
             }
-            Self::TooManyRemarks => {
-                let limit = MAX_REMARKS;
+            Self::TooManyAnnotations => {
+                let limit = MAX_ANNOTATIONS;
                 write!(f, "A run has at most {limit} remarks.")
             }
         }

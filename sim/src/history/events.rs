@@ -148,7 +148,7 @@ impl EventLog {
     }
 
     /// The simulation step of each notable event, such as an election or a commit, in `(from, to]`.
-    pub fn landmarks(&self, from: u64, to: u64) -> impl Iterator<Item = u64> {
+    pub fn notable_steps(&self, from: u64, to: u64) -> impl Iterator<Item = u64> {
         let skip = self
             .chunks
             .partition_point(|chunk| chunk.last_step() <= from);
@@ -163,8 +163,8 @@ impl EventLog {
     }
 
     /// The step of the first notable event in `(from, to]`.
-    pub fn landmark_after(&self, from: u64, to: u64) -> Option<u64> {
-        self.landmarks(from, to).next()
+    pub fn notable_step_after(&self, from: u64, to: u64) -> Option<u64> {
+        self.notable_steps(from, to).next()
     }
 
     /// Number of the newest event.
@@ -174,7 +174,7 @@ impl EventLog {
     }
 
     /// The step of the last notable event before step `before`.
-    pub fn landmark_before(&self, before: u64) -> Option<u64> {
+    pub fn notable_step_before(&self, before: u64) -> Option<u64> {
         let keep = self
             .chunks
             .partition_point(|chunk| chunk.first_step < before);
@@ -248,13 +248,13 @@ mod tests {
         let mut log = EventLog::default();
         (1..2_000).for_each(|id| log.push(&event(id, 2 * id, id % 100 == 0)));
         // Every hundredth event is notable, and events are two steps apart.
-        assert_eq!(log.landmark_after(0, 9_999), Some(200));
-        assert_eq!(log.landmark_after(200, 9_999), Some(400));
-        assert_eq!(log.landmark_after(200, 399), None);
-        assert_eq!(log.landmark_after(3_800, 9_999), None);
-        assert_eq!(log.landmark_before(200), None);
-        assert_eq!(log.landmark_before(201), Some(200));
-        assert_eq!(log.landmark_before(9_999), Some(3_800));
+        assert_eq!(log.notable_step_after(0, 9_999), Some(200));
+        assert_eq!(log.notable_step_after(200, 9_999), Some(400));
+        assert_eq!(log.notable_step_after(200, 399), None);
+        assert_eq!(log.notable_step_after(3_800, 9_999), None);
+        assert_eq!(log.notable_step_before(200), None);
+        assert_eq!(log.notable_step_before(201), Some(200));
+        assert_eq!(log.notable_step_before(9_999), Some(3_800));
     }
 
     #[test]

@@ -4,7 +4,7 @@ use super::branch::Branch;
 use super::{History, Simulation};
 use crate::action::Action;
 use crate::setup::Setup;
-use crate::timeline::{Landmark, LandmarkKind, Timeline};
+use crate::timeline::{Timeline, TimelineMarker, TimelineMarkerKind};
 use crate::world::World;
 use raftwerk_wire::view::{ClusterView, EntryView, EventView};
 
@@ -15,7 +15,7 @@ const LOOKAHEAD_TIME: u64 = 10_000_000;
 impl History {
     /// Seeks to the next notable event, such as an election or a commit, extending the run by up to
     /// 10 simulated seconds. Returns false if there is none.
-    pub fn next_landmark(&mut self) -> bool {
+    pub fn next_notable_event(&mut self) -> bool {
         let position = self.position();
         if let Some(found) = self.recorded_notable_event_after(position) {
             self.seek(found);
@@ -40,12 +40,12 @@ impl History {
     fn recorded_notable_event_after(&self, position: u64) -> Option<u64> {
         let ancestry: Vec<(&Branch, u64)> = self.ancestry().collect();
         let mut oldest_first = ancestry.into_iter().rev();
-        oldest_first.find_map(|(branch, last)| branch.events.landmark_after(position, last))
+        oldest_first.find_map(|(branch, last)| branch.events.notable_step_after(position, last))
     }
 
     /// The notable events and the actions after a position, as (position, time), in order.
     #[must_use]
-    pub fn landmarks(&self, after: u64) -> Vec<(u64, u64)> {
+    pub fn notable_events(&self, after: u64) -> Vec<(u64, u64)> {
         let ancestry: Vec<(&Branch, u64)> = self.ancestry().collect();
         let mut all = Vec::new();
         // Walk from the root to the current branch. Each ancestor contributes the positions up to
@@ -57,8 +57,11 @@ impl History {
             }
             let actions = branch.actions.range(from..last);
             let actions = actions.map(|(position, _)| position + 1);
-            let mut positions: Vec<u64> =
-                branch.events.landmarks(from, last).chain(actions).collect();
+            let mut positions: Vec<u64> = branch
+                .events
+                .notable_steps(from, last)
+                .chain(actions)
+                .collect();
             positions.sort_unstable();
             positions.dedup();
             let time = |position: u64| {
@@ -77,15 +80,15 @@ impl History {
 
     /// The last `count` client requests up to a position, oldest first.
     #[must_use]
-    pub fn requests(&self, until: u64, count: usize) -> Vec<Landmark> {
+    pub fn requests(&self, until: u64, count: usize) -> Vec<TimelineMarker> {
         let actions = self
             .ancestry()
             .flat_map(|(branch, last)| branch.actions.range(..last.min(until)).rev());
         let requests = actions.filter(|(_, (_, action))| matches!(action, Action::Request { .. }));
-        let to_marker = |(position, (time, action)): (&u64, &(u64, Action))| Landmark {
+        let to_marker = |(position, (time, action)): (&u64, &(u64, Action))| TimelineMarker {
             time: *time,
             position: position + 1,
-            kind: LandmarkKind::Request,
+            kind: TimelineMarkerKind::Request,
             text: action.to_string(),
             action: Some(action.clone()),
         };
@@ -144,12 +147,12 @@ impl History {
 impl<S: Simulation> History<S> {
     /// Seeks to the previous notable event, such as an election or a commit. Returns false if there
     /// is none.
-    pub fn previous_landmark(&mut self) -> bool {
+    pub fn previous_notable_event(&mut self) -> bool {
         let position = self.position();
         let found = self.ancestry().find_map(|(branch, last)| {
             branch
                 .events
-                .landmark_before(position.min(last.saturating_add(1)))
+                .notable_step_before(position.min(last.saturating_add(1)))
         });
         // A simulation without trace events has timeline notes instead.
         let note = || self.note_until(position.checked_sub(1)?);
@@ -250,7 +253,7 @@ impl<S: Simulation> History<S> {
 
     /// The last faults that began or ended before this position, oldest first.
     #[must_use]
-    pub fn recent_faults(&self, count: usize) -> Vec<Landmark> {
+    pub fn recent_faults(&self, count: usize) -> Vec<TimelineMarker> {
         let position = self.position();
         let timeline = &self.branches[self.current].timeline;
         let mut faults = timeline.faults_until(position, count);
@@ -273,7 +276,7 @@ impl<S: Simulation> History<S> {
 
     /// The last [`Note`](crate::Note) at or before a position.
     #[must_use]
-    pub fn note_until(&self, position: u64) -> Option<Landmark> {
+    pub fn note_until(&self, position: u64) -> Option<TimelineMarker> {
         self.branches[self.current].timeline.note_until(position)
     }
 }

@@ -1,7 +1,7 @@
 //! Converts between a history and its recording.
 
 use super::{History, MAX_POSITION, Simulation};
-use crate::recording::{RecordedAction, RecordedBranch, Recording, Remark, SavedPosition};
+use crate::recording::{Annotation, RecordedAction, RecordedBranch, Recording, SavedPosition};
 use crate::run::{PANIC, Run};
 use crate::world::World;
 
@@ -45,8 +45,8 @@ impl<S: Simulation> History<S> {
                     action: action.clone(),
                 })
                 .collect(),
-            remarks: (branch.remarks.iter())
-                .map(|(event, text)| Remark {
+            annotations: (branch.annotations.iter())
+                .map(|(event, text)| Annotation {
                     event: *event,
                     text: text.clone(),
                 })
@@ -88,9 +88,9 @@ impl<S: Simulation> History<S> {
             }
             history.replay_actions(&branch.actions, last);
             history.play_to(branch.end.min(last));
-            let notes = branch.remarks.iter();
+            let notes = branch.annotations.iter();
             let notes = notes.map(|note| (note.event, note.text.clone()));
-            history.branches[history.current].remarks.extend(notes);
+            history.branches[history.current].annotations.extend(notes);
         }
         // Seek to the saved position: by event number if there is one, otherwise by time.
         let saved = &recording.position;

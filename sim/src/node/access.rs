@@ -26,8 +26,8 @@ pub(crate) struct NodeMut<'a> {
 
 impl Node {
     /// Pairs this simulated disk and clock with the server process that contains the replica.
-    pub fn on<'a>(&'a self, machines: &'a [Machine]) -> NodeRef<'a> {
-        NodeRef::new(self, &machines[self.machine as usize - 1])
+    pub fn with_process<'a>(&'a self, machines: &'a [Machine]) -> NodeRef<'a> {
+        NodeRef::new(self, &machines[self.machine_id as usize - 1])
     }
 }
 
@@ -55,7 +55,7 @@ impl<'a> NodeRef<'a> {
 
 impl NodeMut<'_> {
     /// Reborrows this for reading.
-    pub fn view(&self) -> NodeRef<'_> {
+    pub fn reborrow(&self) -> NodeRef<'_> {
         NodeRef::new(self.host, self.machine)
     }
 

@@ -48,15 +48,15 @@ impl NodeMut<'_> {
     /// Starts the next batch if the state machine is idle and has work. Returns true if the batch
     /// takes no time and is therefore already done.
     pub fn begin_apply(&mut self, now: u64, model: &HostModel) -> bool {
-        let applied = self.view().applied();
+        let applied = self.reborrow().applied();
         let is_batch_running = self.apply_batch_end > applied;
         if is_batch_running || self.has_unloadable_snapshot {
             return false;
         }
         self.apply_batch_end = match &self.loading {
             Some(snapshot) => snapshot.meta.last.index.0,
-            None if self.view().has_entries_to_apply() => self
-                .view()
+            None if self.reborrow().has_entries_to_apply() => self
+                .reborrow()
                 .last_emitted_index()
                 .min(applied + model.apply_entries),
             None => return false,
@@ -91,7 +91,7 @@ impl NodeMut<'_> {
                 // Entries that did not fit in the apply budget belong to the next batch.
                 let limiter = host.apply_limiter();
                 if limiter.is_some_and(|limiter| limiter.is_executing()) {
-                    self.apply_batch_end = self.view().applied();
+                    self.apply_batch_end = self.reborrow().applied();
                 }
             }
             return;

@@ -2,9 +2,9 @@
 //! checks.
 
 use super::{ApplyLimiter, NodeMut, NodeRef};
-use crate::Roster;
+use crate::MemberRegistry;
 use crate::checks::{Check, Checks, TicketKind};
-use crate::machine::{RequestId, Served};
+use crate::machine::{RequestId, ServedReply};
 use crate::network::{ClientRequest, Reply, ReplyBody, RequestBody};
 use crate::node_events::{HostState, NodeEvent};
 use raftwerk_core::{LogId, Payload, Raft, Refusal, Ticket, Time};
@@ -71,7 +71,7 @@ pub(crate) struct CheckedHost<'a> {
     disk_full: bool,
     /// The used node IDs and the members' versions. Only group `main`, which manages the cluster's
     /// membership, has them.
-    roster: Option<&'a mut Roster>,
+    roster: Option<&'a mut MemberRegistry>,
     state: &'a mut Option<Box<HostState>>,
     pub checks: &'a mut Checks,
 }
@@ -207,7 +207,7 @@ impl NodeMut<'_> {
             node: self.id,
             group: self.group,
             disk_full: self.disk.is_low(),
-            roster: (self.host.group == node::MAIN).then_some(&mut self.machine.roster),
+            roster: (self.host.group == node::MAIN).then_some(&mut self.machine.member_registry),
             state: &mut self.host.host_state,
             checks: self.checks,
         };
@@ -220,7 +220,7 @@ impl NodeMut<'_> {
         let client = request.client;
         let attempt = request.attempt;
         let node = self.id;
-        if self.view().replica()?.waiting_count() >= MAX_WAITING {
+        if self.reborrow().replica()?.waiting_count() >= MAX_WAITING {
             return Some(Reply {
                 client,
                 attempt,
@@ -248,7 +248,7 @@ impl NodeMut<'_> {
     /// Hands a request straight to this replica, without routing or forwarding, and lets the
     /// replica process it. `None` if the replica is not running.
     pub fn submit(&mut self, now: Time, request: Request, caller: Caller) -> Option<()> {
-        let runs_event_loop = self.machine.is_driven;
+        let runs_event_loop = self.machine.runs_event_loop;
         let (process, mut host) = self.process_and_host()?;
         process.handle(now, Input::Call(Call::direct(host.group, request), caller));
         if !runs_event_loop {
@@ -291,17 +291,17 @@ impl NodeMut<'_> {
             // A test workload collects its replies later, each with the store that served it.
             Some(Caller::Workload { number, .. }) => {
                 let replied = || NodeEvent::Replied(number, reply);
-                let store = self.view().store()?.clone();
+                let store = self.reborrow().store()?.clone();
                 self.checks.node_events.add(self.host.id, &store, replied);
                 return None;
             }
             // These replies are sent in the next iteration of the process's event loop.
             Some(caller @ (Caller::Forwarded(_) | Caller::Platform(_))) => {
                 let replica = self.id;
-                let store = self.view().store()?.clone();
+                let store = self.reborrow().store()?.clone();
                 self.machine.replies.push((
                     caller,
-                    Served {
+                    ServedReply {
                         replica,
                         reply,
                         store,
@@ -314,7 +314,8 @@ impl NodeMut<'_> {
             // successful read of it confirms that the node's copy is current.
             None => {
                 let is_successful_read = matches!(reply, runtime::Reply::Read(Ok(_)));
-                self.machine.has_read |= self.host.group == node::MAIN && is_successful_read;
+                self.machine.has_confirmed_map |=
+                    self.host.group == node::MAIN && is_successful_read;
                 return None;
             }
         };
@@ -324,7 +325,7 @@ impl NodeMut<'_> {
             runtime::Reply::Write(outcome) => write_reply(outcome),
             runtime::Reply::Read(Ok(permit)) => {
                 self.checks.on_read_served(self.host.id, now, permit.lease);
-                let replica = self.view().replica()?;
+                let replica = self.reborrow().replica()?;
                 let key = caller.key.as_deref().unwrap_or_default();
                 ReplyBody::Read {
                     item: replica.store().get(key),

@@ -17,7 +17,7 @@ use crate::setup::{DiskModel, Setup, SnapshotModel};
 use crate::snapshot::Snapshot;
 use raftwerk_core::{Lane, SnapshotMeta};
 use sending::Outgoing;
-pub(crate) use sending::{Sending, StreamStart};
+pub(crate) use sending::{StreamStart, StreamStep};
 use std::sync::Arc;
 
 /// The snapshots that a host is working on.
@@ -188,7 +188,7 @@ impl NodeMut<'_> {
     pub fn begin_snapshot(&mut self, now: u64, meta: SnapshotMeta, model: &SnapshotModel) {
         #[cfg(feature = "mutants")]
         let _mutant = self.host_mutant.map(crate::HostMutant::activate);
-        if let Some(store) = self.view().store() {
+        if let Some(store) = self.reborrow().store() {
             let snapshot = Arc::new(Snapshot::of(store, meta));
             let latency = self.snapshots.rng.within(model.take_min, model.take_max);
             self.snapshots.taking = Some((snapshot, now + latency));
@@ -216,7 +216,7 @@ impl NodeMut<'_> {
     ) -> ChunkOutcome {
         let lane = chunk.lane;
         let meta = &chunk.meta;
-        let commit = self.view().raft().map(|raft| raft.view().commit());
+        let commit = self.reborrow().raft().map(|raft| raft.view().commit());
         let complete_ack = ChunkAck {
             lane,
             last: meta.last,

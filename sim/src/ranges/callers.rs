@@ -63,8 +63,8 @@ impl Cluster {
                     self.apply_action(Action::Crash(node));
                 }
                 Notice::RangesChanged(..) => {}
-                Notice::Copying(copying) => self.copying = Some(copying),
-                Notice::Switched {
+                Notice::MigrationProgress(copying) => self.copying = Some(copying),
+                Notice::MigrationSwitched {
                     source,
                     target,
                     index,
@@ -73,7 +73,7 @@ impl Cluster {
                     target,
                     self.world.sharding.maps.at(index),
                 ),
-                Notice::Recovered(group) => self.writers.on_range_recovered(group),
+                Notice::RangeRecovered(group) => self.writers.on_range_recovered(group),
             }
         }
     }

@@ -7,7 +7,7 @@
 //! Once the cluster is idle: every key migration has ended, every replica has every acknowledged
 //! write, retired ranges have no replicas, and placement has converged.
 
-use super::writers::Receipt;
+use super::writers::AckedWrite;
 use super::{Cluster, ClusterError, Event, MIN_NODES, MachineState};
 use crate::node::Stage;
 use raftwerk_kv::Store;
@@ -18,7 +18,7 @@ impl Cluster {
     /// Checks the invariants that must hold after every tick. The keys are split into ranges, each
     /// with its own Raft group, and `self.map()` is the routing table.
     pub(super) fn check(&self) -> Result<(), ClusterError> {
-        self.check_lost_groups()?;
+        self.check_replaced_groups()?;
         for group in &self.world.groups.all {
             let number = group.number;
             if let Some(violation) = group.violation() {
@@ -29,7 +29,7 @@ impl Cluster {
             }
             // A voter's data must not be destroyed while its group is in use. That ends when a
             // forced recovery replaces the group, or its range is retired.
-            if group.lost_at.is_some() || self.map().is_retired(number) {
+            if group.replaced_at.is_some() || self.map().is_retired(number) {
                 continue;
             }
             let members = group.members();
@@ -42,7 +42,7 @@ impl Cluster {
             }
         }
         // Every acknowledged write must still be reachable through the routing table.
-        for Receipt { key, group, .. } in &self.writers.receipts {
+        for AckedWrite { key, group, .. } in &self.writers.acked_writes {
             let owner = self.map().group_of(key.as_bytes());
             if owner != *group {
                 return Err(ClusterError::Violation(format!(
@@ -211,17 +211,18 @@ impl Cluster {
     #[must_use]
     pub fn has_retired_replica(&self, node: u64) -> bool {
         let groups = self.world.groups.all.iter();
-        let retired =
-            groups.filter(|group| group.lost_at.is_none() && self.map().is_retired(group.number));
+        let retired = groups
+            .filter(|group| group.replaced_at.is_none() && self.map().is_retired(group.number));
         let mut replicas = retired.flat_map(|group| &group.nodes);
         replicas.any(|replica| {
-            replica.machine == node && !matches!(replica.stage, Stage::Planned | Stage::Destroyed)
+            replica.machine_id == node
+                && !matches!(replica.stage, Stage::Planned | Stage::Destroyed)
         })
     }
 
     /// Whether every replica has every acknowledged write to its group.
     fn has_all_writes(&self) -> bool {
-        self.writers.receipts.iter().all(|receipt| {
+        self.writers.acked_writes.iter().all(|receipt| {
             let group = self.group(receipt.group);
             let has_write = |store: &Store| {
                 let item = store.get(receipt.key.as_bytes());
@@ -312,10 +313,12 @@ mod tests {
     #[test]
     fn detects_hidden_write_lost_write_and_destroyed_voter() {
         assert!(
-            failure_after(|cluster| cluster.writers.receipts[0].group = 0).contains("is hidden")
+            failure_after(|cluster| cluster.writers.acked_writes[0].group = 0)
+                .contains("is hidden")
         );
         assert!(
-            failure_after(|cluster| cluster.writers.receipts[0].revision += 1).contains("is lost")
+            failure_after(|cluster| cluster.writers.acked_writes[0].revision += 1)
+                .contains("is lost")
         );
         assert!(
             failure_after(|cluster| cluster.world.groups.all[1].nodes[0].stage = Stage::Destroyed)

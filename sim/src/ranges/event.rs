@@ -164,7 +164,7 @@ impl Cluster {
 
     /// Restarts a crashed machine or resumes a frozen one.
     fn start(&mut self, node: u64) {
-        self.apply_action(match self.world.main_host(node).condition {
+        self.apply_action(match self.world.main_node(node).condition {
             Crashed => Action::Restart(node),
             Frozen => Action::Thaw(node),
             _ => return,
@@ -193,7 +193,7 @@ impl Cluster {
         }
         for (node, _) in Vec::from_iter(self.nodes()) {
             self.apply_action(Action::ResumeDisk(node));
-            if self.world.main_host(node).clock.drifts() {
+            if self.world.main_node(node).clock.drifts() {
                 self.apply_action(Action::SetClockRate {
                     node,
                     rate: MILLION,

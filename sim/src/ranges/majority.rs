@@ -31,7 +31,7 @@ impl Cluster {
             down.contains(&node)
                 || self.machine(node).is_gone
                 || self.world.is_excluded(node)
-                || self.world.main_host(node).has_lost_disk
+                || self.world.main_node(node).has_lost_disk
         };
         let mut groups = self
             .groups()
@@ -50,7 +50,7 @@ impl Cluster {
         self.map().groups().all(can_start)
             && groups.all(|group| {
                 let replicas = (1..).zip(&group.nodes);
-                let down_replicas = replicas.filter(|(_, replica)| is_down(replica.machine));
+                let down_replicas = replicas.filter(|(_, replica)| is_down(replica.machine_id));
                 let down_ids = Vec::from_iter(down_replicas.map(|(id, _)| id));
                 group.has_quorum_without(&down_ids)
             })

@@ -19,14 +19,14 @@ const STALE_CLIENT: u64 = 1;
 impl Cluster {
     /// Makes a running node propose a new range map (the routing table). This is how an operator
     /// forces the recovery of a range that has lost its quorum.
-    pub fn propose(&mut self, node: u64, map: RangeMap) {
+    pub fn propose_range_map(&mut self, node: u64, map: RangeMap) {
         self.world
             .send_input(node, Input::ProposeMap(map.into(), Caller::Discard));
     }
 
     /// The Raft groups that served a range until forced recoveries replaced them, oldest first.
     /// They all have the same group number as the range's current group.
-    pub fn lost_groups(&self, group_number: u32) -> impl Iterator<Item = GroupView<'_>> {
+    pub fn replaced_groups(&self, group_number: u32) -> impl Iterator<Item = GroupView<'_>> {
         self.all_replaced_groups()
             .filter(move |replaced| replaced.number == group_number)
             .map(|replaced| self.world.group_at(replaced.index))
@@ -37,12 +37,12 @@ impl Cluster {
             .groups
             .all
             .iter()
-            .filter(|group| group.lost_at.is_some())
+            .filter(|group| group.replaced_at.is_some())
     }
 
     /// Sends a write to each Raft group that a forced recovery has replaced, as a client with a
     /// stale routing table would. `check_no_late_write` verifies that these writes stop succeeding.
-    pub(super) fn write_to_lost_groups(&mut self) {
+    pub(super) fn write_to_replaced_groups(&mut self) {
         let with_idle_client = self
             .all_replaced_groups()
             .filter(|group| group.is_idle(STALE_CLIENT));
@@ -62,7 +62,7 @@ impl Cluster {
         }
     }
 
-    pub(super) fn check_lost_groups(&self) -> Result<(), ClusterError> {
+    pub(super) fn check_replaced_groups(&self) -> Result<(), ClusterError> {
         self.all_replaced_groups().try_for_each(|replaced| {
             check_no_late_write(replaced)?;
             self.check_no_reused_replica(replaced)
@@ -74,7 +74,7 @@ impl Cluster {
     fn check_no_reused_replica(&self, replaced: &Group) -> Result<(), ClusterError> {
         let group_number = replaced.number;
         for (replica_id, replica) in (1..).zip(&replaced.nodes) {
-            let node = replica.machine;
+            let node = replica.machine_id;
             // The range as this node's own routing table describes it.
             let range = self.view_of(node).map.group(group_number);
             let is_in_new_group = |range: &KeyRange| {
@@ -103,7 +103,7 @@ fn check_no_late_write(replaced: &Group) -> Result<(), ClusterError> {
     let confirmation_ttl =
         MAP_CONFIRMATION_TTL * million / (million - replaced.setup.timing.drift_ppm);
     let is_late = replaced
-        .lost_at
+        .replaced_at
         .is_some_and(|at| last_write.started > at + confirmation_ttl);
     let is_acknowledged = matches!(
         last_write.outcome,
@@ -111,7 +111,7 @@ fn check_no_late_write(replaced: &Group) -> Result<(), ClusterError> {
     );
     if is_late && is_acknowledged {
         let group_number = replaced.number;
-        let node = replaced.nodes[last_write.node as usize - 1].machine;
+        let node = replaced.nodes[last_write.node as usize - 1].machine_id;
         return Err(ClusterError::Violation(format!(
             "the lost group {group_number} acknowledges a write at node {node} after its \
              recovery"

@@ -14,7 +14,7 @@ pub(super) const WRITERS: usize = 3;
 
 /// The newest acknowledged write to a key.
 #[derive(Clone)]
-pub struct Receipt {
+pub struct AckedWrite {
     /// The key.
     pub key: String,
     /// The group that must have the key, after any migrations.
@@ -42,7 +42,7 @@ pub(super) struct Write {
     group: u32,
     value: String,
     /// The record to keep once the write is acknowledged, at which point its revision is set.
-    receipt: Receipt,
+    receipt: AckedWrite,
 }
 
 #[derive(Clone, Default)]
@@ -52,13 +52,13 @@ pub(super) struct Writers {
     /// Each writer's pending write.
     pub waiting: [Option<Write>; WRITERS],
     /// The newest acknowledged write to each key.
-    pub receipts: Vec<Receipt>,
+    pub acked_writes: Vec<AckedWrite>,
 }
 
 impl Writers {
     /// Forgets the writes to a range after its forced recovery, which may have lost any of them.
     pub fn on_range_recovered(&mut self, group: u32) {
-        self.receipts.retain(|receipt| receipt.group != group);
+        self.acked_writes.retain(|receipt| receipt.group != group);
         for write in &mut self.waiting {
             write.take_if(|write| write.group == group || write.receipt.group == group);
         }
@@ -69,7 +69,7 @@ impl Writers {
     pub fn on_migration_switched(&mut self, source: u32, target: u32, map: &RangeMap) {
         let pending = self.waiting.iter_mut().flatten();
         let pending = pending.map(|write| &mut write.receipt);
-        for Receipt { key, group, .. } in pending.chain(&mut self.receipts) {
+        for AckedWrite { key, group, .. } in pending.chain(&mut self.acked_writes) {
             let owner = map.group_of(key.as_bytes());
             if (*group, owner) == (source, target) {
                 *group = target;
@@ -81,9 +81,9 @@ impl Writers {
 impl Cluster {
     /// The newest acknowledged write to a key.
     #[must_use]
-    pub fn receipt(&self, key: &str) -> Option<&Receipt> {
+    pub fn acked_write(&self, key: &str) -> Option<&AckedWrite> {
         self.writers
-            .receipts
+            .acked_writes
             .iter()
             .find(|receipt| receipt.key == key)
     }
@@ -163,7 +163,7 @@ impl Cluster {
             key: key.clone(),
             value: value.clone(),
         };
-        let receipt = Receipt {
+        let receipt = AckedWrite {
             key,
             group,
             revision,
@@ -202,10 +202,10 @@ impl Cluster {
         if !is_sealed_forever && let CommandResult::Put { revision, .. } = *result()? {
             self.totals.written += 1;
             receipt.revision = revision;
-            let mut receipts = self.writers.receipts.iter_mut();
-            match receipts.find(|old| old.group == receipt.group && old.key == receipt.key) {
+            let mut acked_writes = self.writers.acked_writes.iter_mut();
+            match acked_writes.find(|old| old.group == receipt.group && old.key == receipt.key) {
                 Some(old) => old.revision = old.revision.max(revision),
-                None => self.writers.receipts.push(receipt),
+                None => self.writers.acked_writes.push(receipt),
             }
             return Some(());
         }

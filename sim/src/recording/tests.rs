@@ -16,7 +16,7 @@ fn sample_recording() -> Recording {
     history.act(Action::Crash(3), 0).unwrap();
     history.run_until(500_000, 1_000);
     history.seek(31);
-    history.remark("Grüezi, S3").unwrap();
+    history.annotate("Grüezi, S3").unwrap();
     history.seek(history.end() - 1);
     history.recording()
 }
@@ -39,24 +39,28 @@ fn token_and_file_round_trip() {
 #[test]
 fn annotation_is_shown_at_its_event() {
     let mut history = History::of(&sample_recording());
-    assert_eq!(history.remark_here(), None);
-    assert_eq!(history.remark_after(0), Some(31));
+    assert_eq!(history.annotation_here(), None);
+    assert_eq!(history.annotation_after(0), Some(31));
     history.seek(31);
-    assert_eq!(history.remark_here(), Some("Grüezi, S3"));
+    assert_eq!(history.annotation_here(), Some("Grüezi, S3"));
     // Event 30 is the fork. A note there belongs to the child, so the root does not see it.
     history.back();
-    history.remark("Here S3 crashes").unwrap();
+    history.annotate("Here S3 crashes").unwrap();
     history.switch(0);
     assert_eq!(
-        (history.remark_here(), history.remark_after(0)),
+        (history.annotation_here(), history.annotation_after(0)),
         (None, None)
     );
-    history.remark("Here are two ways").unwrap();
+    history.annotate("Here are two ways").unwrap();
     // Removing the child's annotation reveals the root's.
     history.switch(1);
-    history.remark(" ").unwrap();
-    assert_eq!(history.remark_here(), Some("Here are two ways"));
-    assert!(history.remark(&"x".repeat(MAX_REMARK + 1)).is_err());
+    history.annotate(" ").unwrap();
+    assert_eq!(history.annotation_here(), Some("Here are two ways"));
+    assert!(
+        history
+            .annotate(&"x".repeat(MAX_ANNOTATION_CHARS + 1))
+            .is_err()
+    );
 }
 
 /// The link must fit in a chat message.

@@ -81,7 +81,7 @@ impl World {
         self.schedule_faults();
         // A leader that is busy for an election timeout cannot stay leader (paper 5.6).
         let busy_limit = self.setup.timing.election_min.0 / 10;
-        self.host.busy_max = self.host.busy_max.min(busy_limit);
+        self.host_model.busy_max = self.host_model.busy_max.min(busy_limit);
         let model = &mut self.network.model;
         model.loss_per_million = 0;
         model.reorder_per_million = 0;
@@ -190,7 +190,7 @@ impl World {
             }
             Action::Request { client, node, op } => {
                 let client_index = *client as usize - 1;
-                let (client, mut env) = self.groups.client_at(client_index, self.now);
+                let (client, mut env) = self.groups.client_and_env(client_index, self.now);
                 if let Some((node, request)) = client.start(&mut env, *node, op.clone()) {
                     self.send_request(client_index, node, request);
                 }

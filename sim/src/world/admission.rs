@@ -9,7 +9,7 @@ use std::sync::Arc;
 /// What a server knows about the cluster's members beyond the Raft membership: used IDs and
 /// versions.
 #[derive(Clone, Debug, Default)]
-pub struct Roster {
+pub struct MemberRegistry {
     /// The IDs that must not be added again.
     pub used_ids: UsedIds,
     /// The newest request format (*feature level*) that each node supports; `None` if all nodes run
@@ -19,7 +19,7 @@ pub struct Roster {
     pub proposals: Vec<(u8, Members)>,
 }
 
-impl Roster {
+impl MemberRegistry {
     /// Encodes a command in a format that every member understands. The error is the ID of a member
     /// that is too old for it.
     pub(crate) fn encode_for_members(
@@ -40,8 +40,8 @@ impl Roster {
 
 impl World {
     /// What a machine knows about used IDs and the members' versions.
-    pub fn roster(&mut self, machine: u64) -> &mut Roster {
-        &mut self.machines[machine as usize - 1].roster
+    pub fn member_registry(&mut self, machine: u64) -> &mut MemberRegistry {
+        &mut self.machines[machine as usize - 1].member_registry
     }
 
     /// Gives a stopped node its first disk, or a replacement under the same ID. The old disk still
@@ -49,11 +49,11 @@ impl World {
     pub fn format_disk(&mut self, node: u64, log: Durable, is_replacement: bool) {
         let replica = &mut self.nodes[node as usize - 1];
         // The durability checks keep a copy of the old contents.
-        let mut lost_copies = std::mem::take(&mut replica.disk.corruption.lost_copies);
+        let mut lost_copies = std::mem::take(&mut replica.disk.corruption.copies_before_loss);
         lost_copies.push(Arc::new(replica.disk.device().clone()));
         replica.has_lost_disk = is_replacement;
         replica.wipe(log);
-        replica.disk.corruption.lost_copies = lost_copies;
+        replica.disk.corruption.copies_before_loss = lost_copies;
         self.checks.on_new_disk(node);
     }
 

@@ -98,13 +98,13 @@ impl World {
             number,
             until: node.time(deadline),
         };
-        self.send_input(node.machine, Input::Call(call, caller));
+        self.send_input(node.machine_id, Input::Call(call, caller));
         true
     }
 
     /// Passes an input to a lock waiter, if its node is running.
     pub fn send_lock_input(&mut self, node: u64, number: u64, input: LockInput) {
-        let machine = self.nodes[node as usize - 1].machine;
+        let machine = self.nodes[node as usize - 1].machine_id;
         let group = self.number;
         // Tag the waiter's number with the group, so that its outputs find their way back.
         let number = (self.index as u64) << LOCK_NUMBER_BITS | number;

@@ -57,10 +57,10 @@ impl World {
             return self.boot(node_index);
         }
         let mut lost_copies =
-            std::mem::take(&mut self.nodes[node_index].disk.corruption.lost_copies);
+            std::mem::take(&mut self.nodes[node_index].disk.corruption.copies_before_loss);
         lost_copies.push(Arc::new(self.nodes[node_index].disk.device().clone()));
         self.nodes[node_index].wipe(Durable::default());
-        self.nodes[node_index].disk.corruption.lost_copies = lost_copies;
+        self.nodes[node_index].disk.corruption.copies_before_loss = lost_copies;
         self.nodes[node_index].presence = Presence::Wiped;
         if let Some(spare) = self.next_spare() {
             self.nodes[spare].presence = Presence::Present;

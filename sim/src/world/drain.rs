@@ -39,7 +39,7 @@ impl World {
         }
         // Report the start to the test workloads, and check the recovered state.
         let group = &mut *self.groups;
-        let node = group.nodes[node_index].on(&self.machines);
+        let node = group.nodes[node_index].with_process(&self.machines);
         if let Some(store) = node.store() {
             group
                 .checks
@@ -89,7 +89,7 @@ impl World {
                         && self
                             .groups
                             .host(node_index, &mut self.machines)
-                            .begin_apply(self.now, &self.host)
+                            .begin_apply(self.now, &self.host_model)
                     {
                         self.apply(node_index, cause);
                     }
@@ -150,7 +150,7 @@ impl World {
     /// Performs one output of a core. The replica has already handled those that are ignored here.
     fn handle_core_output(&mut self, node_index: usize, output: Output) {
         let group = &mut *self.groups;
-        let node = group.nodes[node_index].on(&self.machines);
+        let node = group.nodes[node_index].with_process(&self.machines);
         let raft = node.raft().expect("the core just emitted this output");
         match output {
             Output::Write(write) => group.nodes[node_index].disk.submit(write, NO_CAUSE),
@@ -272,7 +272,7 @@ impl World {
         }
         // If processes run their own event loops, an event of another Raft group may be nested in
         // this one and clear `step_events`, so notify the external checkers now.
-        if self.machines[0].is_driven {
+        if self.machines[0].runs_event_loop {
             self.notify_observers();
         }
     }

@@ -46,7 +46,7 @@ impl World {
         let now = self.now;
         let node = &mut self.groups.nodes[node_index];
         let must_wait = match node.condition {
-            NodeCondition::Up => node.is_busy(now, &self.host),
+            NodeCondition::Up => node.is_busy(now, &self.host_model),
             NodeCondition::Frozen => true,
             NodeCondition::Crashed | NodeCondition::Unknown => return,
         };
@@ -62,11 +62,11 @@ impl World {
 
     /// Handles a node's next internal event.
     pub(super) fn on_node_due(&mut self, node_index: usize) {
-        let machine = self.nodes[node_index].machine;
+        let machine = self.nodes[node_index].machine_id;
         // If a test has put real files beneath the disk, they must be written before the fsync is
         // reported. An I/O error there crashes the machine.
         if self.nodes[node_index].sync_due() <= self.now
-            && !self.survives_hook(machine, |platform, world| {
+            && !self.run_hooks_or_crash(machine, |platform, world| {
                 platform.before_sync(world, machine)
             })
         {
@@ -78,7 +78,7 @@ impl World {
         if node.busy_until.is_some_and(|until| until <= now) {
             return self.process_backlog(node_index);
         }
-        if node.is_busy(now, &self.host) {
+        if node.is_busy(now, &self.host_model) {
             return self.schedule_node(node_index);
         }
         let [(_, earliest), ..] = self.local_events(node_index);
@@ -138,7 +138,7 @@ impl World {
                 let node = self.node(node_index);
                 let raft = node
                     .raft()
-                    .filter(|_| !node.is_paused(self.now) && !self.is_excluded(node.machine));
+                    .filter(|_| !node.is_paused(self.now) && !self.is_excluded(node.machine_id));
                 // The election timer checks compare the state before and after the message. `raft`
                 // is `None` if the node is going to drop the message.
                 let arrival = raft.map(|raft| Arrival::new(raft, &message));
@@ -147,7 +147,7 @@ impl World {
                     .for_each(|arrival| self.checks.on_arrival(arrival));
                 self.handle_input(node_index, envelope.cause, Input::Message(message));
                 let group = &mut *self.groups;
-                let node = group.nodes[node_index].on(&self.machines);
+                let node = group.nodes[node_index].with_process(&self.machines);
                 if let (Some(arrival), Some(raft)) = (arrival, node.raft()) {
                     let now = node.time(self.now);
                     group.checks.on_handled(raft, now, arrival);
@@ -216,7 +216,7 @@ impl World {
         let id = self.nodes[node_index].id;
         self.checks.on_persisted(id, seq);
         // Truncating this log must not leave a committed entry without a quorum.
-        if let Some(cut) = synced.cut {
+        if let Some(cut) = synced.truncated_from {
             self.check_disks_from(cut.0);
         }
         self.handle_input(node_index, cause, Input::Persisted(seq));
@@ -234,7 +234,7 @@ impl World {
     fn report_failed(&mut self, node_index: usize, failed: SyncResult) -> u64 {
         let seq = failed.seq;
         let cause = failed.cause;
-        if let Some(cut) = failed.cut {
+        if let Some(cut) = failed.truncated_from {
             self.check_disks_from(cut.0);
         }
         self.handle_input(node_index, cause, Input::PersistFailed(seq));
@@ -280,6 +280,6 @@ impl World {
         let due = self.node(node_index).due();
         let due = if due == NEVER { NEVER } else { due.max(now) };
         self.queue.set(self.groups.selected, node_index, due);
-        self.schedule_process(self.nodes[node_index].machine);
+        self.schedule_process(self.nodes[node_index].machine_id);
     }
 }

@@ -35,7 +35,7 @@ impl World {
             key: label.to_string(),
             value: String::new(),
         };
-        let (client, mut env) = self.groups.client_at(client_index, self.now);
+        let (client, mut env) = self.groups.client_and_env(client_index, self.now);
         if let Some((node, request)) = client.start_with(&mut env, node, op, Some(command)) {
             self.send_request(client_index, node, request);
         }
@@ -45,7 +45,7 @@ impl World {
     /// Whether a message from one node would get through to another now.
     #[must_use]
     pub fn reaches(&self, from: u64, to: u64) -> bool {
-        let [from, to] = [from, to].map(|id| self.nodes[id as usize - 1].machine);
+        let [from, to] = [from, to].map(|id| self.nodes[id as usize - 1].machine_id);
         !self
             .network
             .is_cut(Endpoint::Node(from), Endpoint::Node(to))

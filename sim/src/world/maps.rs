@@ -68,7 +68,7 @@ impl Maps {
             match state.phase {
                 phase if phase == before.phase => {}
                 MigrationPhase::Switched => {
-                    notices.push(Notice::Switched {
+                    notices.push(Notice::MigrationSwitched {
                         source: state.source,
                         target: state.target,
                         index: *index,

@@ -6,7 +6,7 @@
 
 use super::World;
 use crate::NodeEvent;
-use crate::machine::{PEER_TIMEOUT, Packet, RequestId, Served};
+use crate::machine::{PEER_TIMEOUT, Packet, RequestId, ServedReply};
 use crate::network::{Content, Endpoint, Envelope};
 use crate::node::{Caller, MAX_INBOX};
 use raftwerk_kv::Store;
@@ -38,7 +38,7 @@ impl World {
         }
         self.machines[from as usize - 1].next_heartbeat = self.now + HEARTBEAT_INTERVAL;
         for to in (1..=self.machines.len() as u64).filter(|to| *to != from) {
-            if self.main_host(to).condition == Up {
+            if self.main_node(to).condition == Up {
                 self.send_in_order(from, to, Packet::Reports(reports.to_vec()));
             }
         }
@@ -48,7 +48,7 @@ impl World {
     /// instead.
     pub(super) fn forward(&mut self, from: u64, attempt: Attempt) {
         let to = attempt.node;
-        let is_down = self.main_host(to).condition == Crashed;
+        let is_down = self.main_node(to).condition == Crashed;
         let can_connect = self.reaches(from, to) && self.reaches(to, from);
         let min_break_rate = if self.setup.has_migrations {
             BROKEN_PER_MILLION
@@ -86,7 +86,7 @@ impl World {
 
     /// Delivers a reply to whoever made the request at a machine: a peer that forwarded it, a test
     /// workload, or a test platform.
-    pub(super) fn respond(&mut self, machine: u64, caller: Caller, served: Served) {
+    pub(super) fn respond(&mut self, machine: u64, caller: Caller, served: ServedReply) {
         match caller {
             Caller::Forwarded(id) => {
                 self.send_in_order(machine, id.sender, Packet::Response(id, Ok(served.into())))
@@ -98,7 +98,7 @@ impl World {
                 });
             }
             Caller::Platform(number) => {
-                self.hook(|platform, world| {
+                self.run_hooks(|platform, world| {
                     platform.reply(world, machine, number, &served.reply);
                     true
                 });
@@ -117,7 +117,7 @@ impl World {
         let result = match error {
             RequestError::Failed(failure) => match *failure {
                 // A rejection is passed on as the reply. It needs no replica ID or store.
-                AttemptError::Replied(reply) => Ok(Box::new(Served {
+                AttemptError::Replied(reply) => Ok(Box::new(ServedReply {
                     replica: 0,
                     reply,
                     store: Store::new(),
@@ -160,7 +160,7 @@ impl World {
         else {
             unreachable!("packets travel between machines")
         };
-        let condition = self.main_host(to).condition;
+        let condition = self.main_node(to).condition;
         if is_blocked {
             if packet.is_forwarding()
                 && condition != Crashed
@@ -188,7 +188,7 @@ impl World {
 
     /// Passes a packet to a machine's process. Returns `None` if the process or connection is gone.
     pub(super) fn receive(&mut self, from: u64, to: u64, packet: Packet) -> Option<()> {
-        let now = self.main_host(to).time(self.now);
+        let now = self.main_node(to).time(self.now);
         let machine = &mut self.machines[to as usize - 1];
         match packet {
             Packet::Reports(reports) => {
@@ -221,7 +221,7 @@ impl World {
                 }
             }
             Packet::Platform(message) => {
-                self.survives_hook(to, |platform, world| {
+                self.run_hooks_or_crash(to, |platform, world| {
                     platform.receive(world, from, to, &*message)
                 });
             }

@@ -167,7 +167,7 @@ impl World {
 
     /// Calls a hook of each installed test platform until one returns false. Returns whether all
     /// passed.
-    pub(super) fn hook(
+    pub(super) fn run_hooks(
         &mut self,
         mut call: impl FnMut(&mut dyn Platform, &mut World) -> bool,
     ) -> bool {
@@ -186,13 +186,13 @@ impl World {
         passed
     }
 
-    /// Like [`hook`](Self::hook), but false crashes the machine.
-    pub(super) fn survives_hook(
+    /// Like [`hook`](Self::run_hooks), but false crashes the machine.
+    pub(super) fn run_hooks_or_crash(
         &mut self,
         machine: u64,
         call: impl FnMut(&mut dyn Platform, &mut World) -> bool,
     ) -> bool {
-        let survives = self.hook(call);
+        let survives = self.run_hooks(call);
         if !survives {
             let crash = self.in_group(MAIN_INDEX, |world| world.act(&Action::Crash(machine)));
             // A machine that failed to start cannot crash, but the platforms must still be told.
@@ -206,7 +206,7 @@ impl World {
     /// Offers an action to each installed test platform. Returns false if none performs it.
     pub(crate) fn act_on_host(&mut self, machine: u64, action: HostAction) -> bool {
         // `hook` stops at the first platform that returns false, so both results are negated.
-        let has_acted = !self.hook(|platform, world| !platform.act(world, machine, action));
+        let has_acted = !self.run_hooks(|platform, world| !platform.act(world, machine, action));
         if has_acted {
             self.after_event(machine);
         }
@@ -214,21 +214,21 @@ impl World {
     }
 
     pub(super) fn before_crash(&mut self, machine: u64) {
-        self.hook(|platform, world| {
+        self.run_hooks(|platform, world| {
             platform.before_crash(world, machine);
             true
         });
     }
 
     pub(super) fn after_event(&mut self, machine: u64) {
-        self.survives_hook(machine, |platform, world| {
-            world.main_host(machine).condition != Up || platform.after_event(world, machine)
+        self.run_hooks_or_crash(machine, |platform, world| {
+            world.main_node(machine).condition != Up || platform.after_event(world, machine)
         });
     }
 
     /// Whether every platform lets a message between two nodes through.
     pub(super) fn is_accepted(&mut self, envelope: &Envelope) -> bool {
-        self.hook(|platform, world| {
+        self.run_hooks(|platform, world| {
             let (Endpoint::Node(from), Endpoint::Node(to)) = world.network.link_of(envelope) else {
                 return true;
             };

@@ -3,7 +3,7 @@
 use super::calls::lock_event;
 use super::{CallEvent, Notice, World};
 use crate::Action;
-use crate::machine::{Peer, Served, node_options};
+use crate::machine::{Peer, ServedReply, node_options};
 use crate::node::{Caller, Node, Process, Stage};
 use raftwerk_kv::Store;
 use raftwerk_node::node::{Environment, Input, MAIN, Output, Work};
@@ -30,14 +30,14 @@ impl World {
     /// placement.
     pub fn run_processes(&mut self) {
         for machine in 1..=self.machines.len() as u64 {
-            self.machines[machine as usize - 1].is_driven = true;
+            self.machines[machine as usize - 1].runs_event_loop = true;
             self.wake(machine);
         }
     }
 
     /// A machine's replica of `main`, the Raft group that every machine runs. Its power state and
     /// clock are those of the whole machine.
-    pub(crate) fn main_host(&self, machine: u64) -> &Node {
+    pub(crate) fn main_node(&self, machine: u64) -> &Node {
         &self.groups.all[0].nodes[machine as usize - 1]
     }
 
@@ -47,7 +47,7 @@ impl World {
 
     /// Passes an input to a machine's process, if it has one.
     pub(crate) fn send_input(&mut self, machine: u64, input: Input<Caller>) {
-        let now = self.main_host(machine).time(self.now);
+        let now = self.main_node(machine).time(self.now);
         if let Some(process) = self.process(machine) {
             process.handle(now, input);
             self.wake(machine);
@@ -57,7 +57,7 @@ impl World {
     /// Schedules an iteration of a process's event loop one microsecond from now. The separate
     /// timestamp makes a replay order it after the event that caused it.
     pub(super) fn wake(&mut self, machine: u64) {
-        if self.machines[machine as usize - 1].is_driven {
+        if self.machines[machine as usize - 1].runs_event_loop {
             self.queue.wake(machine, self.now + 1);
         }
     }
@@ -65,11 +65,11 @@ impl World {
     /// Schedules the next loop iteration of a machine's process.
     pub(super) fn schedule_process(&mut self, id: u64) {
         let machine = &self.machines[id as usize - 1];
-        let Some(process) = machine.process.as_ref().filter(|_| machine.is_driven) else {
+        let Some(process) = machine.process.as_ref().filter(|_| machine.runs_event_loop) else {
             return;
         };
         let is_idle = machine.inbox.is_empty() && machine.replies.is_empty();
-        let clock = self.main_host(id).clock;
+        let clock = self.main_node(id).clock;
         let deadline = process.deadline();
         if is_idle && deadline > clock.at(self.now) {
             // Convert the deadline from local time to simulation time.
@@ -84,16 +84,19 @@ impl World {
     /// machine's server process. Returns false if a hook fails.
     pub(super) fn prepare_start(&mut self, node_index: usize) -> bool {
         let Node {
-            id, machine, group, ..
+            id,
+            machine_id: machine,
+            group,
+            ..
         } = self.nodes[node_index];
         let index = self.index;
         let mut options = node_options(&self.setup, machine);
         let has_process = group != MAIN
-            || self.survives_hook(machine, |platform, world| {
+            || self.run_hooks_or_crash(machine, |platform, world| {
                 platform.start_process(world, machine, &mut options)
             });
         let has_files = has_process
-            && self.survives_hook(machine, |platform, world| {
+            && self.run_hooks_or_crash(machine, |platform, world| {
                 world.in_group(index, |world| {
                     platform.start_replica(world, machine, group, id)
                 })
@@ -114,7 +117,7 @@ impl World {
 
     /// Takes down a crashing machine's other replicas and its connections.
     pub(super) fn end_process(&mut self, id: u64) {
-        if !self.machines[id as usize - 1].is_driven {
+        if !self.machines[id as usize - 1].runs_event_loop {
             return;
         }
         self.before_crash(id);
@@ -122,7 +125,7 @@ impl World {
         // The machine's range replicas keep their logs, but must be started again.
         let range_groups = self.groups.all[1..].iter_mut();
         for replica in range_groups.flat_map(|group| &mut group.nodes) {
-            if replica.machine == id && replica.stage == Stage::Started {
+            if replica.machine_id == id && replica.stage == Stage::Started {
                 replica.stage = Stage::Created;
             }
         }
@@ -149,7 +152,7 @@ impl World {
         for (caller, served) in std::mem::take(&mut self.machines[node_index].replies) {
             self.respond(id, caller, served);
         }
-        let now = self.main_host(id).time(self.now);
+        let now = self.main_node(id).time(self.now);
         let machine = &mut self.machines[node_index];
         let Some(process) = machine.process.as_mut().map(Rc::make_mut) else {
             return;
@@ -159,7 +162,7 @@ impl World {
             peers: &machine.peers,
         };
         process.advance(now, &environment);
-        let has_confirmed_map = std::mem::take(&mut machine.has_read);
+        let has_confirmed_map = std::mem::take(&mut machine.has_confirmed_map);
         // An output may end the process.
         while let Some(output) = self.process(id).and_then(Process::poll) {
             self.handle_output(id, output, has_confirmed_map);
@@ -194,14 +197,14 @@ impl World {
                 self.notify(Notice::MembersChanged(machine))
             }
             Output::MembersChanged(caller, outcome) => {
-                let served = Served {
+                let served = ServedReply {
                     replica: machine,
                     reply: Reply::Admin(outcome),
                     store: Store::new(),
                 };
                 self.respond(machine, caller, served);
             }
-            Output::MigrationProgress(copying) => self.notify(Notice::Copying(copying)),
+            Output::MigrationProgress(copying) => self.notify(Notice::MigrationProgress(copying)),
             // The other outputs are for the server's logs, handlers and sockets.
             _ => {}
         }

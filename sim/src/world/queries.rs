@@ -59,7 +59,7 @@ impl World {
     }
 
     /// Nodes that detected log corruption and have not yet recovered from it.
-    pub(crate) fn suspects(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn nodes_with_corrupt_log(&self) -> impl Iterator<Item = u64> {
         let suspect = |node: &NodeRef| {
             let raft = node.raft();
             raft.is_some_and(|raft| raft.view().suspect().is_some())

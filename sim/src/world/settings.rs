@@ -117,13 +117,13 @@ impl World {
         setup.nodes = node;
         setup.spares += 1;
         let node_index = self.nodes.len();
-        let is_driven = self.machines[0].is_driven;
+        let is_driven = self.machines[0].runs_event_loop;
         let machine = Machine {
-            is_driven,
+            runs_event_loop: is_driven,
             ..Machine::new(&self.setup, node)
         };
         self.machines.push(machine);
-        self.add_host(Node::new(&self.setup, node));
+        self.add_node(Node::new(&self.setup, node));
         self.nodes[node_index].presence = Presence::Present;
         let neighbor = self.newest_leader().unwrap_or(1);
         self.network.add_machine(neighbor);

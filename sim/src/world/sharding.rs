@@ -35,15 +35,15 @@ pub(crate) enum Notice {
     MembersChanged(u64),
     /// This machine has finished a caller's request to change the ranges.
     RangesChanged(u64, Caller, Result<(), ChangeError>),
-    Copying(MigrationProgress),
+    MigrationProgress(MigrationProgress),
     /// The routing table at this log index hands migrated keys from one group to another.
-    Switched {
+    MigrationSwitched {
         source: u32,
         target: u32,
         index: u64,
     },
     /// A forced recovery has replaced the group with this number.
-    Recovered(u32),
+    RangeRecovered(u32),
 }
 
 impl World {
@@ -52,7 +52,7 @@ impl World {
     pub fn replicas_on(&self, machine: u64) -> Vec<(u32, u64)> {
         let nodes = self.groups.all.iter().flat_map(|group| &group.nodes);
         nodes
-            .filter(|node| node.machine == machine && node.condition != Crashed)
+            .filter(|node| node.machine_id == machine && node.condition != Crashed)
             .map(|node| (node.group, node.id))
             .collect()
     }
@@ -92,7 +92,7 @@ impl World {
         for index in 1..self.groups.all.len() {
             for node_index in 0..self.groups.all[index].nodes.len() {
                 let node = &self.groups.all[index].nodes[node_index];
-                if node.machine == machine && node.stage != Stage::Destroyed {
+                if node.machine_id == machine && node.stage != Stage::Destroyed {
                     // Most actions are rejected for a replica that is not running.
                     let _ = self.in_group(index, |world| world.act(&action(node_index as u64 + 1)));
                 }
@@ -131,8 +131,8 @@ impl World {
         let index = match self.groups.current(range.group) {
             Some(index) if self.groups.all[index].recoveries >= range.recoveries => index,
             Some(replaced) => {
-                self.groups.all[replaced].lost_at = Some(self.now);
-                self.notify(Notice::Recovered(range.group));
+                self.groups.all[replaced].replaced_at = Some(self.now);
+                self.notify(Notice::RangeRecovered(range.group));
                 self.add_range(range)
             }
             None => self.add_range(range),
@@ -190,25 +190,25 @@ impl World {
         // After a forced recovery, the old replica IDs have no machine. They become placeholders on
         // machine 1 that never start.
         let machine = range.node_of(id);
-        node.machine = machine.unwrap_or(1);
+        node.machine_id = machine.unwrap_or(1);
         node.stage = if machine.is_some() {
             Stage::Planned
         } else {
             Stage::Destroyed
         };
         // All replicas on a machine share its clock and disk state.
-        let main = self.main_host(node.machine);
+        let main = self.main_node(node.machine_id);
         node.clock = main.clock;
         node.stalled = main.stalled;
         if range.recoveries > 0 {
             node.wipe(initial_log(range, id));
         }
-        self.add_host(node);
+        self.add_node(node);
     }
 
     /// Creates, starts or destroys a range replica at the request of its machine's process.
     pub(super) fn step_replica(&mut self, machine: u64, range: &KeyRange, step: ReplicaStep) {
-        if !self.survives_hook(machine, |platform, world| {
+        if !self.run_hooks_or_crash(machine, |platform, world| {
             platform.replica_step(world, machine, range, step)
         }) {
             return;
@@ -260,7 +260,7 @@ impl World {
         pairs
             .filter(|(a, b)| {
                 self.network
-                    .is_cut(Endpoint::Node(a.machine), Endpoint::Node(b.machine))
+                    .is_cut(Endpoint::Node(a.machine_id), Endpoint::Node(b.machine_id))
             })
             .map(|(a, b)| (a.id, b.id))
             .collect()

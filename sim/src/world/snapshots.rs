@@ -3,7 +3,7 @@
 use super::{NO_CAUSE, World};
 use crate::checks::Check;
 use crate::network::{Chunk, ChunkAck, Content, Endpoint};
-use crate::node::{ChunkOutcome, Sending, StreamStart};
+use crate::node::{ChunkOutcome, StreamStart, StreamStep};
 use raftwerk_core::{Lane, NodeId, SnapshotMeta};
 use raftwerk_node::Input;
 
@@ -90,12 +90,12 @@ impl World {
 
     /// Sends the next chunk, or tells the core how the transfer in its replication session (`lane`)
     /// ended.
-    fn continue_stream(&mut self, node_index: usize, to: u64, sending: Sending, cause: u64) {
+    fn continue_stream(&mut self, node_index: usize, to: u64, sending: StreamStep, cause: u64) {
         match sending {
-            Sending::Send(chunk) => {
+            StreamStep::Send(chunk) => {
                 self.send_to_peer(node_index, to, Content::Chunk(Box::new(chunk)))
             }
-            Sending::End(lane, outcome) => {
+            StreamStep::End(lane, outcome) => {
                 self.handle_input(
                     node_index,
                     cause,

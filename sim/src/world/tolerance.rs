@@ -3,7 +3,7 @@
 
 use super::World;
 use crate::action::ActionError;
-use crate::faults::{survive_any, survives_without};
+use crate::faults::{keeps_quorum_despite, keeps_quorum_without};
 use crate::node::{Node, Presence};
 use crate::ranges::MIN_NODES;
 use raftwerk_core::{Members, NodeId};
@@ -104,7 +104,7 @@ impl World {
             abstains && !is_lost(node)
         });
         let abstaining = abstaining.count();
-        survives_without(memberships.iter().copied(), lost, abstaining)
+        keeps_quorum_without(memberships.iter().copied(), lost, abstaining)
             && self.smallest_voter_set_survives(&memberships, lost, abstaining)
     }
 
@@ -145,8 +145,8 @@ impl World {
         abstaining: usize,
     ) -> bool {
         // Replica placement runs only where the processes run their own event loops.
-        if self.machines.iter().any(|machine| machine.is_driven) {
-            return survive_any(MIN_NODES as u64, abstaining as u64);
+        if self.machines.iter().any(|machine| machine.runs_event_loop) {
+            return keeps_quorum_despite(MIN_NODES as u64, abstaining as u64);
         }
         let policy = self.setup.autopilot.as_ref();
         let Some(policy) = policy.filter(|_| self.setup.faults.churn.changes_membership()) else {
@@ -155,6 +155,6 @@ impl World {
         let nodes = (1..=self.setup.nodes).map(NodeId);
         let is_voter = |node: &NodeId| memberships.iter().any(|members| members.is_voter(*node));
         let lost = nodes.filter(|node| lost(*node) && is_voter(node)).count();
-        survive_any(policy.target, (lost + abstaining) as u64)
+        keeps_quorum_despite(policy.target, (lost + abstaining) as u64)
     }
 }

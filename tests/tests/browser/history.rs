@@ -101,7 +101,7 @@ async fn what_was_before_the_page_is_there_and_can_be_taken_away() -> Result<()>
     browser.screenshot(&artifact("late-past.png")).await?;
 
     // A saved recording shows the same history.
-    let file = play.folder().join("incident.json");
+    let file = play.dir().join("incident.json");
     cli(&url, &["record", &file.display().to_string()])?;
     browser.click("#mode-playground").await?;
     drop_file(&browser, &file).await?;

@@ -57,7 +57,7 @@ async fn a_crash_is_replayed_and_opens_without_a_cluster() -> Result<()> {
     browser.ensure_no_console_errors().await?;
 
     // The saved file replays on the static site, with the same phases.
-    let file = play.folder().join("replay.json");
+    let file = play.dir().join("replay.json");
     std::fs::write(&file, saved)?;
     let (site, _directory) = crate::site::serve()?;
     browser

@@ -146,9 +146,9 @@ pub enum Action {
     /// Steps forward one event.
     Forward,
     /// Seeks to the previous narrated event.
-    PreviousLandmark,
+    PreviousNotableEvent,
     /// Seeks to the next narrated event.
-    NextLandmark,
+    NextNotableEvent,
     /// Seeks to an event number.
     Seek(u64),
     /// Seeks to a time in microseconds.

@@ -12,7 +12,7 @@ use crate::live::SeekOutcome;
 use crate::panels::panel::{ago, format_duration, format_time};
 use crate::playground::driver::Undo;
 use crate::text::t;
-use raftwerk_sim::{Action as SimAction, Landmark};
+use raftwerk_sim::{Action as SimAction, TimelineMarker};
 use raftwerk_wire::view::{ClusterView, EventView};
 use std::rc::Rc;
 
@@ -53,7 +53,7 @@ pub trait Cluster {
     fn recent_events(&self, limit: usize) -> Vec<EventView>;
 
     /// Up to `limit` faults, newest last.
-    fn recent_faults(&self, limit: usize) -> Vec<Landmark>;
+    fn recent_faults(&self, limit: usize) -> Vec<TimelineMarker>;
 
     fn find_event(&self, id: u64) -> Option<EventView>;
 
@@ -74,7 +74,7 @@ pub trait Cluster {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capabilities {
     /// Runs are deterministic, so they can be replayed, branched and shared.
-    pub replay: bool,
+    pub simulated: bool,
     /// Individual messages can be held, dropped, duplicated or delivered.
     pub message_faults: bool,
     /// The UI can change membership, link quality and timeouts.
@@ -93,7 +93,7 @@ pub struct Capabilities {
 
 impl Capabilities {
     pub const SIMULATED: Capabilities = Capabilities {
-        replay: true,
+        simulated: true,
         message_faults: true,
         reconfigure: true,
         invariants: true,
@@ -104,7 +104,7 @@ impl Capabilities {
     };
 
     pub const LIVE: Capabilities = Capabilities {
-        replay: false,
+        simulated: false,
         message_faults: false,
         reconfigure: false,
         invariants: false,
@@ -123,7 +123,7 @@ impl Capabilities {
     /// Whether the cluster runs in the simulator.
     #[must_use]
     pub fn is_simulated(self) -> bool {
-        self.replay
+        self.simulated
     }
 
     /// Whether the state was reported by real nodes, now or in a recording.

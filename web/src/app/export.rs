@@ -59,7 +59,7 @@ impl App {
             return self.lesson_view().map_or(newest, |lesson| lesson.text);
         }
         let driver = &self.shared.borrow().driver;
-        let annotation = driver.history().remark_here().map(str::to_string);
+        let annotation = driver.history().annotation_here().map(str::to_string);
         let caption = annotation.or_else(|| driver.lesson().map(|lesson| lesson.text));
         caption
             .filter(|_| self.caps().is_simulated())

@@ -9,7 +9,7 @@ use crate::panels::narration::{self, Line, Sources};
 use crate::playground::driver::real_now;
 use crate::ranges::replicas;
 use crate::widgets::timeline;
-use raftwerk_sim::{BranchInfo, Landmark, Timeline};
+use raftwerk_sim::{BranchInfo, Timeline, TimelineMarker};
 use raftwerk_wire::view::{ClientView, ClusterView, EventView, NodeCard};
 use std::rc::Rc;
 use yew::AttrValue;
@@ -31,7 +31,7 @@ const TIMELINE_REQUESTS: usize = 200;
 pub struct Snapshot {
     pub view: Rc<ClusterView>,
     pub events: Rc<Vec<EventView>>,
-    pub faults: Rc<Vec<Landmark>>,
+    pub faults: Rc<Vec<TimelineMarker>>,
 }
 
 /// The cached data that components render. Each part is refreshed at its own interval.
@@ -184,7 +184,7 @@ impl Feed {
 }
 
 /// A lesson's script drops and holds single messages only to set the scene.
-fn hide_scripted_messages(shared: &Shared, actions: &mut Vec<Landmark>) {
+fn hide_scripted_messages(shared: &Shared, actions: &mut Vec<TimelineMarker>) {
     use raftwerk_sim::Action::{Drop, Hold, Release};
     if shared.driver.lesson().is_some() {
         actions.retain(|action| !matches!(action.action, Some(Drop(_) | Hold(_) | Release(_))));

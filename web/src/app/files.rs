@@ -161,8 +161,8 @@ mod tests {
     fn a_ranges_link_in_an_annotation_does_not_change_the_file_type() {
         let mut run = Recording::new(crate::app::url_state::default_setup());
         let text = r#"{"ranges": 1} /#ranges=2"#.to_string();
-        let annotation = raftwerk_sim::Remark { event: 0, text };
-        run.branches[0].remarks = vec![annotation];
+        let annotation = raftwerk_sim::Annotation { event: 0, text };
+        run.branches[0].annotations = vec![annotation];
         assert!(
             matches!(parse(run.to_file().as_bytes()), Ok(OpenedFile::Run(read)) if *read == run)
         );

@@ -293,7 +293,7 @@ impl App {
         }
         let (link, fits) = self.current_url_state().to_url(DisplayMode::Normal);
         let driver = &self.shared.borrow().driver;
-        let annotation = driver.history().remark_here().unwrap_or_default();
+        let annotation = driver.history().annotation_here().unwrap_or_default();
         html! {
             <Share link={fits.then(|| AttrValue::from(link))} annotation={annotation.to_string()}
                 moment={format!("{:.3} s", driver.playhead() / 1e6)} caps={self.caps()}

@@ -5,7 +5,7 @@ use crate::app::cluster::Capabilities;
 use crate::app::files::{self, OpenResult};
 use crate::app::shortcuts::{self, Shortcut};
 use crate::text::t;
-use raftwerk_sim::MAX_REMARK;
+use raftwerk_sim::MAX_ANNOTATION_CHARS;
 use wasm_bindgen_futures::JsFuture;
 use web_sys::{HtmlInputElement, HtmlTextAreaElement};
 use yew::prelude::*;
@@ -82,7 +82,7 @@ fn link(props: &ShareProps) -> Html {
 }
 
 fn annotation_field(props: &ShareProps) -> Html {
-    let max_length = MAX_REMARK.to_string();
+    let max_length = MAX_ANNOTATION_CHARS.to_string();
     let onchange = props.dispatch.reform(|event: Event| {
         Action::Annotate(event.target_unchecked_into::<HtmlTextAreaElement>().value())
     });

@@ -74,7 +74,7 @@ impl App {
             let annotation = shared
                 .driver
                 .history()
-                .remark_here()
+                .annotation_here()
                 .filter(|_| !self.router.shows_ranges);
             return annotation.map_or_else(
                 || self.range_notice().unwrap_or_default(),

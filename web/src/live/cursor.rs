@@ -34,8 +34,8 @@ impl Cursor {
             Action::TogglePlay | Action::Play(false) => Some(current),
             Action::Back => history.adjacent_event_time(current, true),
             Action::Forward => history.adjacent_event_time(current, false),
-            Action::PreviousLandmark => nearest_mark(history, current, true),
-            Action::NextLandmark => nearest_mark(history, current, false),
+            Action::PreviousNotableEvent => nearest_mark(history, current, true),
+            Action::NextNotableEvent => nearest_mark(history, current, false),
             Action::BackTime => Some(current.saturating_sub(TIME_STEP)),
             Action::ForwardTime => Some(current.saturating_add(TIME_STEP)),
             Action::Start => Some(0),
@@ -54,7 +54,7 @@ impl Cursor {
             None if matches!(action, Action::Seek(_)) => {
                 SeekOutcome::Failed(t!("live.event_expired"))
             }
-            None if matches!(action, Action::Forward | Action::NextLandmark) => {
+            None if matches!(action, Action::Forward | Action::NextNotableEvent) => {
                 SeekOutcome::Failed(t!("live.nothing_newer"))
             }
             None => SeekOutcome::Failed(t!("live.nothing_older")),

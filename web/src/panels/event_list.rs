@@ -11,7 +11,7 @@ use crate::panels::panel::PanelProps;
 use crate::text::t;
 use crate::widgets::palette::term_class;
 use raftwerk_core::trace::{Cause, Kind, Timer};
-use raftwerk_sim::{Action as SimAction, Landmark};
+use raftwerk_sim::{Action as SimAction, TimelineMarker};
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::recording::{EventPriority, priority};
 use raftwerk_wire::view::EventView;
@@ -25,8 +25,8 @@ const MAX_LINES: usize = 160;
 enum Line<'a> {
     Term(u64),
     Event(&'a EventView),
-    /// An injected fault. `Landmark` is the simulator's type for a timeline marker.
-    Fault(&'a Landmark),
+    /// An injected fault. `TimelineMarker` is the simulator's type for a timeline marker.
+    Fault(&'a TimelineMarker),
     /// The number of consecutive routine events that this line replaces.
     Collapsed(usize),
 }
@@ -60,7 +60,7 @@ pub fn Events(props: &PanelProps) -> Html {
     // The filtered node may not exist after switching to another run.
     let known = |id: &u64| props.view.nodes.iter().any(|card| card.id == *id);
     let node_filter = (*node_filter).filter(known);
-    let faults: &[Landmark] = if node_filter.is_none() {
+    let faults: &[TimelineMarker] = if node_filter.is_none() {
         &props.faults
     } else {
         &[]
@@ -112,7 +112,7 @@ fn empty_message(props: &PanelProps) -> &'static str {
 /// between the events before it and its consequences.
 fn lines<'a>(
     events: &'a [EventView],
-    faults: &'a [Landmark],
+    faults: &'a [TimelineMarker],
     node_filter: Option<u64>,
     filter: Filter,
 ) -> Vec<Line<'a>> {
@@ -245,7 +245,7 @@ pub fn format_event_time(props: &PanelProps, time: u64) -> String {
 }
 
 /// Renders an injected fault, with an explanation if it has one.
-fn fault_item(props: &PanelProps, fault: &Landmark) -> Html {
+fn fault_item(props: &PanelProps, fault: &TimelineMarker) -> Html {
     let link = match fault.action {
         Some(SimAction::Clog { from, to } | SimAction::Unclog { from, to }) => {
             Some(Selection::Link(from, to))
@@ -343,10 +343,10 @@ mod tests {
             event(id, 1, term, Kind::BecameLeader { votes })
         };
         let clog = SimAction::Clog { from: 1, to: 2 };
-        let fault = Landmark {
+        let fault = TimelineMarker {
             time: 2,
             position: 2,
-            kind: raftwerk_sim::LandmarkKind::Fault,
+            kind: raftwerk_sim::TimelineMarkerKind::Fault,
             text: clog.to_string(),
             action: Some(clog),
         };

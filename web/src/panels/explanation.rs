@@ -9,7 +9,7 @@ use crate::panels::panel::PanelProps;
 use crate::ranges::replicas::nodes_of;
 use crate::text::t;
 use raftwerk_core::trace::Cause;
-use raftwerk_sim::{Action as SimAction, Landmark};
+use raftwerk_sim::{Action as SimAction, TimelineMarker};
 use raftwerk_wire::explain::{cause, explain};
 use raftwerk_wire::view::EventView;
 use yew::prelude::*;
@@ -107,17 +107,18 @@ fn newest(props: &PanelProps) -> Option<EventView> {
 }
 
 /// The last fault after `step` that affects the selected node, if any. Faults are not trace events.
-fn fault_after(props: &PanelProps, step: u64) -> Option<&Landmark> {
-    let affects_selection = |fault: &&Landmark| match (selected_node(props), fault.action.clone()) {
-        (Some(node), Some(mut action)) => nodes_of(&mut action).iter().any(|id| **id == node),
-        (node, _) => node.is_none(),
-    };
+fn fault_after(props: &PanelProps, step: u64) -> Option<&TimelineMarker> {
+    let affects_selection =
+        |fault: &&TimelineMarker| match (selected_node(props), fault.action.clone()) {
+            (Some(node), Some(mut action)) => nodes_of(&mut action).iter().any(|id| **id == node),
+            (node, _) => node.is_none(),
+        };
     let fault = props.faults.iter().rfind(affects_selection);
     fault.filter(|fault| fault.position > step)
 }
 
 /// Explains a fault. It has no chain of causes, because the user or a lesson injected it.
-fn fault_panel(props: &PanelProps, fault: &Landmark) -> Html {
+fn fault_panel(props: &PanelProps, fault: &TimelineMarker) -> Html {
     let explanation = fault.action.as_ref().and_then(SimAction::explanation);
     html! {
         <section class="why panel" aria-labelledby="why-title">

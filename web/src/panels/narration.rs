@@ -16,7 +16,7 @@ use crate::text::t;
 use entries::Label;
 use raftwerk_core::LogId;
 use raftwerk_core::trace::{CommitReason, Event, FollowerReason, IgnoreReason, Kind, Role};
-use raftwerk_sim::{Action as SimAction, Landmark, Op};
+use raftwerk_sim::{Action as SimAction, Op, TimelineMarker};
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::view::{ClusterView, EntryView, EventView, OperationView};
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,7 +45,7 @@ pub struct Sources<'a> {
     pub view: &'a ClusterView,
     pub events: &'a [EventView],
     /// Faults and client requests.
-    pub actions: &'a [Landmark],
+    pub actions: &'a [TimelineMarker],
     /// Recent writes, including those that no log contains any more.
     pub writes: &'a [EntryView],
     /// Which events get a sentence.
@@ -133,7 +133,7 @@ fn join(mut names: Vec<String>) -> String {
 /// The subject of a sentence.
 #[derive(Clone, Copy)]
 enum Item<'a> {
-    Action(&'a Landmark),
+    Action(&'a TimelineMarker),
     /// An index into [`Sources::events`].
     Event(usize),
     /// A client's ID and its finished operation.
@@ -290,7 +290,7 @@ impl<'a> Narrator<'a> {
     }
 
     /// The sentence for a client request or an injected fault.
-    fn action(&self, action: &Landmark) -> String {
+    fn action(&self, action: &TimelineMarker) -> String {
         match &action.action {
             Some(SimAction::Request { client, node, op }) => {
                 let client = self.client(*client);

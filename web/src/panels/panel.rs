@@ -7,7 +7,7 @@ use crate::app::action::{Action, FaultSupport, Selection};
 use crate::app::cluster::Capabilities;
 use crate::stage::display::DisplayOptions;
 use crate::text::t;
-use raftwerk_sim::Landmark;
+use raftwerk_sim::TimelineMarker;
 use raftwerk_wire::view::{ClusterView, EventView, NodeCard};
 use std::rc::Rc;
 use yew::prelude::*;
@@ -22,7 +22,7 @@ pub struct PanelProps {
     pub events: Rc<Vec<EventView>>,
     /// Recently injected or healed faults, oldest first.
     #[prop_or_default]
-    pub faults: Rc<Vec<Landmark>>,
+    pub faults: Rc<Vec<TimelineMarker>>,
     #[prop_or_default]
     pub selection: Selection,
     /// What the displayed cluster supports.

@@ -24,7 +24,7 @@ use crate::playground::speed::{FASTEST, SLOWEST};
 use crate::ranges::replicas::Replicas;
 use crate::text::UserError;
 use raftwerk_sim::scenario::Advance;
-use raftwerk_sim::{Action as SimAction, History, Landmark, Simulation};
+use raftwerk_sim::{Action as SimAction, History, Simulation, TimelineMarker};
 use raftwerk_wire::view::ClusterView;
 use std::rc::Rc;
 use web_sys::Performance;
@@ -61,11 +61,11 @@ pub trait Model: Sized {
 
     /// Goes to the previous notable event. Returns false if there is none.
     fn previous_notable_event(driver: &mut Driver<Self>) -> bool {
-        driver.history.previous_landmark()
+        driver.history.previous_notable_event()
     }
 
     /// The last `limit` client requests up to a position, oldest first.
-    fn requests(_driver: &Driver<Self>, _until: u64, _limit: usize) -> Vec<Landmark> {
+    fn requests(_driver: &Driver<Self>, _until: u64, _limit: usize) -> Vec<TimelineMarker> {
         Vec::new()
     }
 

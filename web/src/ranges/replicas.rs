@@ -14,7 +14,9 @@ pub use ids::node_ids_mut as nodes_of;
 use crate::live::timeline_data::LiveTimeline;
 use crate::text::{UserError, t};
 use raftwerk_core::trace::Role;
-use raftwerk_sim::{Action as SimAction, HistoryError, Landmark, LandmarkKind, Lane, Timeline};
+use raftwerk_sim::{
+    Action as SimAction, HistoryError, Lane, Timeline, TimelineMarker, TimelineMarkerKind,
+};
 use raftwerk_wire::ranges::{RangeMap, check_name};
 use raftwerk_wire::view::{ClusterView, EntryView, EventView, NodeCard, NodeCondition};
 use std::cell::{Cell, RefCell};
@@ -196,13 +198,13 @@ impl Replicas {
 
     /// The description of a timeline marker, naming nodes. Both arguments use replica IDs.
     #[must_use]
-    pub fn mark_text(&self, mark: &Landmark, lanes: &[Lane]) -> String {
+    pub fn mark_text(&self, mark: &TimelineMarker, lanes: &[Lane]) -> String {
         if self.range.is_none() {
             return mark.text.clone();
         }
         // A marker without an action is a simulator event. Only elections name a replica.
         let Some(mut action) = mark.action.clone() else {
-            if mark.kind != LandmarkKind::Leader {
+            if mark.kind != TimelineMarkerKind::Leader {
                 return mark.text.clone();
             }
             return match leader_at(lanes, mark.position).map(|replica| self.node(replica)) {
@@ -307,11 +309,11 @@ impl Replicas {
 
     /// Translates the actions and descriptions of timeline marks to node IDs.
     #[must_use]
-    pub fn marks(&self, marks: Vec<Landmark>) -> Vec<Landmark> {
+    pub fn marks(&self, marks: Vec<TimelineMarker>) -> Vec<TimelineMarker> {
         self.marks_in(marks, &[])
     }
 
-    fn marks_in(&self, mut marks: Vec<Landmark>, lanes: &[Lane]) -> Vec<Landmark> {
+    fn marks_in(&self, mut marks: Vec<TimelineMarker>, lanes: &[Lane]) -> Vec<TimelineMarker> {
         for mark in &mut marks {
             mark.text = self.mark_text(mark, lanes);
             for id in mark.action.iter_mut().flat_map(ids::node_ids_mut) {
@@ -461,7 +463,9 @@ mod tests {
         let err = raftwerk_sim::ActionError::NotRunning(1);
         assert_eq!(replicas.error_text(err.into()), "S7 is not running.");
         let marks = replicas.timeline(history.timeline()).marks;
-        let first = marks.iter().find(|mark| mark.kind == LandmarkKind::Leader);
+        let first = marks
+            .iter()
+            .find(|mark| mark.kind == TimelineMarkerKind::Leader);
         let text = first.unwrap().text.as_str();
         assert!(
             ["S7 leads", "S8 leads", "S9 leads"].contains(&text),

@@ -5,7 +5,7 @@ use super::labels::action_label;
 use super::{Operation, State};
 use crate::text::t;
 use raftwerk_core::trace::Role;
-use raftwerk_sim::LandmarkKind::{Commit, Fault, Leader};
+use raftwerk_sim::TimelineMarkerKind::{Commit, Fault, Leader};
 use raftwerk_sim::ranges::{Cluster, Event, TICK};
 use raftwerk_sim::{ActionError, MarkSubject, Note, Simulation};
 use raftwerk_wire::view::NodeCondition;

@@ -125,7 +125,10 @@ impl State {
             Event::CutOff(nodes) => self.cut_off = nodes,
             Event::Write { key, .. } => self.writes.push(Write {
                 // The receipt is the key's last acknowledged write.
-                previous_revision: self.cluster.receipt(&key).map(|receipt| receipt.revision),
+                previous_revision: self
+                    .cluster
+                    .acked_write(&key)
+                    .map(|receipt| receipt.revision),
                 key,
                 ..Write::default()
             }),
@@ -204,7 +207,9 @@ impl State {
         let cluster = &self.cluster;
         self.writes.retain_mut(|write| {
             write.age += 1;
-            let revision = cluster.receipt(&write.key).map(|receipt| receipt.revision);
+            let revision = cluster
+                .acked_write(&write.key)
+                .map(|receipt| receipt.revision);
             if write.acked_at.is_none()
                 && write.age >= REACHES_LEADER_AGE
                 && revision != write.previous_revision

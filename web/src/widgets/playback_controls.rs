@@ -45,8 +45,8 @@ pub fn buttons(dispatch: &Callback<Action>, playing: bool, labels: &Labels) -> H
                 aria-keyshortcuts={shortcuts::name(key)} onclick={dispatch.reform(move |_| action.clone())}>{ text }</button>
         }
     };
-    let previous = Action::PreviousLandmark;
-    let next = Action::NextLandmark;
+    let previous = Action::PreviousNotableEvent;
+    let next = Action::NextNotableEvent;
     html! {
         <div class="playback">
             { button("prev", t!("time.step_back"), t!("time.previous"), Shortcut::PreviousNotableEvent, previous) }

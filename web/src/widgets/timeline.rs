@@ -16,7 +16,7 @@ use crate::widgets::palette::term_class;
 use crate::widgets::size::use_size;
 use captions::{Caption, Rank, text_width};
 use periods::periods;
-use raftwerk_sim::{Action as SimAction, Landmark, LandmarkKind, Op, Timeline};
+use raftwerk_sim::{Action as SimAction, Op, Timeline, TimelineMarker, TimelineMarkerKind};
 use std::rc::Rc;
 use yew::prelude::*;
 
@@ -97,8 +97,8 @@ fn key_handler(dispatch: &Callback<Action>) -> Callback<KeyboardEvent> {
         let action = match event.key().as_str() {
             "ArrowLeft" | "ArrowDown" => Action::BackTime,
             "ArrowRight" | "ArrowUp" => Action::ForwardTime,
-            "PageDown" => Action::PreviousLandmark,
-            "PageUp" => Action::NextLandmark,
+            "PageDown" => Action::PreviousNotableEvent,
+            "PageUp" => Action::NextNotableEvent,
             _ => return,
         };
         event.prevent_default();
@@ -159,17 +159,17 @@ fn Track(props: &TrackProps) -> Html {
     };
     // Leader marks are only needed on a real cluster, where they start a replay.
     let marks = Vec::from_iter(data.marks.iter().filter(|mark| match mark.kind {
-        LandmarkKind::Commit => props.marks_commits,
-        kind => kind != LandmarkKind::Leader || props.is_live,
+        TimelineMarkerKind::Commit => props.marks_commits,
+        kind => kind != TimelineMarkerKind::Leader || props.is_live,
     }));
     let mut captions = Vec::from_iter(marks.iter().filter_map(|mark| {
-        let rank = if mark.kind == LandmarkKind::Request {
+        let rank = if mark.kind == TimelineMarkerKind::Request {
             Rank::Request
         } else {
             Rank::Fault
         };
         let text = match action_label(mark) {
-            _ if mark.kind == LandmarkKind::Leader => t!("replay.play").to_string(),
+            _ if mark.kind == TimelineMarkerKind::Leader => t!("replay.play").to_string(),
             None if props.is_live => mark.text.clone(),
             label => label?,
         };
@@ -204,14 +204,14 @@ fn Track(props: &TrackProps) -> Html {
     };
     // Each mark is a clickable dot. Of overlapping dots, only the last and the important ones are
     // drawn.
-    let mark = |(index, mark): (usize, &&Landmark)| {
+    let mark = |(index, mark): (usize, &&TimelineMarker)| {
         let left = x(mark.time);
         let is_covered = marks
             .get(index + 1)
             .is_some_and(|next| x(next.time) - left < MARK_WIDTH / 2.0);
-        let is_violation = mark.kind == LandmarkKind::Violation;
-        let is_commit = mark.kind == LandmarkKind::Commit;
-        let is_election = mark.kind == LandmarkKind::Leader;
+        let is_violation = mark.kind == TimelineMarkerKind::Violation;
+        let is_commit = mark.kind == TimelineMarkerKind::Commit;
+        let is_election = mark.kind == TimelineMarkerKind::Leader;
         let action = if is_election {
             Action::Replay(ReplayAction::Election(mark.position))
         } else {
@@ -269,7 +269,7 @@ fn labels(phase: Phase) -> (u64, Vec<String>) {
 }
 
 /// A short caption for the user action behind a mark, or `None` if the mark has no action.
-fn action_label(mark: &Landmark) -> Option<String> {
+fn action_label(mark: &TimelineMarker) -> Option<String> {
     Some(match mark.action.as_ref()? {
         SimAction::Request {
             op: op @ Op::Get { .. },

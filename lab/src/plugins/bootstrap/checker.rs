@@ -138,7 +138,7 @@ impl Hosts {
         }
         // Each proposal comes with the feature level (protocol version) needed to read it, and
         // with the members at that time.
-        for (level, members) in world.roster(id).proposals.drain(..) {
+        for (level, members) in world.member_registry(id).proposals.drain(..) {
             let hosts = self
                 .hosts
                 .values()

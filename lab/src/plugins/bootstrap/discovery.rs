@@ -78,7 +78,7 @@ impl Hosts {
     /// The host's discovery state machine, rebuilt from its data directory.
     fn discovery(&self, host_id: HostId) -> Option<Discovery> {
         Some(Discovery {
-            record: self.hosts.get(&host_id)?.data.record.clone()?,
+            state: self.hosts.get(&host_id)?.data.join_state.clone()?,
             expect: Some(self.initial_members.len() as u8),
             ..Discovery::default()
         })
@@ -137,8 +137,8 @@ impl Hosts {
         match discovery.decide(&responses, ClusterId(self.rng.bits().into())) {
             JoinDecision::Wait(_) => Some(()),
             JoinDecision::Plan(plan, _) => {
-                discovery.record.plan = plan;
-                self.persist(machine, |data| data.record = Some(discovery.record))
+                discovery.state.plan = plan;
+                self.persist(machine, |data| data.join_state = Some(discovery.state))
             }
             JoinDecision::Start(assignment) => self.assign(host_id, assignment),
             JoinDecision::RequestId(candidates) => {
@@ -156,11 +156,17 @@ impl Hosts {
     fn assign(&mut self, host_id: HostId, assignment: Assignment) -> Option<()> {
         let from = self.hosts[&host_id].machine;
         let id = assignment.id;
-        let mut record = self.discovery(host_id)?.record;
+        let mut record = self.discovery(host_id)?.state;
         record.assignment = Some(assignment);
-        self.persist(from, |data| data.record = Some(record));
+        self.persist(from, |data| data.join_state = Some(record));
         // The process restarts. It has its ID only if the write above survived any crash.
-        let assignment = self.kill(from)?.data.record.as_ref()?.assignment.clone()?;
+        let assignment = self
+            .kill(from)?
+            .data
+            .join_state
+            .as_ref()?
+            .assignment
+            .clone()?;
         if self.hosts[&host_id].flags == Flags::Expect && !self.checker.on_assignment(&assignment) {
             // The checker has recorded a violation. Drop the host, whose ID may be in use.
             return self.hosts.remove(&host_id).map(drop);
@@ -245,7 +251,7 @@ impl Hosts {
     /// A node's response to `GET /v1/cluster`, with only the fields that a joining node reads.
     fn status(&mut self, world: &mut World, id: u64) -> Option<Status> {
         let identity = self.host_at(id)?.data.identity.as_ref()?;
-        let used_ids = world.roster(id).used_ids.0.clone();
+        let used_ids = world.member_registry(id).used_ids.0.clone();
         let view = world.raft(id)?.view();
         let members = view
             .membership()
@@ -306,7 +312,8 @@ impl Hosts {
                 let status = self.status(world, machine)?;
                 let mut settings = Settings::of(world.store(machine)?);
                 let members = status.members.iter().map(|member| member.id);
-                let id = settings.reserve_id(world.roster(machine).used_ids.clone(), members);
+                let id =
+                    settings.reserve_id(world.member_registry(machine).used_ids.clone(), members);
                 let command = settings.to_command();
                 let write = Request::Write(raftwerk_kv::Request::from(command).encode().into());
                 world.platform_call(machine, round, Call::new(MAIN, write, RetryWindow::Short));

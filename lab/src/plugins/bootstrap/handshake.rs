@@ -149,10 +149,16 @@ impl Hosts {
             }
         }
         // Finally, reject a peer whose feature level is too low for this node's log.
-        Some(world.roster(id).levels.as_mut().map_or(Ok(()), |levels| {
-            levels.record_peer(peer, theirs.level);
-            levels.check(peer)
-        }))
+        Some(
+            world
+                .member_registry(id)
+                .levels
+                .as_mut()
+                .map_or(Ok(()), |levels| {
+                    levels.record_peer(peer, theirs.level);
+                    levels.check(peer)
+                }),
+        )
     }
 
     /// Passes a message over an open connection. Returns `None` if it is dropped.
@@ -165,7 +171,7 @@ impl Hosts {
     ) -> Option<()> {
         // Close the connection once the receiver's version is too old for the sender's log.
         if world
-            .roster(from)
+            .member_registry(from)
             .levels
             .as_ref()
             .is_some_and(|levels| levels.check(to).is_err())

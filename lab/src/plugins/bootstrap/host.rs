@@ -42,7 +42,7 @@ pub struct Host {
 #[derive(Default)]
 pub struct DataDir {
     /// The progress of discovery, including the assigned node ID.
-    pub record: Option<JoinState>,
+    pub join_state: Option<JoinState>,
     pub identity: Option<Identity>,
     /// The disk ID of each peer that this node has seen.
     pub known_disks: PeerDiskIds,
@@ -93,7 +93,7 @@ impl Host {
     pub fn id(&self) -> Option<u64> {
         let is_assigned = self
             .data
-            .record
+            .join_state
             .as_ref()
             .is_some_and(|record| record.assignment.is_some());
         (is_assigned || self.flags != Flags::Expect).then_some(self.machine)
@@ -116,7 +116,7 @@ impl Host {
             .map(|write| level_of(&write.append));
         self.data.log_level = pending.fold(self.data.log_level.max(stored), u8::max);
         world
-            .roster(self.machine)
+            .member_registry(self.machine)
             .levels
             .as_mut()?
             .require(self.data.log_level);
@@ -163,7 +163,7 @@ impl Hosts {
         options
             .admission
             .start(world.local_time(id, Time(world.now())), &start);
-        world.roster(id).levels =
+        world.member_registry(id).levels =
             has_versions.then(|| Levels::new(id, *level, data.peer_levels.clone(), data.log_level));
         // An initial member never asks to be added. Any other node decides that from its log.
         let is_joining = initial_members.contains(&id).then_some(false);
@@ -182,7 +182,7 @@ impl Hosts {
         let configured_members = self.initial_members.clone();
         let round = self.rng.bits();
         let host = self.host_at(id)?;
-        let record = host.data.record.get_or_insert(JoinState {
+        let record = host.data.join_state.get_or_insert(JoinState {
             token,
             ..JoinState::default()
         });
@@ -193,7 +193,7 @@ impl Hosts {
             Some(assignment) => {
                 let cluster = u128::from_str_radix(&assignment.cluster, 16)
                     .expect("cluster IDs are hexadecimal");
-                (ClusterId(cluster), assignment.founders.clone())
+                (ClusterId(cluster), assignment.initial_members.clone())
             }
             None => {
                 host.process = Process::Discovering(Round::new(round, world.now()));
@@ -219,7 +219,7 @@ impl Hosts {
             ..JoinState::default()
         });
         self.kill(id)?.data = DataDir {
-            record,
+            join_state: record,
             ..DataDir::default()
         };
         self.counters.add("bootstrap.rejoins", 1);
@@ -267,7 +267,7 @@ impl Hosts {
         }
         // Tell the node which IDs have been used up to its commit index.
         world
-            .roster(id)
+            .member_registry(id)
             .used_ids
             .0
             .clone_from(&self.checker.used_ids_at(commit).0);
@@ -282,7 +282,7 @@ impl Hosts {
             let admission = world.admission(id)?;
             data.is_removed = admission.is_removed();
             data.rejected_by = admission.data_loss_reporters();
-            if let Some(levels) = &world.roster(id).levels {
+            if let Some(levels) = &world.member_registry(id).levels {
                 data.peer_levels.clone_from(levels.peers());
             }
         }

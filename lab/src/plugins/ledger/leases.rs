@@ -61,7 +61,7 @@ struct StaleCopy {
 
 /// The expected lifetime of every lease.
 #[derive(Default)]
-pub struct LeaseLedger {
+pub struct ExpectedLeases {
     /// The time by the fastest clocks, microseconds.
     pub now: u64,
     /// The last reading of each machine's clock.
@@ -72,14 +72,14 @@ pub struct LeaseLedger {
     stale_copies: BTreeMap<u32, StaleCopy>,
 }
 
-impl LeaseLedger {
+impl ExpectedLeases {
     /// Starts to track a lease, before its grant is sent. The ID must be new.
     pub fn register(&mut self, lease: i64, seconds: u64) {
         self.record(lease).ttl = seconds * 1_000_000;
     }
 
     /// Records an acknowledged grant or renewal.
-    pub fn renewed(
+    pub fn record_renewal(
         &mut self,
         lease: i64,
         sent_at: u64,
@@ -90,14 +90,14 @@ impl LeaseLedger {
     }
 
     /// Records an expiry or a revocation.
-    pub fn ended(&mut self, lease: i64, incarnation: Incarnation) -> Result<(), CheckError> {
+    pub fn record_end(&mut self, lease: i64, incarnation: Incarnation) -> Result<(), CheckError> {
         let now = self.now;
         self.record(lease).ends.push((now, incarnation));
         self.check(lease)
     }
 
     /// Allows a lease to end early, before its revocation is sent.
-    pub fn revoking(&mut self, lease: i64) {
+    pub fn allow_early_end(&mut self, lease: i64) {
         self.record(lease).renewed = None;
     }
 
@@ -137,7 +137,7 @@ impl LeaseLedger {
     }
 
     /// Advances the clock, records the leases that ended in this tick, and checks the copies.
-    pub(super) fn follow(
+    pub(super) fn update(
         &mut self,
         cluster: &Cluster,
         clients: &Clients,
@@ -161,7 +161,7 @@ impl LeaseLedger {
                 if observation.store.lease(lease.id).is_none()
                     && self.records.contains_key(&lease.id)
                 {
-                    self.ended(
+                    self.record_end(
                         lease.id,
                         Incarnation::of(cluster, observation.group, lease.shared()),
                     )?;

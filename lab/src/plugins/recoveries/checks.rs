@@ -4,10 +4,10 @@
 //! migrating into the range may be missing unless the operator is warned. The new group must keep
 //! rejecting migrated keys, and continue above every revision of its lost groups.
 
-use super::driver::{Content, replica_on};
+use super::driver::{PlannedStore, replica_on};
 use crate::plugins::LATEST;
 use crate::plugins::backups::Backup;
-use crate::plugins::ledger::Ledger;
+use crate::plugins::ledger::ExpectedState;
 use crate::runner::CheckError;
 use raftwerk_core::{Index, Raft};
 use raftwerk_kv::{KeyValue, Keys, Lease, Store, StoreError};
@@ -15,7 +15,7 @@ use raftwerk_sim::GroupView;
 use raftwerk_sim::ranges::Cluster;
 use raftwerk_wire::ranges::{KeyMigration, RangesView, subtract};
 
-impl Content {
+impl PlannedStore {
     /// Whether this write or a later one is restored. A leased key may be missing only if the survivor's
     /// log has deleted it since. Workloads delete no other keys.
     fn restores(&self, item: &KeyValue, survivor: Option<&Store>) -> bool {
@@ -106,7 +106,7 @@ impl Content {
     pub fn check_arriving(
         &self,
         cluster: &Cluster,
-        ledger: &Ledger,
+        ledger: &ExpectedState,
         survivor: Option<&Store>,
     ) -> Result<(), CheckError> {
         let parts = cluster
@@ -165,7 +165,7 @@ pub fn check_revision(cluster: &Cluster, group: u32) -> Result<(), CheckError> {
             .map_while(|index| Some(group.model_change(index)?.revision))
             .max()
     };
-    let lost = cluster.lost_groups(group).flat_map(changes);
+    let lost = cluster.replaced_groups(group).flat_map(changes);
     let highest_seen = lost.max().unwrap_or(0);
     match cluster.store_at(group, LATEST).map_or(0, Store::revision) {
         new if new <= highest_seen => Err(format!(

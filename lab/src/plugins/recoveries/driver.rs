@@ -32,7 +32,7 @@ const PROPOSAL_TIMEOUT: u64 = 500_000;
 
 /// The planned store of a recovered range.
 #[derive(Clone)]
-pub struct Content {
+pub struct PlannedStore {
     /// The range and its incoming migration, as the command saw them.
     pub range: KeyRange,
     pub migration: Option<u64>,
@@ -43,7 +43,7 @@ pub struct Content {
     pub missing: Vec<Keys>,
 }
 
-impl Content {
+impl PlannedStore {
     /// Whether this content was planned for the keys that the range owns in `map`.
     pub fn fits(&self, map: &RangeMap) -> bool {
         let group = self.range.group;
@@ -109,7 +109,7 @@ struct Recovery {
 impl Driver for Recovery {
     type File = Backup;
     type Backup = Backup;
-    type Staged = Content;
+    type Staged = PlannedStore;
     type Output = ();
     type Error = RecoveryAbort;
 
@@ -182,7 +182,7 @@ impl Driver for Recovery {
         planner: &mut Planner<'a, Backup>,
         file: &'a Backup,
     ) -> Result<(), RecoveryAbort> {
-        planner.add_backup(&file.head, file, &file.ranges);
+        planner.add_backup(&file.header, file, &file.ranges);
         self.file = Some(file.clone());
         self.needs_source = planner.pending_migration().is_some();
         Ok(())
@@ -193,7 +193,7 @@ impl Driver for Recovery {
         &mut self,
         plan: &Plan<'_, Backup>,
         copies: &LeaseCopies,
-    ) -> Result<Content, RecoveryAbort> {
+    ) -> Result<PlannedStore, RecoveryAbort> {
         let group = self.range.group;
         let mut items = Vec::new();
         let scanned = plan.scan(&mut |item| {
@@ -201,7 +201,7 @@ impl Driver for Recovery {
             Ok(())
         });
         let leases = scanned.and_then(|()| plan.leases(copies));
-        let content = Content {
+        let content = PlannedStore {
             range: self.range.clone(),
             migration: self
                 .view
@@ -230,14 +230,14 @@ impl Driver for Recovery {
                     content.check_survived(cluster, &view, store)?;
                 }
                 // Until the survivor has received the keys, it cannot have deleted any of them.
-                content.check_arriving(cluster, &cx.ledger, store.filter(|_| !needs_source))?;
+                content.check_arriving(cluster, &cx.expected, store.filter(|_| !needs_source))?;
             }
             // On the first attempt, remember which keys the lost group rejected as migrated.
             if !state.awaits_keys {
                 let is_fenced =
                     |key: &&str| rejection(cluster, group, key) == Some(StoreError::Moved);
-                state.fenced = cluster.workload_keys().to_vec();
-                state.fenced.retain(is_fenced);
+                state.migrated_keys = cluster.workload_keys().to_vec();
+                state.migrated_keys.retain(is_fenced);
                 state.counter = match *data {
                     RecoverySource::Survivors => "recoveries.from_survivors",
                     RecoverySource::Backup(_) => "recoveries.from_backup",
@@ -266,7 +266,7 @@ impl Driver for Recovery {
             }
             let leader = view.leader?;
             let map = view.recover(range).ok()?;
-            cx.cluster.propose(leader, map);
+            cx.cluster.propose_range_map(leader, map);
             Some(state.recoveries + 1)
         });
         let recoveries = proposed.await.ok_or(RecoveryAbort::Interrupted)?;
@@ -282,7 +282,7 @@ impl Driver for Recovery {
     /// Imports the staged content into the new group, in chunks.
     async fn import(
         &mut self,
-        store: Content,
+        store: PlannedStore,
         migration: Option<u64>,
     ) -> Result<(), RecoveryAbort> {
         let group = self.range.group;
@@ -301,7 +301,7 @@ impl Driver for Recovery {
         // From here on, the import of an interrupted command cannot finish.
         let items = store.items.clone();
         self.sim
-            .with(move |cx, _| cx.ledger.recover(&cx.cluster, group, items.clone()))
+            .with(move |cx, _| cx.expected.recover(&cx.cluster, group, items.clone()))
             .await;
         let keys = store.items.len() as u64;
         for chunk in import_chunks::<RecoveryAbort>(

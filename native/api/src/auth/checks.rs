@@ -53,7 +53,9 @@ fn required_access(path: &str, remote: Option<&Remote>) -> RequiredAccess {
         ("tokens" | "openapi.json" | "peer", "") => RequiredAccess::Public,
         // Nodes use these to find each other and to obtain IDs. The statistics handler checks its
         // caller itself.
-        ("cluster", "" | "figures" | "ids") if remote.is_some_and(|remote| remote.node_routes) => {
+        ("cluster", "" | "figures" | "ids")
+            if remote.is_some_and(|remote| remote.may_use_node_routes) =>
+        {
             RequiredAccess::Public
         }
         ("cluster" | "browse" | "versions", "") => RequiredAccess::User,

@@ -34,7 +34,7 @@ pub async fn run(main: &GroupHandle) {
         let Some(store) = main.store_now().await else {
             continue;
         };
-        main.local().metrics.console_reads.inc();
+        main.local().metrics.internal_reads.inc();
         let revision = store.revision();
         let started = Instant::now();
         if let Ok(problem) = background::run(move || scan(&store)).await {

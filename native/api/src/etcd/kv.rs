@@ -148,7 +148,7 @@ pub fn txn_response(call: &EtcdCall, result: CommandResult) -> Result<pb::TxnRes
     let CommandResult::Transaction {
         succeeded,
         revision,
-        answers,
+        results,
     } = result
     else {
         return Err(UNEXPECTED_RESULT);
@@ -156,6 +156,6 @@ pub fn txn_response(call: &EtcdCall, result: CommandResult) -> Result<pb::TxnRes
     Ok(responses::transaction(
         call.header(revision),
         succeeded,
-        answers,
+        results,
     ))
 }

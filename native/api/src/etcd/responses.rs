@@ -77,8 +77,8 @@ fn operation(result: OperationResult) -> Response {
             deleted: count.cast_signed(),
             prev_kvs: previous.into_iter().map(key_value).collect(),
         }),
-        OperationResult::Transaction { succeeded, answers } => {
-            Response::ResponseTxn(transaction(header(0), succeeded, answers))
+        OperationResult::Transaction { succeeded, results } => {
+            Response::ResponseTxn(transaction(header(0), succeeded, results))
         }
     }
 }

@@ -256,7 +256,7 @@ async fn perform(
                 ..ForwardedResponse::default()
             })
         }
-        ForwardedOperation::Middle(keys) => {
+        ForwardedOperation::Midpoint(keys) => {
             check_root()?;
             json(midpoint(group, origin, keys).await?).await
         }
@@ -347,7 +347,7 @@ fn result_of(found: RangeResult, revision: u64) -> CommandResult {
     CommandResult::Transaction {
         succeeded: true,
         revision,
-        answers: vec![OperationResult::Range { revision, found }],
+        results: vec![OperationResult::Range { revision, found }],
     }
 }
 
@@ -413,24 +413,24 @@ async fn json<T: Serialize>(served: Served<T>) -> Result<ForwardedResponse, ApiE
 
 /// Truncates a transaction's reads to about `max_bytes`. Returns the remaining size.
 fn truncate_reads(result: &mut CommandResult, max_bytes: usize) -> usize {
-    fn truncate_all(answers: &mut [OperationResult], bytes: &mut usize, max_bytes: usize) {
-        for result in answers {
+    fn truncate_all(results: &mut [OperationResult], bytes: &mut usize, max_bytes: usize) {
+        for result in results {
             match result {
                 OperationResult::Range { found, .. } => {
                     let fit = count_fitting(&found.items, bytes, max_bytes);
                     found.more |= fit < found.items.len();
                     found.items.truncate(fit);
                 }
-                OperationResult::Transaction { answers, .. } => {
-                    truncate_all(answers, bytes, max_bytes)
+                OperationResult::Transaction { results, .. } => {
+                    truncate_all(results, bytes, max_bytes)
                 }
                 OperationResult::Put { .. } | OperationResult::Deleted { .. } => {}
             }
         }
     }
     let mut bytes = 0;
-    if let CommandResult::Transaction { answers, .. } = result {
-        truncate_all(answers, &mut bytes, max_bytes);
+    if let CommandResult::Transaction { results, .. } = result {
+        truncate_all(results, &mut bytes, max_bytes);
     }
     bytes
 }

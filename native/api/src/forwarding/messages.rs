@@ -59,7 +59,7 @@ pub enum ForwardedOperation {
     Backup(u64, BackupStep),
     /// Finds the key in the middle of these, by size.
     #[serde(rename = "Middle")]
-    Middle(raftwerk_kv::Keys),
+    Midpoint(raftwerk_kv::Keys),
     /// Measures these intervals and the whole store.
     Usage(Vec<raftwerk_kv::Keys>),
     /// Divides a compaction up to this revision, or the current one, into steps.
@@ -99,7 +99,7 @@ impl ForwardedOperation {
             | Browse(_)
             | Versions(_)
             | Backup(..)
-            | Middle(_)
+            | Midpoint(_)
             | Usage(_)
             | Digest(_)
             | CompactionSteps(_) => TrafficClass::LargeReads,

@@ -72,10 +72,10 @@ pub async fn txn(
         Stored::Transaction {
             succeeded,
             revision,
-            answers,
+            results,
         } => {
-            let mut left = page_bytes(results_json_bound(&answers).min(LIST_BYTES)).await;
-            let results = results(&answers, &mut left);
+            let mut left = page_bytes(results_json_bound(&results).min(LIST_BYTES)).await;
+            let results = step_results(&results, &mut left);
             let result = TxnResult {
                 succeeded,
                 revision,
@@ -290,17 +290,17 @@ fn operation(step: Step) -> Result<Operation, ApiError> {
 }
 
 /// An upper bound for the keys and values in JSON.
-fn results_json_bound(answers: &[OperationResult]) -> usize {
+fn results_json_bound(results: &[OperationResult]) -> usize {
     let bound = |operation_result: &OperationResult| match operation_result {
         OperationResult::Range { found, .. } => json_bound(&found.items),
-        OperationResult::Transaction { answers, .. } => results_json_bound(answers),
+        OperationResult::Transaction { results, .. } => results_json_bound(results),
         OperationResult::Put { .. } | OperationResult::Deleted { .. } => 0,
     };
-    answers.iter().map(bound).sum()
+    results.iter().map(bound).sum()
 }
 
 /// The JSON results. `left` is the remaining response size for keys and values.
-fn results(answers: &[OperationResult], left: &mut usize) -> Vec<StepResult> {
+fn step_results(results: &[OperationResult], left: &mut usize) -> Vec<StepResult> {
     let result = |operation_result: &OperationResult| match operation_result {
         OperationResult::Put { .. } => StepResult::Put,
         OperationResult::Deleted { count, .. } => StepResult::Delete { deleted: *count },
@@ -311,10 +311,10 @@ fn results(answers: &[OperationResult], left: &mut usize) -> Vec<StepResult> {
                 items,
             }
         }
-        OperationResult::Transaction { succeeded, answers } => StepResult::Txn {
+        OperationResult::Transaction { succeeded, results } => StepResult::Txn {
             succeeded: *succeeded,
-            results: results(answers, left),
+            results: step_results(results, left),
         },
     };
-    answers.iter().map(result).collect()
+    results.iter().map(result).collect()
 }

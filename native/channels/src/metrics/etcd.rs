@@ -92,18 +92,18 @@ impl Metrics {
                 current: Some(_), ..
             } => &self.puts,
             CommandResult::Deleted { .. } | CommandResult::Compared { .. } => &self.deletes,
-            CommandResult::Transaction { answers, .. } => return self.count_operations(answers),
+            CommandResult::Transaction { results, .. } => return self.count_operations(results),
             _ => return,
         };
         counter.inc();
     }
 
-    fn count_operations(&self, answers: &[OperationResult]) {
-        for result in answers {
+    fn count_operations(&self, results: &[OperationResult]) {
+        for result in results {
             match result {
                 OperationResult::Put { .. } => _ = self.puts.inc(),
                 OperationResult::Deleted { count: 1.., .. } => _ = self.deletes.inc(),
-                OperationResult::Transaction { answers, .. } => self.count_operations(answers),
+                OperationResult::Transaction { results, .. } => self.count_operations(results),
                 OperationResult::Deleted { .. } | OperationResult::Range { .. } => {}
             }
         }

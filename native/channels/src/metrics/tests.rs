@@ -90,7 +90,7 @@ fn etcd_metrics_have_no_node_label() {
         revision,
         previous: None,
     };
-    let answers = vec![
+    let results = vec![
         put.clone(),
         OperationResult::Deleted {
             revision,
@@ -98,11 +98,11 @@ fn etcd_metrics_have_no_node_label() {
             previous: Vec::new(),
         },
     ];
-    let answers = vec![put, OperationResult::Transaction { succeeded, answers }];
+    let results = vec![put, OperationResult::Transaction { succeeded, results }];
     metrics.count_changes(&CommandResult::Transaction {
         succeeded,
         revision,
-        answers,
+        results,
     });
     let text = render(&metrics);
     for line in [

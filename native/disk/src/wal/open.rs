@@ -121,7 +121,7 @@ impl<F: Files> Wal<F> {
 /// records that are not known to be synced are rewritten before the fsync.
 fn sync_tail<F: LogFile>(last: &mut Segment<F>, end: &LogEnd) -> Result<u64, WalError> {
     let mut length = last.bytes.len();
-    if end.dirty {
+    if end.has_trailing_bytes {
         let what = format!("truncating the torn tail of {}", last.name);
         last.file
             .set_len(end.offset as u64)

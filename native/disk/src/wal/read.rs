@@ -112,7 +112,7 @@ impl<F> RecoveredWal<F> {
     pub fn torn_tail(&self) -> Option<TornTail> {
         let end = self.end.as_ref().ok()?.as_ref()?;
         // The torn bytes follow the last record, or else are in a segment that was being created.
-        let (segment, offset) = if end.dirty {
+        let (segment, offset) = if end.has_trailing_bytes {
             (&self.segments[end.segment], end.offset)
         } else {
             (self.segments.get(end.segment + 1)?, 0)

@@ -53,7 +53,7 @@ pub(super) struct LogEnd {
     /// The offset after that record. The file may be shorter, if only padding is missing.
     pub offset: usize,
     /// Whether any non-zero bytes follow.
-    pub dirty: bool,
+    pub has_trailing_bytes: bool,
     /// The offset of the segment's first record that is not known to be synced.
     pub unsynced: Option<usize>,
 }
@@ -102,7 +102,7 @@ impl Scan {
             let next_is_contiguous = segments
                 .get(index + 1)
                 .is_some_and(|next| next.first == self.next);
-            let complete = found.offset > 0 && (!found.dirty || next_is_contiguous);
+            let complete = found.offset > 0 && (!found.has_trailing_bytes || next_is_contiguous);
             if complete {
                 end = Some(found);
                 continue;
@@ -183,7 +183,7 @@ impl Scan {
         Ok(LogEnd {
             segment: index,
             offset,
-            dirty: rest.iter().any(|byte| *byte != 0),
+            has_trailing_bytes: rest.iter().any(|byte| *byte != 0),
             unsynced: unsynced.front().map(|(_, offset)| *offset),
         })
     }

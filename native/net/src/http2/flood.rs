@@ -5,15 +5,15 @@ use crate::limits::Rate;
 use tokio::time::Instant;
 
 /// A token bucket for one kind of frame.
-pub struct Allowance {
+pub struct TokenBucket {
     rate: Rate,
     tokens: u32,
     refilled_at: Instant,
 }
 
-impl Allowance {
-    pub fn new(rate: Rate) -> Allowance {
-        Allowance {
+impl TokenBucket {
+    pub fn new(rate: Rate) -> TokenBucket {
+        TokenBucket {
             rate,
             tokens: rate.burst,
             refilled_at: Instant::now(),

@@ -1,7 +1,7 @@
 //! The state that a connection shares with its requests: buffered input, queued output frames, and
 //! flow control windows.
 
-use super::flood::Allowance;
+use super::flood::TokenBucket;
 use super::frames::{
     CONTINUATION, DATA, END_HEADERS, FLOW_CONTROL_ERROR, FRAME_BYTES, HEADERS,
     MAX_CONCURRENT_STREAMS, MAX_HEADER_LIST_SIZE, RST_STREAM, SETTINGS, WINDOW_UPDATE,
@@ -36,9 +36,9 @@ pub struct Streams {
     /// The client's initial send window for each stream.
     pub stream_window: i64,
     /// The rate limit on PING and SETTINGS frames.
-    pub pings: Allowance,
+    pub pings: TokenBucket,
     /// The rate limit on streams that the client cancels or that the server refuses.
-    pub resets: Allowance,
+    pub resets: TokenBucket,
     /// The total size of all input buffers, which `share` accounts for.
     unread: usize,
     share: Share,
@@ -87,8 +87,8 @@ impl SharedStreams {
             output: BytesMut::new(),
             window: INITIAL_WINDOW as i64,
             stream_window: INITIAL_WINDOW as i64,
-            pings: Allowance::new(HTTP2_PINGS),
-            resets: Allowance::new(HTTP2_RESETS),
+            pings: TokenBucket::new(HTTP2_PINGS),
+            resets: TokenBucket::new(HTTP2_RESETS),
             unread: 0,
             share: Share::default(),
             received: 0,

@@ -322,7 +322,7 @@ impl Context {
         } else if self.probes_only && !PROBE_PATHS.contains(&request.uri().path()) {
             let message = format!("this port serves only {}", PROBE_PATHS.join(", "));
             ApiError::new(ErrorKind::NoSuchPath, message).into_response()
-        } else if !self.remote.node_routes && is_for_nodes(&request) {
+        } else if !self.remote.may_use_node_routes && is_for_nodes(&request) {
             let message = "only nodes may send this request, on the --listen port and with a peer \
                        certificate if TLS is enabled. Nothing was done";
             ApiError::new(ErrorKind::NodesOnly, message).into_response()

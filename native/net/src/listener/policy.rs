@@ -27,11 +27,11 @@ pub(super) type Stream = Either<Socket, Box<TlsStream<Socket>>>;
 #[derive(Clone)]
 pub struct ListenerPolicy {
     /// Whether other nodes connect to this socket.
-    pub nodes: bool,
+    pub accepts_nodes: bool,
     /// Whether it serves only probes and metrics.
     pub probes_only: bool,
     /// Whether it serves `http://`.
-    pub plain: bool,
+    pub accepts_plaintext: bool,
     /// The certificates, if it serves `https://`.
     pub tls: Option<Arc<Tls>>,
 }
@@ -39,9 +39,9 @@ pub struct ListenerPolicy {
 impl ListenerPolicy {
     /// Accepts clients and nodes, without TLS.
     pub const OPEN: ListenerPolicy = ListenerPolicy {
-        nodes: true,
+        accepts_nodes: true,
         probes_only: false,
-        plain: true,
+        accepts_plaintext: true,
         tls: None,
     };
 
@@ -63,7 +63,7 @@ impl ListenerPolicy {
             port: stream.local_addr().ok()?.port(),
             common_name: None,
             is_node: false,
-            node_routes: self.nodes && self.tls.is_none(),
+            may_use_node_routes: self.accepts_nodes && self.tls.is_none(),
         };
         let Some(tls) = &self.tls else {
             return Some((Either::Left(Socket::new(stream, permit)), Arc::new(remote)));
@@ -101,9 +101,9 @@ impl ListenerPolicy {
         stream.peek(&mut first).await.ok()?;
         let socket = Socket::new(stream, permit);
         if first != [HANDSHAKE_RECORD] {
-            if self.plain {
+            if self.accepts_plaintext {
                 // The peer port serves both protocols only with `--tls-migration`.
-                remote.node_routes = self.nodes;
+                remote.may_use_node_routes = self.accepts_nodes;
                 return Some(Either::Left(socket));
             }
             let reason = "this port requires TLS: use https:// in the URL";
@@ -130,7 +130,10 @@ impl ListenerPolicy {
             .alpn()
             .is_some_and(|names| names.eq([NODE_PROTOCOL]));
         let configs = tls.current();
-        let nodes = configs.nodes.as_ref().filter(|_| claims_node && self.nodes);
+        let nodes = configs
+            .nodes
+            .as_ref()
+            .filter(|_| claims_node && self.accepts_nodes);
         let config = nodes.map_or(&configs.clients, |nodes| &nodes.accept);
         let stream = match start.into_stream(Arc::clone(config)).into_fallible().await {
             Ok(stream) => stream,
@@ -158,11 +161,11 @@ impl ListenerPolicy {
                 .ok()?;
             if is_node {
                 remote.is_node = true;
-                remote.node_routes = true;
+                remote.may_use_node_routes = true;
             } else {
                 remote.common_name = common_name(certificate);
             }
-        } else if self.nodes && tls.requires_peer_cert() {
+        } else if self.accepts_nodes && tls.requires_peer_cert() {
             let reason = "it presented no certificate, but --require-peer-cert is set";
             tls.log_rejection(address, reason);
             return None;

@@ -53,7 +53,7 @@ pub fn harness() -> Harness {
         metrics,
     }));
     peers.tasks.start(async {});
-    peers.links.find(2).unwrap().begin();
+    peers.links.find(2).unwrap().mark_connected();
     Harness { peers, inbox, temp }
 }
 

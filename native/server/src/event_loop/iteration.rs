@@ -171,7 +171,7 @@ impl Iteration<'_> {
     }
 
     pub fn input(&mut self, now: Time, input: Input) {
-        self.driver.publisher.input();
+        self.driver.publisher.begin_input();
         self.node.handle(now, NodeInput::Replica(self.group, input));
         self.publish_events();
     }
@@ -202,7 +202,7 @@ impl Iteration<'_> {
                 }
                 // Raft has no more output, so apply committed entries, which may produce more.
                 ReplicaOutput::Drained => {
-                    self.driver.publisher.input();
+                    self.driver.publisher.begin_input();
                     if let Some(halt) = self.node[self.group].halted() {
                         self.on_halted(halt);
                     } else if self.apply(now)
@@ -260,7 +260,7 @@ impl Iteration<'_> {
     fn output(&mut self, output: Output) {
         match output {
             Output::Write(write) => {
-                self.driver.publisher.wrote(write.seq);
+                self.driver.publisher.on_write(write.seq);
                 self.driver.inbox.progress().set_written(write.seq);
                 self.driver.flusher.write(write);
             }
@@ -268,7 +268,7 @@ impl Iteration<'_> {
                 let serial = self.driver.publisher.sent(&message);
                 self.peers.links.send(self.group, serial, message);
             }
-            Output::Apply { to, .. } => self.driver.publisher.applying(to),
+            Output::Apply { to, .. } => self.driver.publisher.on_apply(to),
             Output::Leader { term, id } => self.on_leader_changed(term, id),
             Output::Members {
                 membership,

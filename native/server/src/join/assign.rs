@@ -40,7 +40,7 @@ pub async fn complete(options: &mut NodeOptions, socket: &TcpListener) -> Result
     let Assignment {
         id,
         cluster,
-        founders: initial_members,
+        initial_members,
         urls,
     } = assignment;
     if is_new {
@@ -93,10 +93,10 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
         systemd::notify_ready(&logging::node(0));
     }
     let search = Discovery {
-        record,
+        state: record,
         url: options.advertise.clone().unwrap_or_default(),
         expect: options.placement.expect,
-        cluster: (!options.names.any_cluster).then_some(options.cluster),
+        cluster: (!options.names.accepts_any_cluster).then_some(options.cluster),
     };
     let (published, state) = watch::channel(search.published_state());
     let driver = Driver {
@@ -146,8 +146,8 @@ impl Driver<'_> {
         loop {
             match self.round().await? {
                 Ok(assignment) => {
-                    self.search.record.assignment = Some(assignment.clone());
-                    record::write(&self.search.record, &self.options.data)?;
+                    self.search.state.assignment = Some(assignment.clone());
+                    record::write(&self.search.state, &self.options.data)?;
                     let span = logging::node(assignment.id);
                     info!(parent: &span, "assigned a node ID by cluster {}", assignment.cluster);
                     return Ok(assignment);
@@ -178,8 +178,8 @@ impl Driver<'_> {
             // The plan for bootstrapping a new cluster has changed. Persist it before others see
             // it.
             JoinDecision::Plan(plan, line) => {
-                self.search.record.plan = plan;
-                record::write(&self.search.record, &self.options.data)?;
+                self.search.state.plan = plan;
+                record::write(&self.search.state, &self.options.data)?;
                 self.published.send_replace(self.search.published_state());
                 Err(Waiting(line.to_string()))
             }

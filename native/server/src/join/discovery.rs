@@ -58,7 +58,7 @@ pub async fn serve<T>(
         .route("/livez", alive)
         .fallback(respond);
     let policy = ListenerPolicy {
-        plain: tls.is_none(),
+        accepts_plaintext: tls.is_none(),
         tls,
         ..ListenerPolicy::OPEN
     };

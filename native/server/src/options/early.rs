@@ -8,7 +8,7 @@ impl NodeOptions {
     /// Reports invalid flags before the node starts waiting for its ID or address.
     pub(crate) fn check_early(&self) -> Result<(), NodeError> {
         let mut complete = self.clone();
-        if self.names.assigned_id {
+        if self.names.cluster_assigns_id {
             complete.id = self.id.max(1);
         }
         if !self.join.is_empty() {

@@ -67,7 +67,7 @@ impl NodeOptions {
         let urls = initial.map(|(_, url)| url).chain(&self.etcd_advertise);
         // Nodes started with identical flags share the `--join` names.
         let shared = self.seeds();
-        let urls = urls.chain(shared.iter().filter(|_| self.names.assigned_id));
+        let urls = urls.chain(shared.iter().filter(|_| self.names.cluster_assigns_id));
         let urls = urls.filter_map(|url| PeerUrl::parse(url).ok());
         let urls = urls.chain(checked.urls.get(&self.id).cloned());
         let hosts = urls.map(|url| url.host().to_string());

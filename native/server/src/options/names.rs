@@ -7,9 +7,9 @@ use std::net::SocketAddr;
 pub struct NameOptions {
     /// `--join` without `--id`: the cluster assigns the id, and a new one after a removal. Until then,
     /// the id in the options is 0.
-    pub assigned_id: bool,
+    pub cluster_assigns_id: bool,
     /// Neither `--cluster` nor the data directory names the cluster.
-    pub any_cluster: bool,
+    pub accepts_any_cluster: bool,
     /// The `--join` addresses of a node that became an initial member. It does not ask them to add
     /// it.
     pub bootstrap_seeds: Vec<String>,

@@ -38,7 +38,7 @@ impl Sampler {
             }
     }
 
-    pub fn note_election(&mut self) {
+    pub fn on_election(&mut self) {
         self.election_items = ELECTION_ITEMS;
     }
 
@@ -75,7 +75,7 @@ mod tests {
                 |sampler: &mut Sampler| (0..9_000).filter(|_| sampler.take(is_observed)).count();
             taken(&mut sampler);
             assert_eq!(taken(&mut sampler), 0);
-            sampler.note_election();
+            sampler.on_election();
             assert_eq!(taken(&mut sampler), ELECTION_ITEMS);
         }
     }

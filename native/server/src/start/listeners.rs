@@ -27,7 +27,7 @@ pub fn open(
     let (socket, address) = adopt(primary)?;
     options.listen = address;
     let primary_policy = ListenerPolicy {
-        plain: !options.listen_tls,
+        accepts_plaintext: !options.listen_tls,
         tls: tls.filter(|_| options.accepts_peer_tls()).cloned(),
         ..ListenerPolicy::OPEN
     };
@@ -66,8 +66,8 @@ fn open_extra(
         let same = listed.iter_mut().filter(|url| url.address == requested);
         same.for_each(|url| url.address = address);
         let policy = ListenerPolicy {
-            nodes: false,
-            plain: urls.iter().any(|url| !url.tls),
+            accepts_nodes: false,
+            accepts_plaintext: urls.iter().any(|url| !url.tls),
             tls: tls.filter(|_| urls.iter().any(|url| url.tls)).cloned(),
             ..ListenerPolicy::OPEN
         };

@@ -24,9 +24,9 @@ impl MigrationAttempt {
             (_, CommandResult::Rejected(StoreError::NotEmpty)) => {
                 self.find_key(map, self.state.target, &self.state.intervals())
             }
-            (MigrationStage::FindingKey(group), CommandResult::Transaction { answers, .. }) => {
+            (MigrationStage::FindingKey(group), CommandResult::Transaction { results, .. }) => {
                 let name = map.name_of(group);
-                let example = answers.iter().find_map(first_key);
+                let example = results.iter().find_map(first_key);
                 let example = example.map(|key| format!(", such as {key:?}"));
                 abort(format!(
                     "{name} has keys outside its bounds{}, which would be lost; back them up, then \

@@ -79,7 +79,7 @@ fn detects_membership_differing_from_log() {
     let entry = raft.entries(Index(2), Index(2)).next();
     let id = entry.expect("the log has index 2").id;
     let body = EntryBody::Membership(Members::of_voters([NodeId(leader)]).into());
-    world.checks.ledger.record_members(&Entry { id, body });
+    world.checks.global_log.record_members(&Entry { id, body });
     world.act(&Action::Crash(leader)).unwrap();
     let found = failing_checks(&mut world, 2_000_000);
     assert!(found.contains(check_name(Check::Members)), "{found:?}");

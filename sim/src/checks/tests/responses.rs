@@ -1,6 +1,6 @@
 //! Tests that responses which contradict the log are detected.
 
-use super::super::{Check, Checks, ReadResponse, WriteResponse, ledger};
+use super::super::{Check, Checks, ReadResponse, WriteResponse, global_log};
 use super::{check_name, followers, run, send_request, stable_cluster};
 use crate::action::{Action, Op};
 use crate::network::{Content, Endpoint, Reply, ReplyBody};
@@ -22,7 +22,7 @@ fn checks_after_two_writes() -> Checks {
         let hash = 0;
         let leader_term = 1;
         let index = position as u64 + 1;
-        checks.ledger.commit(ledger::CommitRecord {
+        checks.global_log.commit(global_log::CommitRecord {
             term,
             hash,
             leader_term,

@@ -29,12 +29,14 @@ fn failure(kind: TicketKind, outputs: &[Output]) -> Option<&'static str> {
         let hash = 0;
         let leader_term = 1;
         let quorum = Default::default();
-        checks.ledger.commit(super::super::ledger::CommitRecord {
-            term,
-            hash,
-            leader_term,
-            quorum,
-        });
+        checks
+            .global_log
+            .commit(super::super::global_log::CommitRecord {
+                term,
+                hash,
+                leader_term,
+                quorum,
+            });
     }
     checks.on_ticket_opened(1, Ticket(7), kind);
     for output in outputs {

@@ -31,7 +31,7 @@ pub(super) struct Outgoing {
 }
 
 /// What the sender does next.
-pub(crate) enum Sending {
+pub(crate) enum StreamStep {
     /// Send the next chunk, or the last one again.
     Send(Chunk),
     /// The transfer in this replication session has ended, with this outcome.
@@ -106,15 +106,15 @@ impl NodeMut<'_> {
 
     /// The next chunk of a stream, if its snapshot is intact; otherwise the stream ends, and
     /// another snapshot is taken.
-    fn next_chunk(&mut self, index: usize, now: u64, model: &SnapshotModel) -> Sending {
+    fn next_chunk(&mut self, index: usize, now: u64, model: &SnapshotModel) -> StreamStep {
         let outgoing = &mut self.snapshots.outgoing;
         if outgoing[index].may_send() {
-            return Sending::Send(outgoing[index].chunk(now, model));
+            return StreamStep::Send(outgoing[index].chunk(now, model));
         }
         let lane = outgoing.swap_remove(index).lane;
         self.injected.count(Class::CorruptSnapshotDetected);
         self.input(now, Input::SnapshotCorrupt);
-        Sending::End(lane, Streamed::Failed)
+        StreamStep::End(lane, Streamed::Failed)
     }
 
     /// Handles a chunk acknowledgement. It must match a transfer's peer, replication session
@@ -125,7 +125,7 @@ impl NodeMut<'_> {
         from: u64,
         ack: &ChunkAck,
         model: &SnapshotModel,
-    ) -> Option<Sending> {
+    ) -> Option<StreamStep> {
         let outgoing = &mut self.snapshots.outgoing;
         let index = outgoing.iter().position(|stream| {
             stream.to == from && stream.lane == ack.lane && stream.snapshot.meta.last == ack.last
@@ -133,7 +133,7 @@ impl NodeMut<'_> {
         // The peer has the whole snapshot on disk.
         if ack.staged {
             let lane = outgoing.swap_remove(index).lane;
-            return Some(Sending::End(lane, Streamed::Delivered));
+            return Some(StreamStep::End(lane, Streamed::Delivered));
         }
         let stream = &mut outgoing[index];
         // A duplicate acknowledgement.
@@ -146,13 +146,13 @@ impl NodeMut<'_> {
     }
 
     /// Resends an unacknowledged chunk, or abandons the stream. Also returns the peer.
-    pub fn resend(&mut self, now: u64, model: &SnapshotModel) -> Option<(u64, Sending)> {
+    pub fn resend(&mut self, now: u64, model: &SnapshotModel) -> Option<(u64, StreamStep)> {
         let outgoing = &mut self.snapshots.outgoing;
         let index = outgoing.iter().position(|stream| stream.resend_at <= now)?;
         let to = outgoing[index].to;
         if outgoing[index].tries > model.tries {
             let lane = outgoing.swap_remove(index).lane;
-            return Some((to, Sending::End(lane, Streamed::Failed)));
+            return Some((to, StreamStep::End(lane, Streamed::Failed)));
         }
         Some((to, self.next_chunk(index, now, model)))
     }
@@ -162,7 +162,7 @@ impl NodeMut<'_> {
         if self.snapshots.outgoing.is_empty() {
             return;
         }
-        let view = self.view().raft().map(|raft| raft.view());
+        let view = self.reborrow().raft().map(|raft| raft.view());
         let leader_view = view.filter(|view| view.role() == Role::Leader);
         let term = leader_view.map(|view| view.term());
         let outgoing = &mut self.snapshots.outgoing;

@@ -6,7 +6,7 @@ use crate::live::{Live, SeekOutcome, is_routine};
 use crate::panels::narration::is_narrated;
 use crate::playground::driver::Undo;
 use raftwerk_core::trace::{Kind, Role};
-use raftwerk_sim::{Action as SimAction, Landmark};
+use raftwerk_sim::{Action as SimAction, TimelineMarker};
 use raftwerk_wire::recording::is_election;
 use raftwerk_wire::view::{ClusterView, EventView};
 use std::rc::Rc;
@@ -69,7 +69,7 @@ impl Cluster for Live {
         self.last_events(limit)
     }
 
-    fn recent_faults(&self, limit: usize) -> Vec<Landmark> {
+    fn recent_faults(&self, limit: usize) -> Vec<TimelineMarker> {
         self.faults(limit)
     }
 

@@ -6,7 +6,7 @@ use crate::live::SeekOutcome;
 use crate::playground::driver::{Driver, Model, Undo};
 use crate::ranges::replicas::{self, Replicas};
 use crate::text::t;
-use raftwerk_sim::{Action as SimAction, BranchInfo, Landmark, Timeline};
+use raftwerk_sim::{Action as SimAction, BranchInfo, Timeline, TimelineMarker};
 use raftwerk_wire::view::{ClusterView, EntryView, EventView};
 use std::rc::Rc;
 
@@ -26,7 +26,7 @@ pub trait Playback: Cluster {
     /// Maps replica IDs to nodes if this is the run of one range.
     fn replicas(&self) -> Replicas;
     /// The last `limit` client requests up to a position, oldest first.
-    fn requests(&self, until: u64, limit: usize) -> Vec<Landmark>;
+    fn requests(&self, until: u64, limit: usize) -> Vec<TimelineMarker>;
     /// The last writes, including those that were overwritten.
     fn recent_writes(&self) -> Vec<EntryView>;
 }
@@ -78,7 +78,7 @@ impl<M: Model> Playback for Driver<M> {
         self.replicas.clone()
     }
 
-    fn requests(&self, until: u64, limit: usize) -> Vec<Landmark> {
+    fn requests(&self, until: u64, limit: usize) -> Vec<TimelineMarker> {
         M::requests(self, until, limit)
     }
 
@@ -136,7 +136,7 @@ impl<M: Model> Cluster for Driver<M> {
         self.history().recent_events(limit)
     }
 
-    fn recent_faults(&self, limit: usize) -> Vec<Landmark> {
+    fn recent_faults(&self, limit: usize) -> Vec<TimelineMarker> {
         self.history().recent_faults(limit)
     }
 
@@ -161,20 +161,20 @@ impl<M: Model> Cluster for Driver<M> {
     }
 
     fn navigate(&mut self, action: &Action) -> SeekOutcome {
-        use Action::{Back, Forward, NextLandmark, PreviousLandmark, Seek, Start};
+        use Action::{Back, Forward, NextNotableEvent, PreviousNotableEvent, Seek, Start};
         // Stepping and seeking to an event pause playback.
         if matches!(
             action,
-            Back | Forward | PreviousLandmark | NextLandmark | Seek(_) | Start
+            Back | Forward | PreviousNotableEvent | NextNotableEvent | Seek(_) | Start
         ) {
             self.play(false);
         }
         match *action {
             Back => _ = self.back(),
             Forward => _ = self.forward(),
-            PreviousLandmark => _ = self.previous_notable_event(),
-            NextLandmark if self.next_notable_event() => {}
-            NextLandmark => return SeekOutcome::Failed(t!("app.no-landmark")),
+            PreviousNotableEvent => _ = self.previous_notable_event(),
+            NextNotableEvent if self.next_notable_event() => {}
+            NextNotableEvent => return SeekOutcome::Failed(t!("app.no-landmark")),
             Seek(position) => self.seek(position),
             Start => self.seek(0),
             Action::End => self.seek_end(),

@@ -140,8 +140,8 @@ impl App {
             return true;
         }
         let step = match name {
-            "PageDown" => Action::NextLandmark,
-            "PageUp" => Action::PreviousLandmark,
+            "PageDown" => Action::NextNotableEvent,
+            "PageUp" => Action::PreviousNotableEvent,
             _ => return false,
         };
         self.overlays.blank = false;

@@ -212,7 +212,7 @@ fn cursor_seeks_by_event_and_time() {
     );
     assert_eq!(navigate(Action::Back).1, Some(5 * SECOND));
     assert_eq!(navigate(Action::Back).1, Some(4 * SECOND));
-    assert_eq!(navigate(Action::PreviousLandmark).1, Some(3 * SECOND));
+    assert_eq!(navigate(Action::PreviousNotableEvent).1, Some(3 * SECOND));
     assert_eq!(navigate(Action::Forward).1, Some(4 * SECOND));
     assert_eq!(navigate(Action::BackTime).1, Some(3 * SECOND));
     assert_eq!(

@@ -70,8 +70,10 @@ impl Recorded {
         let current = position(captions, now);
         let target = match action {
             Action::Start => 0,
-            Action::Back | Action::BackTime | Action::PreviousLandmark => current.saturating_sub(1),
-            Action::Forward | Action::ForwardTime | Action::NextLandmark => current + 1,
+            Action::Back | Action::BackTime | Action::PreviousNotableEvent => {
+                current.saturating_sub(1)
+            }
+            Action::Forward | Action::ForwardTime | Action::NextNotableEvent => current + 1,
             _ => return None,
         };
         let until = captions.get(target).map_or(END, caption_time);

@@ -100,7 +100,7 @@ fn stepping_shows_the_vote_requests_in_flight() {
     let mut player = Player::new(Rc::clone(&replay), AtEnd::Pause, Vec::new());
     let mut kinds = Vec::new();
     while player.time() < replay.length() as f64 {
-        player.navigate(&Action::NextLandmark);
+        player.navigate(&Action::NextNotableEvent);
         let flights = player.full_view().flights.into_iter();
         let departing = flights.filter(|flight| flight.sent == player.time() as u64);
         kinds.extend(departing.map(|flight| flight.content.kind));

@@ -6,7 +6,7 @@ use crate::stage::display::truncate;
 use crate::text::t;
 use raftwerk_core::LogId;
 use raftwerk_core::trace::{CommitReason, Event, Kind};
-use raftwerk_sim::{Action as SimAction, Landmark};
+use raftwerk_sim::{Action as SimAction, TimelineMarker};
 use raftwerk_wire::view::{CommandView, EntryView};
 use std::collections::BTreeSet;
 
@@ -157,7 +157,7 @@ impl Narrator<'_> {
         let Some(label) = self.labels.get(&key(id)) else {
             return false;
         };
-        let is_request = |action: &&Landmark| {
+        let is_request = |action: &&TimelineMarker| {
             action.position <= events[at].step
                 && matches!(&action.action, Some(SimAction::Request { op, .. }) if *label == Label::Text(&op.label()))
         };

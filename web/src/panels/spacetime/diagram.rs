@@ -310,7 +310,7 @@ impl DiagramState {
                 branch.timeline_updated_at = real_now();
                 self.stale = true;
             }
-            for (_, time) in history.landmarks(branch.axis_covers_until) {
+            for (_, time) in history.notable_events(branch.axis_covers_until) {
                 branch.axis.add(time);
             }
             branch.axis_covers_until = end;

@@ -12,7 +12,7 @@ use crate::panels::panel::format_duration;
 use crate::stage::message::Message;
 use crate::text::t;
 use raftwerk_core::trace::{Kind, Role};
-use raftwerk_sim::{LandmarkKind, Span};
+use raftwerk_sim::{Span, TimelineMarkerKind};
 use raftwerk_wire::view::NodeCondition;
 use std::f64::consts::TAU;
 use wasm_bindgen::{JsCast, JsValue};
@@ -484,25 +484,25 @@ impl Painter {
             // A ring for an election, a diamond for a commit, a triangle for a fault and a square
             // for a violation.
             match mark.kind {
-                LandmarkKind::Leader => {
+                TimelineMarkerKind::Leader => {
                     let _ = context.arc(x, y, 3.5, 0.0, TAU);
                     context.stroke();
                     continue;
                 }
-                LandmarkKind::Request => continue,
-                LandmarkKind::Commit => {
+                TimelineMarkerKind::Request => continue,
+                TimelineMarkerKind::Commit => {
                     self.line((x, y - 4.0), (x + 4.0, y));
                     context.line_to(x, y + 4.0);
                     context.line_to(x - 4.0, y);
                     context.close_path();
                     context.set_fill_style_str(&self.colors.soft);
                 }
-                LandmarkKind::Fault => {
+                TimelineMarkerKind::Fault => {
                     self.line((x - 3.0, y - 4.5), (x + 5.0, y));
                     context.line_to(x - 3.0, y + 4.5);
                     context.close_path();
                 }
-                LandmarkKind::Violation => {
+                TimelineMarkerKind::Violation => {
                     context.rect(x - 4.0, y - 4.0, 8.0, 8.0);
                     context.set_fill_style_str(&self.danger);
                 }
@@ -511,7 +511,10 @@ impl Painter {
             if is_highlighted {
                 context.stroke();
             }
-            if matches!(mark.kind, LandmarkKind::Fault | LandmarkKind::Violation) {
+            if matches!(
+                mark.kind,
+                TimelineMarkerKind::Fault | TimelineMarkerKind::Violation
+            ) {
                 self.begin_stroke(ink, 1.0, 0.6);
                 let _ = context.set_line_dash(&self.dashes);
                 self.line((MARGIN, y), (scene.size.0, y));

@@ -11,7 +11,8 @@ use crate::stage::message::Message;
 use crate::text::t;
 use raftwerk_core::trace::{Event, Kind};
 use raftwerk_sim::{
-    History, Landmark, LandmarkKind, MessageCache, MessageInFlight, Timeline, TracedMessage,
+    History, MessageCache, MessageInFlight, Timeline, TimelineMarker, TimelineMarkerKind,
+    TracedMessage,
 };
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::view::EventView;
@@ -193,7 +194,7 @@ impl Scene<'_> {
 
     /// The position of a marker, if it is visible.
     #[must_use]
-    pub fn mark(&self, mark: &Landmark) -> Option<(f64, f64)> {
+    pub fn mark(&self, mark: &TimelineMarker) -> Option<(f64, f64)> {
         self.is_visible(mark.time)
             .then(|| (MARGIN - 7.0, self.y(mark.time)))
     }
@@ -323,8 +324,9 @@ impl Scene<'_> {
             },
             HitTarget::Event(step) => {
                 let marks = self.timeline.marks.iter();
-                let mark =
-                    marks.filter(|mark| mark.position == step && mark.kind != LandmarkKind::Commit);
+                let mark = marks.filter(|mark| {
+                    mark.position == step && mark.kind != TimelineMarkerKind::Commit
+                });
                 let mark = mark.map(|mark| {
                     let text = replicas.mark_text(mark, &self.timeline.lanes);
                     format!("{}: {text}.", format_time(mark.time))
@@ -347,7 +349,7 @@ impl Scene<'_> {
             .timeline
             .marks
             .iter()
-            .filter(|mark| mark.kind == LandmarkKind::Fault);
+            .filter(|mark| mark.kind == TimelineMarkerKind::Fault);
         let marks = marks.filter(|mark| self.mark(mark).is_some());
         let marks = marks.map(|mark| (mark.time, HitTarget::Event(mark.position)));
         let messages = self.messages.all().filter(|traced| !traced.is_heartbeat);

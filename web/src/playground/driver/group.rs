@@ -5,7 +5,9 @@ use crate::app::settings::preset;
 use crate::text::{UserError, t};
 use raftwerk_core::Switches;
 use raftwerk_sim::scenario::{Advance, Lesson};
-use raftwerk_sim::{Action as SimAction, Claim, History, Landmark, MAX_POSITION, Setup, World};
+use raftwerk_sim::{
+    Action as SimAction, Claim, History, MAX_POSITION, Setup, TimelineMarker, World,
+};
 use raftwerk_wire::view::{ClusterView, StoreView, ViolationView};
 
 /// Bounds the search for a first leader.
@@ -47,7 +49,7 @@ impl Model for Group {
         driver.step_back()
     }
 
-    fn requests(driver: &Driver, until: u64, limit: usize) -> Vec<Landmark> {
+    fn requests(driver: &Driver, until: u64, limit: usize) -> Vec<TimelineMarker> {
         driver.history.requests(until, limit)
     }
 

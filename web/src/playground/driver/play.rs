@@ -79,7 +79,7 @@ impl<M: Model> Driver<M> {
 
     /// Pauses at the first user annotation that playback has passed since `start_position`.
     pub(super) fn stop_at_annotation(&mut self, start_position: u64) {
-        let next = self.history.remark_after(start_position);
+        let next = self.history.annotation_after(start_position);
         if let Some(at) = next.filter(|at| *at <= self.history.position()) {
             self.playing = false;
             self.skipping = false;

@@ -23,7 +23,7 @@ impl Driver {
     /// # Errors
     /// Fails if the note is too long or the run has too many.
     pub fn annotate(&mut self, text: &str) -> Result<(), UserError> {
-        self.history.remark(text).map_err(UserError::new)
+        self.history.annotate(text).map_err(UserError::new)
     }
 
     /// Opens a recording, paused at its saved position. Returns a notice for the user, if any.

@@ -1,7 +1,7 @@
 //! What the cluster has just done to recover from having two leaders.
 
 use raftwerk_core::trace::{Kind, Role};
-use raftwerk_sim::Landmark;
+use raftwerk_sim::TimelineMarker;
 use raftwerk_wire::view::EventView;
 
 /// The logs alone do not show which node stepped down or lost entries.
@@ -16,7 +16,7 @@ pub struct Repair {
 impl Repair {
     /// Reads the events since the last fault, request or election. Both lists are ordered oldest first.
     #[must_use]
-    pub fn of(events: &[EventView], faults: &[Landmark]) -> Repair {
+    pub fn of(events: &[EventView], faults: &[TimelineMarker]) -> Repair {
         let since = faults.last().map_or(0, |fault| fault.time);
         let mut repair = Repair::default();
         let events = events.iter().rev().map(|view| &view.event);

@@ -4,7 +4,7 @@ use super::horizon;
 use crate::app::action::Action;
 use crate::widgets::lanes::{self, LaneSegment, use_scrub};
 use raftwerk_core::trace::Role;
-use raftwerk_sim::{LandmarkKind, Span, Timeline};
+use raftwerk_sim::{Span, Timeline, TimelineMarkerKind};
 use raftwerk_wire::view::NodeCondition;
 use std::rc::Rc;
 use yew::prelude::*;
@@ -41,15 +41,15 @@ pub fn NodeLanes(props: &NodeLanesProps) -> Html {
         let fraction = mark.time as f64 / horizon;
         let position = mark.position;
         let kind = match mark.kind {
-            LandmarkKind::Commit => "commit",
-            LandmarkKind::Fault => "fault",
-            LandmarkKind::Violation => "violation",
-            LandmarkKind::Leader => "leads",
-            LandmarkKind::Request => return None,
+            TimelineMarkerKind::Commit => "commit",
+            TimelineMarkerKind::Fault => "fault",
+            TimelineMarkerKind::Violation => "violation",
+            TimelineMarkerKind::Leader => "leads",
+            TimelineMarkerKind::Request => return None,
         };
         let title = format!("{:.3} s: {}", mark.time as f64 / 1e6, mark.text);
         let seek = props.dispatch.reform(move |_| Action::Seek(position));
-        row.try_place(mark.kind, fraction, mark.kind == LandmarkKind::Commit)
+        row.try_place(mark.kind, fraction, mark.kind == TimelineMarkerKind::Commit)
             .then(|| lanes::mark(position, kind, fraction, title, seek))
     });
     html! {

@@ -184,7 +184,7 @@ fn add_watched(group: &GroupHandle, stats: &mut NodeStats) {
 
 /// Adds the leases of this store.
 pub async fn add_leases(group: &GroupHandle, stats: &mut NodeStats) {
-    group.local().metrics.console_reads.inc();
+    group.local().metrics.internal_reads.inc();
     if let Ok(Ok(store)) = timeout(STATS_TIMEOUT / 2, group.store(false)).await {
         stats.add_leases(
             &store,

@@ -113,7 +113,7 @@ impl Sampler {
             let reads = metrics
                 .reads
                 .get()
-                .saturating_sub(metrics.console_reads.get());
+                .saturating_sub(metrics.internal_reads.get());
             let [old_revision, old_applied, old_reads] = before
                 .get(&group)
                 .map_or([revision, applied, reads], |old| *old);

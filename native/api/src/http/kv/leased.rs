@@ -39,10 +39,10 @@ pub fn command(put: Put, expect: Option<Expect>) -> Command {
 
 /// Converts such a transaction's result to a plain put result. Other results are unchanged.
 pub fn to_put_result(result: CommandResult) -> CommandResult {
-    let CommandResult::Transaction { answers, .. } = &result else {
+    let CommandResult::Transaction { results, .. } = &result else {
         return result;
     };
-    match &answers[..] {
+    match &results[..] {
         [OperationResult::Put { revision, previous }] => CommandResult::Put {
             revision: *revision,
             previous: previous.clone(),

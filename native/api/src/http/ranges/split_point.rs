@@ -43,7 +43,7 @@ pub async fn midpoint(
     origin: RequestContext<'_>,
     keys: Keys,
 ) -> Result<Served<Option<String>>, ApiError> {
-    let operation = ForwardedOperation::Middle(keys.clone());
+    let operation = ForwardedOperation::Midpoint(keys.clone());
     group
         .compute(origin, &operation, |store| middle_of(store, keys))
         .await

@@ -138,7 +138,7 @@ fn lease_in(reply: &ForwardedResponse, id: i64) -> Result<Option<LeaseState>, Ap
 fn keys_in(reply: &ForwardedResponse) -> Result<Result<RangeResult, StoreError>, ApiError> {
     match CommandResult::decode(&reply.result).map_err(|_| RequestKind::Read.unreadable())? {
         CommandResult::Rejected(error) => Ok(Err(error)),
-        CommandResult::Transaction { mut answers, .. } => match answers.pop() {
+        CommandResult::Transaction { mut results, .. } => match results.pop() {
             Some(OperationResult::Range { found, .. }) => Ok(Ok(found)),
             _ => Err(RequestKind::Read.unreadable()),
         },

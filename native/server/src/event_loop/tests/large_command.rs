@@ -85,7 +85,7 @@ fn large_commands_execute_once_and_in_order() {
         previous: Vec::new(),
     };
     assert!(
-        matches!(&results[1], CommandResult::Transaction { answers, .. } if *answers == [deleted])
+        matches!(&results[1], CommandResult::Transaction { results, .. } if *results == [deleted])
     );
     assert_eq!(
         results[2],

@@ -46,7 +46,7 @@ struct IndexRecord {
 /// What all nodes together have done to the log during a run: every entry seen, the committed
 /// prefix, and the state machine's digest at each index.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Ledger {
+pub(super) struct GlobalLog {
     indexes: SharedList<IndexRecord>,
     committed: SharedList<CommitRecord>,
     /// The entries that did not fit inline, by (index, term).
@@ -62,13 +62,13 @@ pub(super) fn hash_of(entry: &Entry) -> u64 {
     hasher.finish()
 }
 
-impl Ledger {
+impl GlobalLog {
     /// An empty record. `initial` are the members before the first entry, if no entry names them.
-    pub fn new(initial: Option<Members>) -> Ledger {
+    pub fn new(initial: Option<Members>) -> GlobalLog {
         let members = initial.map(|members| ((0, 0), Arc::new(members)));
-        Ledger {
+        GlobalLog {
             members: members.into_iter().collect(),
-            ..Ledger::default()
+            ..GlobalLog::default()
         }
     }
 

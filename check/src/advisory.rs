@@ -4,11 +4,11 @@ use crate::Rule;
 use std::collections::BTreeMap;
 
 /// The advisories for a program, each with its first example.
-pub type Remarks = BTreeMap<Remark, String>;
+pub type Advisories = BTreeMap<Advisory, String>;
 
 /// A safe deviation from Figure 2, or a warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Remark {
+pub enum Advisory {
     /// Safe: no response to a leader from an earlier term.
     IgnoresOldLeader,
     /// Safe: a request that starts below the commit index is acknowledged without being processed.
@@ -21,16 +21,16 @@ pub enum Remark {
     SendsWholeLog,
 }
 
-impl Remark {
+impl Advisory {
     /// The name in `--json`.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
-            Remark::IgnoresOldLeader => "ignores-old-leader",
-            Remark::AcknowledgesCommitIndex => "acknowledges-commit-index",
-            Remark::CommitsEntryOnAllNodes => "commits-entry-on-all-nodes",
-            Remark::SendsBeforeSave => "sends-before-save",
-            Remark::SendsWholeLog => "sends-whole-log",
+            Advisory::IgnoresOldLeader => "ignores-old-leader",
+            Advisory::AcknowledgesCommitIndex => "acknowledges-commit-index",
+            Advisory::CommitsEntryOnAllNodes => "commits-entry-on-all-nodes",
+            Advisory::SendsBeforeSave => "sends-before-save",
+            Advisory::SendsWholeLog => "sends-whole-log",
         }
     }
 
@@ -38,35 +38,35 @@ impl Remark {
     #[must_use]
     pub fn rule(self) -> Rule {
         match self {
-            Remark::IgnoresOldLeader => Rule::AppendEntries1,
-            Remark::AcknowledgesCommitIndex => Rule::AppendEntries4,
-            Remark::CommitsEntryOnAllNodes => Rule::Leaders4,
-            Remark::SendsBeforeSave => Rule::PersistentState,
-            Remark::SendsWholeLog => Rule::Leaders3,
+            Advisory::IgnoresOldLeader => Rule::AppendEntries1,
+            Advisory::AcknowledgesCommitIndex => Rule::AppendEntries4,
+            Advisory::CommitsEntryOnAllNodes => Rule::Leaders4,
+            Advisory::SendsBeforeSave => Rule::PersistentState,
+            Advisory::SendsWholeLog => Rule::Leaders3,
         }
     }
 
     /// Whether the behavior would cause trouble in a real deployment.
     #[must_use]
     pub fn is_warning(self) -> bool {
-        matches!(self, Remark::SendsBeforeSave | Remark::SendsWholeLog)
+        matches!(self, Advisory::SendsBeforeSave | Advisory::SendsWholeLog)
     }
 
     pub(crate) fn explanation(self) -> &'static str {
         match self {
-            Remark::IgnoresOldLeader => {
+            Advisory::IgnoresOldLeader => {
                 "Figure 2 replies false, which tells the old leader about the new term sooner."
             }
-            Remark::AcknowledgesCommitIndex => {
+            Advisory::AcknowledgesCommitIndex => {
                 "Figure 2 processes such a request like any other, which saves a round trip."
             }
-            Remark::CommitsEntryOnAllNodes => {
+            Advisory::CommitsEntryOnAllNodes => {
                 "Section 5.4.2 permits this, but Figure 2 waits for an entry of the current term."
             }
-            Remark::SendsBeforeSave => {
+            Advisory::SendsBeforeSave => {
                 "A real node could crash in between and forget what it has promised. Save first."
             }
-            Remark::SendsWholeLog => {
+            Advisory::SendsWholeLog => {
                 "Requests grow without limit. Keep a nextIndex for each peer, and send from there."
             }
         }

@@ -1,30 +1,30 @@
 //! Annotations: notes that a user attaches to positions in a run.
 
 use super::{History, HistoryError, Simulation};
-use crate::recording::{MAX_REMARK, MAX_REMARKS};
+use crate::recording::{MAX_ANNOTATION_CHARS, MAX_ANNOTATIONS};
 
 impl<S: Simulation> History<S> {
     /// Attaches a user's note to the current position. An empty text removes it.
     ///
     /// # Errors
     /// The text is too long, or there are too many annotations. The history is unchanged.
-    pub fn remark(&mut self, text: &str) -> Result<(), HistoryError> {
+    pub fn annotate(&mut self, text: &str) -> Result<(), HistoryError> {
         let position = self.position();
         let count: usize = self
             .branches
             .iter()
-            .map(|branch| branch.remarks.len())
+            .map(|branch| branch.annotations.len())
             .sum();
         let existing = self
             .visible_annotations()
             .find(|(_, at, _)| *at == position);
         let existing = existing.map(|(branch, _, _)| branch);
         let text = text.trim();
-        if text.chars().count() > MAX_REMARK {
-            return Err(HistoryError::RemarkTooLong);
+        if text.chars().count() > MAX_ANNOTATION_CHARS {
+            return Err(HistoryError::AnnotationTooLong);
         }
-        if count >= MAX_REMARKS && existing.is_none() && !text.is_empty() {
-            return Err(HistoryError::TooManyRemarks);
+        if count >= MAX_ANNOTATIONS && existing.is_none() && !text.is_empty() {
+            return Err(HistoryError::TooManyAnnotations);
         }
         // Edit an existing annotation on its own branch. A new one goes to the branch that recorded
         // this position.
@@ -32,7 +32,7 @@ impl<S: Simulation> History<S> {
         let owner = self.branches.iter_mut().find(|branch| branch.id == owner);
         let annotations = &mut owner
             .expect("the owner is this branch or an ancestor")
-            .remarks;
+            .annotations;
         if text.is_empty() {
             annotations.remove(&position);
         } else {
@@ -43,7 +43,7 @@ impl<S: Simulation> History<S> {
 
     /// The annotation at this position.
     #[must_use]
-    pub fn remark_here(&self) -> Option<&str> {
+    pub fn annotation_here(&self) -> Option<&str> {
         let here = self.position();
         let found = self.visible_annotations().find(|(_, at, _)| *at == here);
         found.map(|(_, _, text)| text)
@@ -51,7 +51,7 @@ impl<S: Simulation> History<S> {
 
     /// The position of the first annotation after `position`.
     #[must_use]
-    pub fn remark_after(&self, position: u64) -> Option<u64> {
+    pub fn annotation_after(&self, position: u64) -> Option<u64> {
         let positions = self.visible_annotations().map(|(_, at, _)| at);
         positions.filter(|at| *at > position).min()
     }
@@ -61,7 +61,7 @@ impl<S: Simulation> History<S> {
         let mut last_visible = u64::MAX;
         self.ancestry().flat_map(move |(branch, last)| {
             last_visible = last_visible.min(last);
-            let visible = branch.remarks.range(..=last_visible);
+            let visible = branch.annotations.range(..=last_visible);
             visible.map(|(at, text)| (branch.id, *at, text.as_str()))
         })
     }
