@@ -2,21 +2,31 @@ name: checks
 
 on:
   push:
+    branches: ["**"]
   pull_request:
   schedule:
     - cron: "17 3 * * 1"
   # Starts the weekly checks manually.
   workflow_dispatch:
+  # release.yml tests each tag before it publishes anything.
+  workflow_call:
 
 permissions:
   contents: read
 
-env:
-  WEEKLY: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
-
 jobs:
   # Tests the minimum supported Rust version.
   linux:
+    strategy:
+      fail-fast: false
+      matrix:
+        # The weekly suites get their own job, because a job may run for at most six hours.
+        suite: >-
+          ${{ fromJSON(
+            (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '["all", "soak"]'
+            || (github.ref == 'refs/heads/main' || github.ref_type == 'tag') && '["all"]'
+            || '["default"]'
+          ) }}
     runs-on: ubuntu-latest
     timeout-minutes: 360
     container:
@@ -26,7 +36,7 @@ jobs:
       options: --privileged --init
     steps:
       - run: apt-get update && apt-get install --yes --no-install-recommends git curl ca-certificates bzip2 zstd
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           # The upgrade tests build released commits.
           fetch-depth: 0
@@ -38,37 +48,48 @@ jobs:
           toolchain: ${{ steps.minimum.outputs.version }}
       - uses: Swatinem/rust-cache@v2
         with:
+          key: ${{ matrix.suite }}
           cache-on-failure: true
-      - if: env.WEEKLY == 'false' && github.ref != 'refs/heads/main'
+      - if: matrix.suite == 'default'
         run: .ci/run
-      - if: env.WEEKLY == 'true' || github.ref == 'refs/heads/main'
+      - if: matrix.suite == 'all'
         run: .ci/run --all
-      - if: env.WEEKLY == 'true'
-        uses: mamba-org/setup-micromamba@v2
+      - if: matrix.suite == 'soak'
+        uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
-      - if: env.WEEKLY == 'true'
-        env:
-          # A daemon inside this container, so that the tests reach its ports on loopback.
-          DOCKER_HOST: unix:///run/docker-tests.sock
-        run: |
-          apt-get install --yes --no-install-recommends docker.io docker-compose iptables
-          dockerd --host "$DOCKER_HOST" --storage-driver vfs >target/checks/dockerd.log 2>&1 &
-          .ci/run --soak
+      - if: matrix.suite == 'soak'
+        run: .ci/run --soak --skip compose --skip compose-sequences
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
-          name: logs
+          name: logs-${{ matrix.suite }}
           path: |
             target/checks
             target/browser
+
+  # Runs directly on the runner, which has Docker with the Compose plugin. Debian 12 lacks that plugin.
+  compose:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag'
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v6
+      - uses: dtolnay/rust-toolchain@stable
+      - uses: Swatinem/rust-cache@v2
+      - run: cargo xtask test compose compose-sequences
+      - if: failure()
+        uses: actions/upload-artifact@v7
+        with:
+          name: logs-compose
+          path: target/checks
 
   # Tests the latest stable Rust.
   macos:
     runs-on: macos-latest
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - uses: dtolnay/rust-toolchain@stable
       - uses: Swatinem/rust-cache@v2
       - run: .ci/run --fast

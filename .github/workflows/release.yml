@@ -12,6 +12,9 @@ defaults:
     shell: bash
 
 jobs:
+  checks:
+    uses: ./.github/workflows/checks.yml
+
   binaries:
     strategy:
       matrix:
@@ -19,7 +22,7 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - uses: dtolnay/rust-toolchain@stable
       - name: Check that the tag matches the version
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
@@ -33,42 +36,91 @@ jobs:
           trap 'kill $!' EXIT
           curl -fsS --retry 30 --retry-delay 1 --retry-all-errors -X PUT -d Basel http://127.0.0.1:7878/v1/kv/city
           curl -fsS http://127.0.0.1:7878/ | grep -F .wasm
-      - uses: actions/upload-artifact@v4
+      - name: Build and install the Debian package
+        if: runner.os == 'Linux'
+        run: |
+          cargo xtask deb
+          sudo apt-get install --yes ./target/package/*.deb
+          /usr/bin/raftwerk --version | grep -F "${GITHUB_REF_NAME#v}+${GITHUB_SHA::8}"
+      - uses: actions/upload-artifact@v7
         with:
           name: release-${{ matrix.runner }}
-          path: target/package/*.tar.gz
+          path: |
+            target/package/*.tar.gz
+            target/package/*.deb
+          if-no-files-found: error
+      - name: Build and run the image
+        if: runner.os == 'Linux'
+        run: |
+          arch=$(dpkg --print-architecture)
+          cargo xtask image "raftwerk-$arch"
+          docker run --rm "raftwerk-$arch" --version | grep -F "${GITHUB_REF_NAME#v}+${GITHUB_SHA::8}"
+          docker save --output "target/image-$arch.tar" "raftwerk-$arch"
+      - if: runner.os == 'Linux'
+        uses: actions/upload-artifact@v7
+        with:
+          name: image-${{ matrix.runner }}
+          path: target/image-*.tar
           if-no-files-found: error
 
   playground:
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - uses: dtolnay/rust-toolchain@stable
       - run: |
           cargo xtask site "https://$GITHUB_REPOSITORY_OWNER.github.io/${GITHUB_REPOSITORY#*/}/"
           tar -czf "target/raftwerk-${GITHUB_REF_NAME#v}-playground.tar.gz" -C target site
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release-playground
           path: target/*-playground.tar.gz
           if-no-files-found: error
-      - uses: actions/upload-pages-artifact@v3
+      - uses: actions/upload-pages-artifact@v5
         with:
           path: target/site
 
+  # After the first release, make the package public in its settings on GitHub.
+  image:
+    needs: [checks, binaries, playground]
+    runs-on: ubuntu-latest
+    permissions:
+      packages: write
+    steps:
+      - uses: actions/download-artifact@v8
+        with:
+          pattern: image-*
+          merge-multiple: true
+      - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+        env:
+          TOKEN: ${{ github.token }}
+      - name: Push one image for both architectures
+        run: |
+          name="ghcr.io/${GITHUB_REPOSITORY,,}"
+          version="${GITHUB_REF_NAME#v}"
+          for arch in amd64 arm64; do
+            docker load --input "image-$arch.tar"
+            docker tag "raftwerk-$arch" "$name:$version-$arch"
+            docker push "$name:$version-$arch"
+          done
+          tags=(--tag "$name:$version")
+          # A pre-release, such as 0.6.0-rc.1, does not become `latest`.
+          if [[ "$version" != *-* ]]; then tags+=(--tag "$name:latest"); fi
+          docker buildx imagetools create "${tags[@]}" "$name:$version-amd64" "$name:$version-arm64"
+
   publish:
-    needs: [binaries, playground]
+    needs: [checks, binaries, playground, image]
     runs-on: ubuntu-latest
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           pattern: release-*
           merge-multiple: true
-      - run: sha256sum -- *.tar.gz >SHA256SUMS
-      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes ./*.tar.gz SHA256SUMS
+      - run: sha256sum -- *.tar.gz *.deb >SHA256SUMS
+      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes ./*.tar.gz ./*.deb SHA256SUMS
         env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
@@ -86,4 +138,4 @@ jobs:
       url: ${{ steps.deploy.outputs.page_url }}
     steps:
       - id: deploy
-        uses: actions/deploy-pages@v4
+        uses: actions/deploy-pages@v5
