@@ -12,10 +12,11 @@ use crate::workspace::{Workspace, run_checked};
 use crate::{bundle, image, server};
 
 /// The files and directories that are packaged with the binary.
-pub const CONTENT: [&str; 12] = [
+pub const CONTENT: [&str; 13] = [
     "README.md",
     "ARCHITECTURE.md",
     "CONTRIBUTING.md",
+    "SECURITY.md",
     "core/tests/paper/FIGURE-2.md",
     "core/tests/traps/TRAPS.md",
     "docs",
@@ -92,7 +93,9 @@ mod tests {
         for page in pages.filter(|page| page.extension().is_some_and(|extension| extension == "md"))
         {
             let text = fs::read_to_string(page).unwrap();
-            let targets = text.split("](").skip(1);
+            // Code blocks can contain `](` too.
+            let prose: String = text.split("```").step_by(2).collect();
+            let targets = prose.split("](").skip(1);
             let targets = targets.filter_map(|rest| rest.split([')', '#']).next());
             for target in targets.filter(|target| !target.is_empty() && !target.contains("://")) {
                 let found = page.with_file_name(target).canonicalize();

@@ -8,6 +8,7 @@ pub mod conformance;
 mod core_crate;
 mod cross_check;
 mod etcd;
+mod examples;
 mod mutants;
 mod proto;
 mod python;
@@ -210,6 +211,8 @@ pub const STEPS: &[Step] = &[
     step("cross-check", When::All, "the server compiles for macOS, and xtask for Windows", cross_check::run).needing(&[cross_check::NEEDS]),
     step("conformance", When::All, "part of etcd's end-to-end suite, and Patroni's etcd client",
         |workspace| conformance::step(workspace, &["--quick", "--only=raftwerk"])).needing(&[conformance::QUICK]).with_timers(),
+    step("examples", When::All, "the manual's Python, Go and Rust programs", examples::run)
+        .needing(&[examples::NEEDS]).building(build_server).with_timers(),
     step(
         "mutants",
         When::Soak,
