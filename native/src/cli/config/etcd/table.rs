@@ -74,7 +74,7 @@ const TABLE: &[(&str, Handling)] = &[
     ("compaction-batch-limit compaction-sleep-interval",
      Ignored(&[], "compaction is always incremental")),
     ("enable-lease-checkpoint enable-lease-checkpoint-persist",
-     Ignored(&["true"], "a new leader always continues the remaining TTL")),
+     Ignored(&["true"], "a new leader usually continues the remaining TTL")),
     ("max-snapshots max-wals backend-batch-interval backend-batch-limit \
       backend-bbolt-freelist-type bootstrap-defrag-threshold-megabytes stop-grpc-service-on-defrag \
       txn-mode-write-with-shared-buffer memory-mlock unsafe-no-fsync",
@@ -90,7 +90,7 @@ const TABLE: &[(&str, Handling)] = &[
       distributed-tracing-service-name distributed-tracing-instance-id \
       distributed-tracing-sampling-rate",
      Ignored(&["false"], "`/metrics` is always complete, and there is no profiling or tracing")),
-    ("cors", Ignored(&[], "cross-origin requests are always rejected")),
+    ("cors", Ignored(&[], "the etcd API rejects cross-origin requests")),
     ("proxy-failure-wait proxy-refresh-interval proxy-dial-timeout proxy-write-timeout \
       proxy-read-timeout discovery-fallback",
      Ignored(&[], "there is no proxy mode")),
