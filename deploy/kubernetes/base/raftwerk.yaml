@@ -1,8 +1,8 @@
 # Raftwerk on Kubernetes, without TLS or authentication: any pod that can reach it has full access.
-# Push the image built by `cargo xtask image` to your registry, and set its name below.
+# Push the image to your registry, and set its name below. See docs/operate/containers.md.
 #
-#     kubectl apply --filename deploy/
-#     kubectl scale statefulset raftwerk --replicas 5
+#     kubectl apply --kustomize deploy/kubernetes/base
+#     kubectl scale statefulset raftwerk --replicas 3
 #     kubectl port-forward service/raftwerk 7878
 
 # For peer discovery, which must work before any pod is ready.
@@ -12,6 +12,7 @@ metadata:
   name: raftwerk-nodes
 spec:
   clusterIP: None
+  # This Service has only the primary IP family, so that it lists each pod once.
   publishNotReadyAddresses: true
   selector: { app.kubernetes.io/name: raftwerk }
   ports:
@@ -23,6 +24,7 @@ kind: Service
 metadata:
   name: raftwerk
 spec:
+  ipFamilyPolicy: PreferDualStack
   selector: { app.kubernetes.io/name: raftwerk }
   ports:
     - { name: api, port: 7878 }
@@ -43,9 +45,7 @@ metadata:
   name: raftwerk
 spec:
   serviceName: raftwerk-nodes
-  # Every `kubectl apply` scales to this number. When all pods stop at once, any three stay members,
-  # so start as many pods as there were. With one pod, the cluster has no majority.
-  replicas: 3
+  # `replicas` is omitted, because `kubectl apply` would reset it. Set it with `kubectl scale`.
   # The first pod is not ready until the others run.
   podManagementPolicy: Parallel
   # Let a rejoined node become a voter before a rolling update stops the next pod. A pod that has lost
@@ -57,13 +57,13 @@ spec:
     metadata:
       labels: { app.kubernetes.io/name: raftwerk }
     spec:
-      # Allow time to drain replicas before leaving.
-      terminationGracePeriodSeconds: 90
       # Service links would set RAFTWERK_* variables, which the node reads as settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
       securityContext:
         runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
@@ -76,14 +76,14 @@ spec:
       containers:
         - name: node
           image: registry.example/raftwerk:0.5.0
-          args:
-            - node
+          args: [node]
+          env:
             # Use a subdirectory, because the node cannot restrict permissions on the root-owned volume.
-            - --data=/data/node
-            - --listen=0.0.0.0:7878
-            - --join=raftwerk-nodes:7878
-            - --expect=3
-            - --leave
+            - { name: RAFTWERK_DATA, value: /data/node }
+            # Accepts both IPv4 and IPv6.
+            - { name: RAFTWERK_LISTEN, value: "[::]:7878" }
+            - { name: RAFTWERK_JOIN, value: "raftwerk-nodes:7878" }
+            - { name: RAFTWERK_EXPECT, value: "3" }
           ports:
             - { name: api, containerPort: 7878 }
           # Loading a large snapshot may take minutes.
