@@ -113,14 +113,18 @@ impl<'a> Project<'a> {
 
     /// Maps each node ID to its container's name.
     pub fn containers(&self) -> Result<BTreeMap<u64, String>> {
-        let list = self.json("member list")?;
         let mut containers = BTreeMap::new();
-        for member in list["members"].as_array().into_iter().flatten() {
-            // Each node advertises the name of its service, as in `http://node2:7878`.
-            let url = member["url"].as_str().unwrap_or_default();
-            let service = url.trim_start_matches("http://").trim_end_matches(":7878");
-            let id = member["id"].as_u64().context("a member has no ID")?;
-            containers.insert(id, format!("{NAME}-{service}-1"));
+        for service in output(&mut self.compose("ps --services"))?.lines() {
+            let container = format!("{NAME}-{service}-1");
+            // Other nodes may know this one by its IP address, but it lists itself by name.
+            let url = format!("http://{service}:7878");
+            let list = self.exec_in(&container, "member list --json")?;
+            let list: Value = serde_json::from_str(&list)?;
+            let mut members = list["members"].as_array().into_iter().flatten();
+            let id = members.find(|member| member["url"] == url);
+            let id = id.and_then(|member| member["id"].as_u64());
+            let id = id.with_context(|| format!("no member is at {url}"))?;
+            containers.insert(id, container);
         }
         Ok(containers)
     }
