@@ -54,6 +54,22 @@ def test_scaling(options: argparse.Namespace) -> None:
         settle(project, load, 3)
 
 
+def test_sharded_scaling(options: argparse.Namespace) -> None:
+    """Removing nodes 4 and 5 together leaves every range with a quorum."""
+    with Project(".", options.image) as project, Load(project) as load:
+        up(project, 5)
+        settle(project, load, 5)
+        for writer in range(1, 6):
+            project.compose(f"exec -T node1 /raftwerk range add r{writer} --prefix load/{writer}/")
+
+        def holders() -> set[int]:
+            return {replica["node"] for each in ranges(project) for replica in each["replicas"]}
+
+        wait_until("all five nodes hold replicas", lambda: len(holders()) == 5)
+        up(project, 3)
+        settle(project, load, 3)
+
+
 def test_lost_volume(options: argparse.Namespace) -> None:
     """A node that lost its volume rejoins under a new ID, and replaces its old voter."""
     with Project(".", options.image) as project, Load(project) as load:
@@ -164,6 +180,7 @@ def ranges(project: Project, node: int = 1) -> list:
 
 TESTS = {
     "scaling": test_scaling,
+    "sharded-scaling": test_sharded_scaling,
     "lost-volume": test_lost_volume,
     "random": test_random,
     "secure": test_secure,
