@@ -307,7 +307,10 @@ fn may_have_executed(failure: &AttemptError) -> bool {
             true
         }
         AttemptError::Stopped(has_started) => *has_started,
-        AttemptError::Retired | AttemptError::NotAdmitted | AttemptError::StaleSettings => false,
+        AttemptError::Retired
+        | AttemptError::NotAdmitted
+        | AttemptError::StaleSettings
+        | AttemptError::LoadingSnapshot => false,
     }
 }
 

@@ -110,7 +110,9 @@ impl LocalSettings {
 
     /// Records that authentication is enabled at a revision.
     pub fn on_auth_enabled(&self, revision: u64) {
-        if self.auth_enabled_revision.fetch_max(revision, SeqCst) < revision {
+        self.auth_enabled_revision.fetch_max(revision, SeqCst);
+        // A repeated sign counts too: the first may have been an entry that was not committed yet.
+        if self.revision.load(SeqCst) < revision {
             self.auth_epoch.fetch_add(1, SeqCst);
         }
     }
@@ -154,14 +156,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_new_sign_of_authentication_raises_the_epoch() {
+    fn each_sign_of_authentication_raises_the_epoch_until_it_is_applied() {
         let settings = LocalSettings::default();
         settings.on_range_snapshot();
         assert_eq!(settings.auth_epoch(), 1);
+        // The entry is logged, and a request may still pass its check because it is uncommitted.
         settings.on_auth_enabled(5);
         assert_eq!(settings.auth_epoch(), 2);
-        // Every range repeats the same notice, which must not restart requests.
+        // A range's notice shows that it was committed.
         settings.on_auth_enabled(5);
-        assert_eq!(settings.auth_epoch(), 2);
+        assert_eq!(settings.auth_epoch(), 3);
+
+        let mut enabled = Settings {
+            revision: 5,
+            ..Settings::default()
+        };
+        enabled.access.enabled = true;
+        settings.publish(&Arc::new(enabled));
+        assert_eq!(settings.auth_epoch(), 4);
+        settings.on_auth_enabled(5);
+        assert_eq!(settings.auth_epoch(), 4, "this notice is not news");
     }
 }

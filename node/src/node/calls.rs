@@ -370,7 +370,11 @@ impl<C: Caller> Node<C> {
             let main = &self[super::MAIN];
             let leads_main = main.raft().view().role() == Role::Leader;
             if group == super::MAIN && leads_main && main.is_installing() {
-                return self.fail(id, AttemptOutcome::NotExecuted, AttemptError::StaleSettings);
+                return self.fail(
+                    id,
+                    AttemptOutcome::NotExecuted,
+                    AttemptError::LoadingSnapshot,
+                );
             }
         }
         let request = match call.guard {

@@ -207,6 +207,8 @@ pub enum AttemptError {
     NotAdmitted,
     /// The request had no effect: see [`Call::settings`].
     StaleSettings,
+    /// The leader cannot check the caller until it has loaded a snapshot. The request had no effect.
+    LoadingSnapshot,
 }
 
 impl AttemptError {

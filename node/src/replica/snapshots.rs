@@ -81,6 +81,12 @@ impl<C> Replica<C> {
         self.snapshots.installing.is_some()
     }
 
+    /// Acts as if the driver were loading a snapshot that ends at `last`.
+    #[cfg(test)]
+    pub(crate) fn set_installing(&mut self, last: Option<LogId>) {
+        self.snapshots.installing = last;
+    }
+
     /// Installs the store from the last `Output::Install`. Returns the old store, because dropping
     /// it may be slow.
     ///

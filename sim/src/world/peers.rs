@@ -125,7 +125,8 @@ impl World {
                 // In these cases no replica has received the request.
                 AttemptError::Stopped(false)
                 | AttemptError::Retired
-                | AttemptError::NotAdmitted => Err(AttemptOutcome::NotExecuted),
+                | AttemptError::NotAdmitted
+                | AttemptError::LoadingSnapshot => Err(AttemptOutcome::NotExecuted),
                 _ => Err(AttemptOutcome::Unknown),
             },
             RequestError::NoLeader | RequestError::NotLeader(_) => Err(AttemptOutcome::NotExecuted),

@@ -244,6 +244,34 @@ fn an_anonymous_write_is_checked_again_after_waiting_for_a_leader() {
     }
 }
 
+/// The snapshot may enable authentication, so the write must not run. It must not fail as stale
+/// either, which an older node would pass on to its client instead of retrying.
+#[test]
+fn a_leader_that_loads_a_snapshot_postpones_an_anonymous_write() {
+    let mut cluster = Cluster::new();
+    let leader = cluster.leader();
+    let mut call = Call::new(MAIN, write(Command::put("a", "1")), RetryWindow::Short);
+    call.auth_epoch = Some(cluster.env.auth_epoch);
+    let set_loading = |cluster: &mut Cluster, is_loading: bool| {
+        cluster.delays_apply = is_loading;
+        let replica = cluster.nodes[leader].groups[0].replica.as_mut().unwrap();
+        replica.set_installing(is_loading.then(raftwerk_core::LogId::default));
+    };
+
+    set_loading(&mut cluster, true);
+    cluster.call(leader, call.clone());
+    let result = cluster.next_result();
+    assert!(
+        matches!(result, Err(AttemptError::LoadingSnapshot)),
+        "{result:?}"
+    );
+
+    cluster.call(leader, call);
+    cluster.step();
+    set_loading(&mut cluster, false);
+    cluster.next_result().unwrap();
+}
+
 /// A change to a lease that several groups share is optimistic: reserve, check the other groups,
 /// then write. `accepts` takes an attempt ID, a user and one such step.
 #[test]

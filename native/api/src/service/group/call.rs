@@ -164,7 +164,7 @@ impl GroupHandle {
                 Reservation::default(),
             )
         };
-        match self.with_anonymous_check(origin.caller, attempt).await? {
+        match self.with_anonymous_check(origin, attempt).await? {
             Completion::Admin(AdminOutcome::Completed(end)) => Ok(Served {
                 node: self.node.id,
                 term: end.term,

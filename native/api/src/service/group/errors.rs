@@ -89,6 +89,11 @@ impl GroupHandle {
                 .err()
                 .unwrap_or_else(ApiError::no_leader),
             AttemptError::StaleSettings => stale_settings(),
+            // A node of any release retries a forwarded request after this kind of error.
+            AttemptError::LoadingSnapshot => ApiError::new(
+                ErrorKind::NoLeader,
+                "the new leader is still loading a snapshot. Nothing was done; try again shortly",
+            ),
         }
     }
 

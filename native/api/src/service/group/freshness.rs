@@ -49,15 +49,16 @@ impl GroupHandle {
     /// reaches the replica, and the check is then repeated.
     pub(super) async fn with_anonymous_check<T, F: Future<Output = Result<T, ApiError>>>(
         &self,
-        caller: &Caller,
+        origin: RequestContext<'_>,
         attempt: impl Fn(Option<u64>) -> F,
     ) -> Result<T, ApiError> {
+        let caller = origin.caller;
         let settings = &self.node.local_settings;
         let current_epoch = || caller.is_anonymous().then(|| settings.auth_epoch());
         loop {
             let epoch = current_epoch();
             if settings.known().must_confirm_change(caller, self.number()) {
-                Box::pin(self.main().sync_settings(RequestContext::NODE)).await?;
+                Box::pin(self.main().sync_settings(origin.as_node())).await?;
                 self.node.authorize(caller, |_| Ok(()))?;
             }
             match attempt(epoch).await {
@@ -88,13 +89,8 @@ impl GroupHandle {
         let Some(notice) = settings.authentication_notice() else {
             return Ok(());
         };
-        let origin = RequestContext {
-            deadline: origin.deadline,
-            retry_window: origin.retry_window,
-            ..RequestContext::NODE
-        };
         let entry = Request::from(notice).encode().into();
-        let written = Box::pin(self.write_despite_alarms(origin, entry)).await;
+        let written = Box::pin(self.write_despite_alarms(origin.as_node(), entry)).await;
         written.map_err(|error| match error.kind().status() {
             // The client's write has not begun.
             504 => self.with_advice(ApiError::no_leader()),

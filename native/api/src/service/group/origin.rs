@@ -61,6 +61,16 @@ impl RequestContext<'static> {
 }
 
 impl RequestContext<'_> {
+    /// The context of a step that the node takes for this request with its own permissions. The step
+    /// waits for a leader as long as the request would.
+    pub(super) fn as_node(&self) -> RequestContext<'static> {
+        RequestContext {
+            deadline: self.deadline,
+            retry_window: self.retry_window,
+            ..RequestContext::NODE
+        }
+    }
+
     /// How long the request may wait in a queue. If it has a deadline, the deadline ends it first.
     pub(super) fn queue_timeout(self) -> Duration {
         match self.deadline {

@@ -105,7 +105,7 @@ impl GroupHandle {
             };
             self.read(origin, path, query)
         };
-        self.with_anonymous_check(origin.caller, attempt).await
+        self.with_anonymous_check(origin, attempt).await
     }
 
     /// After a linearizable read of `main`: checks that the caller was identified by current settings.

@@ -82,7 +82,7 @@ impl GroupHandle {
             };
             self.propose_once(origin, entry.clone(), traffic_class)
         };
-        self.with_anonymous_check(origin.caller, attempt).await
+        self.with_anonymous_check(origin, attempt).await
     }
 
     /// Makes one attempt. A client's large write first waits for its share of the write budget.
