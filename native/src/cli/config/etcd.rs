@@ -166,7 +166,9 @@ impl EtcdSettings {
             settings.set_default("data", &data)?;
         }
         // A heartbeat interval that was chosen for etcd assumes etcd's longer election timeout.
-        if self.value("heartbeat-interval").is_some() && !settings.is_set("election-ms-max") {
+        // Lease reads need the same timeout on all nodes, so an upgrade must not change theirs.
+        let keeps_timeout = settings.is_set("election-ms-max") || settings.is_set("lease-reads");
+        if self.value("heartbeat-interval").is_some() && !keeps_timeout {
             settings.set_default("election-ms-min", "1000")?;
         }
         Ok(())
@@ -419,6 +421,11 @@ mod tests {
 
     /// The node settings that these etcd flags produce.
     fn translated(line: &str) -> Settings {
+        translated_with(&[], line)
+    }
+
+    /// The same, with these switches of Raftwerk's own already set.
+    fn translated_with(switches: &[&str], line: &str) -> Settings {
         let unset = |flag| Setting {
             flag,
             value: None,
@@ -428,6 +435,9 @@ mod tests {
             all: flags().into_iter().map(unset).collect(),
             warnings: Vec::new(),
         };
+        for switch in switches {
+            settings.set_default(switch, "true").unwrap();
+        }
         let mut args: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
         let etcd = EtcdSettings::take_flags(&mut args);
         assert!(args.is_empty(), "{args:?}");
@@ -457,6 +467,12 @@ mod tests {
         assert_eq!(settings.text("data").unwrap(), "d");
         assert_eq!(settings.text("election-ms-min").unwrap(), "3000");
         assert!(!warns(&settings, "--data-dir is not set"));
+    }
+
+    #[test]
+    fn lease_reads_keep_the_default_election_timeout() {
+        let settings = translated_with(&["lease-reads"], "--heartbeat-interval 100");
+        assert!(!settings.is_set("election-ms-min"));
     }
 
     #[test]
