@@ -273,6 +273,7 @@ impl Op {
     /// # Errors
     /// [`ActionError::InvalidOperation`] if it would not.
     pub fn validate(&self) -> Result<(), ActionError> {
+        // A read has no command, so validate its key as that of a delete.
         let command = self
             .command()
             .unwrap_or_else(|| Command::delete(self.key()));

@@ -45,7 +45,7 @@ pub enum OperationOutcome {
         /// For a stale read: the maximum staleness in microseconds.
         age: Option<u64>,
     },
-    /// Certainly not executed, with the catalog key of the reason.
+    /// Certainly not executed. The string is the reason's key in the catalog of localized texts.
     Failed(&'static str),
     /// Possibly executed, with the catalog key of the reason.
     Unknown(&'static str),
@@ -214,8 +214,9 @@ impl Client {
             self.leader.take_if(|leader| *leader == current.node);
             current.is_awaiting_response = false;
             self.sealed_rejection_index = 0;
-            current.may_have_executed |= !current.is_opening_session && current.payload.is_some();
-            // Without a session, a retry could execute the write twice.
+            let has_sent_write = !current.is_opening_session && current.payload.is_some();
+            current.may_have_executed |= has_sent_write;
+            // `paper_log` disables client sessions, so a retry could execute the write twice.
             if current.may_have_executed && env.setup.paper_log {
                 self.finish(env, OperationOutcome::Unknown("op.no_response"));
                 return None;
@@ -288,11 +289,10 @@ impl Client {
         match reply.result {
             ReplyBody::Done { id, result } => {
                 let open_session = Command::OpenSession;
-                let command = current
-                    .command
-                    .as_ref()
-                    .filter(|_| !current.is_opening_session);
-                let command = command.unwrap_or(&open_session);
+                let command = match &current.command {
+                    Some(command) if !current.is_opening_session => command,
+                    _ => &open_session,
+                };
                 env.checks.on_acknowledged(WriteResponse {
                     id,
                     result: &result,
@@ -324,6 +324,7 @@ impl Client {
                     item: item.as_ref(),
                     read_index,
                     applied,
+                    // A stale read need not reflect the writes that completed before it began.
                     completed_at_start: (!is_stale(&current.op))
                         .then_some(current.completed_at_start),
                 });
@@ -353,6 +354,7 @@ impl Client {
                 current.node = reply.node;
                 self.on_write_response(env, CommandResult::Rejected(StoreError::Moved))
             }
+            // Ignore the failure of an earlier attempt.
             ReplyBody::Refused(_) | ReplyBody::Lost | ReplyBody::StaleMap => None,
             // An earlier attempt may have been executed, but the latest attempt is still pending.
             ReplyBody::Unknown => {
@@ -451,7 +453,7 @@ impl Client {
         None
     }
 
-    /// The newest request of the session.
+    /// The session ID and sequence number of the newest write; `None` without a session.
     fn tag(&self) -> Option<SessionTag> {
         let sequence = self.sequence;
         self.session.map(|session| SessionTag { session, sequence })
@@ -471,7 +473,10 @@ impl Client {
                 self.response_count += 1
             }
             OperationOutcome::Failed(_) if is_failure_certain && current.payload.is_some() => {
-                tag.into_iter().for_each(|tag| env.checks.on_failed(tag));
+                // Let the checks verify that this write was not executed.
+                if let Some(tag) = tag {
+                    env.checks.on_failed(tag);
+                }
             }
             OperationOutcome::Failed(_) => {}
         }

@@ -118,6 +118,7 @@ mod tests {
     #[test]
     fn clock_follows_rate_and_jumps() {
         let mut clock = Clock::default();
+        // From time 1,000 the clock runs at half speed, so at time 3,000 it reads 2,000.
         clock.set_rate(1_000, MILLION / 2);
         assert_eq!(clock.at(3_000), Time(2_000));
         assert_eq!(clock.when(Time(2_000)), 3_000);
@@ -126,6 +127,7 @@ mod tests {
             0,
             "earlier times use the current rate"
         );
+        // At time 3,000 it jumps ahead by 10,000, and returns to normal speed.
         clock.jump(3_000, 10_000);
         clock.set_rate(3_000, MILLION);
         assert_eq!(clock.at(3_001), Time(12_001));

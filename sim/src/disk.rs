@@ -81,11 +81,11 @@ impl Disk {
     /// Replaces the device's contents. `store` is the snapshot's state.
     pub fn restore(&mut self, durable: Durable, store: &Store) {
         let snapshot = durable.snapshot.clone();
-        let first = durable.entries.first().map(|entry| entry.id.index.prev().0);
+        let index_before_log = durable.entries.first().map(|entry| entry.id.index.prev().0);
         self.device = Disk::new(durable).device;
         self.torn = None;
         self.device.snapshot = snapshot.map(|meta| Arc::new(Snapshot::of(store, meta)));
-        self.device.base = first.unwrap_or(self.device.snapshot_index());
+        self.device.base = index_before_log.unwrap_or(self.device.snapshot_index());
     }
 
     /// Submits a write.
@@ -134,7 +134,7 @@ impl Disk {
             let failed = synced.is_some_and(|synced| synced.failed) || !self.fits(&write);
             let seq = write.seq;
             if !failed {
-                cut = cut.into_iter().chain(first_removed_index(&write)).min();
+                cut = lower_index(cut, first_removed_index(&write));
                 self.persist(write);
             }
             synced = Some(SyncResult {
@@ -178,6 +178,7 @@ impl Disk {
                 && cut.is_none_or(|cut| index < cut.0)
                 && trimmed.is_none_or(|trim_to| index > trim_to.0)
         });
+        // If a lost or misdirected write was injected, it affects this append.
         if let Some(last) = appended {
             self.corruption.on_append(self.device.base, last);
         }
@@ -230,17 +231,18 @@ impl Disk {
     /// Fails the running fsync. A prefix of its writes may persist; the rest and all queued writes
     /// are lost (pitfall D2). The result includes any truncation that took effect.
     pub fn fail_sync(&mut self, rng: &mut Stream) -> Option<SyncResult> {
-        let mut surviving_writes = rng.below(self.syncing as u64) as usize;
+        let surviving_writes = rng.below(self.syncing as u64) as usize;
+        let mut has_lost_write = false;
         let mut failed: Option<SyncResult> = None;
         for number in 0..std::mem::take(&mut self.syncing) {
             let (write, cause) = self.pending.pop_front()?;
             let seq = write.seq;
             let mut cut = failed.and_then(|failed| failed.truncated_from);
-            if number < surviving_writes && self.fits(&write) {
-                cut = cut.into_iter().chain(first_removed_index(&write)).min();
+            // Once one write is lost, all later writes are lost too.
+            has_lost_write |= number >= surviving_writes || !self.fits(&write);
+            if !has_lost_write {
+                cut = lower_index(cut, first_removed_index(&write));
                 self.persist(write);
-            } else {
-                surviving_writes = 0;
             }
             failed = Some(SyncResult {
                 seq,
@@ -353,8 +355,14 @@ impl Disk {
 
 /// The first index that a write may remove although no snapshot covers it.
 fn first_removed_index(write: &Write) -> Option<Index> {
-    let after = write.install.as_ref().map(|meta| meta.last.index.next());
-    after.into_iter().chain(write.cut_from).min()
+    // Installing a snapshot discards the whole log, including the entries after the snapshot.
+    let after_snapshot = write.install.as_ref().map(|meta| meta.last.index.next());
+    lower_index(after_snapshot, write.cut_from)
+}
+
+/// The lower of two indexes, ignoring any that is `None`.
+fn lower_index(first: Option<Index>, second: Option<Index>) -> Option<Index> {
+    first.into_iter().chain(second).min()
 }
 
 /// Bytes that a write adds to the log.

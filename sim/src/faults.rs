@@ -65,7 +65,7 @@ pub(crate) enum Fault {
     ClockRate(u64, u32),
     /// The node's clock jumps ahead by this many microseconds.
     ClockJump(u64, u64),
-    /// A crash within a burst.
+    /// A crash that is soon followed by a restart, as part of a rapid series (a *burst*).
     Restart(u64),
     /// A leadership transfer request within a burst.
     BurstTransfer(AdminRequest),
@@ -139,7 +139,10 @@ pub(crate) struct Faults {
 
 impl Faults {
     pub fn new(setup: &Setup) -> Faults {
+        // The numbers 1 and 2 select two independent random streams: one decides when a fault
+        // occurs, the other which fault it is.
         let mut timing_rng = Stream::new(setup.seed, Purpose::Faults, 1);
+        let selection_rng = Stream::new(setup.seed, Purpose::Faults, 2);
         let mut stall_rng = Stream::new(setup.seed, Purpose::Stall, 0);
         let plan = &setup.faults;
         let mut next = NEVER;
@@ -150,7 +153,6 @@ impl Faults {
         if plan.stalls() {
             next_stall = stall_rng.within(plan.stall_pause_min, plan.stall_pause_max);
         }
-        let selection_rng = Stream::new(setup.seed, Purpose::Faults, 2);
         Faults {
             next,
             next_stall,
@@ -166,6 +168,7 @@ impl Faults {
             disk_full: DiskFullInjector::new(setup),
             wipe: WipeInjector::new(setup),
             corruption: CorruptionInjector::new(setup),
+            // `permanent_failure` is a node ID, or 0 if no node fails.
             scheduled_failure: (plan.permanent_failure > 0)
                 .then_some((plan.permanent_failure_at, plan.permanent_failure)),
             failed_node: None,
@@ -302,8 +305,8 @@ impl Faults {
             5 => Fault::Partition(set << 1),
             _ => Fault::TimeOut(random_node),
         };
-        let stops = matches!(fault, Fault::Crash(_) | Fault::Freeze(_));
-        if self.active.len() >= MAX_ACTIVE_FAULTS || (stops && down >= plan.max_down) {
+        let takes_node_down = matches!(fault, Fault::Crash(_) | Fault::Freeze(_));
+        if self.active.len() >= MAX_ACTIVE_FAULTS || (takes_node_down && down >= plan.max_down) {
             return None;
         }
         if !matches!(fault, Fault::TimeOut(_)) {
@@ -315,7 +318,9 @@ impl Faults {
     /// Schedules the fault's end. Returns `None` if too many faults are active.
     fn schedule_end(&mut self, fault: Fault, until: u64) -> Option<Fault> {
         let has_capacity = self.active.len() < MAX_ACTIVE_FAULTS;
-        self.active.extend(has_capacity.then_some((until, fault)));
+        if has_capacity {
+            self.active.push((until, fault));
+        }
         has_capacity.then_some(fault)
     }
 
@@ -383,16 +388,17 @@ mod tests {
 
     #[test]
     fn faults_cut_expected_links() {
-        assert_eq!(Fault::Cut(1, 2).cut_links(3), vec![(1, 2)]);
+        let nodes = 3;
+        assert_eq!(Fault::Cut(1, 2).cut_links(nodes), vec![(1, 2)]);
         assert_eq!(
-            Fault::Isolate(2).cut_links(3),
+            Fault::Isolate(2).cut_links(nodes),
             vec![(1, 2), (2, 1), (2, 3), (3, 2)]
         );
         assert_eq!(
-            Fault::Partition(0b10).cut_links(3),
+            Fault::of_group(&[1]).cut_links(nodes),
             vec![(1, 2), (1, 3), (2, 1), (3, 1)]
         );
-        assert!(Fault::Crash(1).cut_links(3).is_empty());
+        assert!(Fault::Crash(1).cut_links(nodes).is_empty());
     }
 
     #[test]
@@ -422,10 +428,12 @@ mod tests {
             stalled: 0,
             leader_set: 0,
         };
+        // A disk stalls for 5 microseconds. Nodes that are down do not count against its limit.
         let fault = faults.draw(now, &setup.faults, state);
         assert!(matches!(fault, Some(Fault::Stall(1..=3))), "{fault:?}");
         assert_eq!(faults.due(), now + 5);
         assert_eq!(faults.take_expired(now + 5), fault);
+        // While one disk is stalled, the next stall is skipped.
         now = faults.due();
         state.stalled = 1;
         assert_eq!(

@@ -25,6 +25,7 @@ pub const HEALING_EVENTS: u64 = 200_000;
 /// Ends every fault and runs the liveness checks. If the membership has changed, all nodes first
 /// become voters again or, with an autopilot, as many as its target.
 pub fn heal(world: &mut World) {
+    // If the cluster recovers with all nodes, also check on a copy that a bare majority suffices.
     let copy = world.clone();
     heal_all(world);
     if world.violation().is_none()
@@ -42,7 +43,8 @@ fn heal_all(world: &mut World) {
     let _ = world.act(&Action::StopFaults);
     let is_healthy =
         becomes_idle(world) && removed::learn_of_removal(world) && are_voters_again(world);
-    // Without a session, a client does not retry at another node, so it has to try each itself.
+    // With `paper_log`, clients have no sessions and do not retry a write at another node, so the
+    // test write is tried at each node in turn. Otherwise it is enough to start at node 1.
     let contact_nodes = if world.setup().paper_log {
         world.present().collect()
     } else {
@@ -138,7 +140,8 @@ fn accepts_write(world: &mut World, nodes: &[u64]) -> bool {
     // The number of responses when the write was sent. A higher count means that it succeeded.
     let mut responses_at_request: Option<u64> = None;
     let is_acknowledged = run_until(world, |world| {
-        if !world.is_idle(1) {
+        let client = 1;
+        if !world.is_idle(client) {
             return false;
         }
         let responses = world.counts().answered;
@@ -148,7 +151,6 @@ fn accepts_write(world: &mut World, nodes: &[u64]) -> bool {
         let key = "alive".to_string();
         let value = "yes".to_string();
         let op = Op::Put { key, value };
-        let client = 1;
         let node = nodes.next().expect("`nodes` is not empty");
         if world.act(&Action::Request { client, node, op }).is_ok() {
             responses_at_request = Some(responses);

@@ -82,7 +82,10 @@ impl<S: Simulation> History<S> {
     /// Starts a run from a state in which no event has happened yet.
     #[must_use]
     pub fn starting_at(world: S) -> Self {
-        let mut root = Branch::new(0, None, &world, Recorder::new(&world));
+        let root_id = 0;
+        let parent = None;
+        let mut root = Branch::new(root_id, parent, &world, Recorder::new(&world));
+        // The root has no parent to share trace events with, so it also owns those of the startup.
         root.trace(&world);
         root.fork_event = 0;
         History {
@@ -175,10 +178,9 @@ impl<S: Simulation> History<S> {
         if position >= MAX_POSITION {
             return Err(HistoryError::RunFull);
         }
-        let at = at.clamp(
-            self.now(),
-            self.next_time().unwrap_or(u64::MAX - 1).max(self.now()),
-        );
+        // The action must not come after the next event. `u64::MAX` is excluded: it means "never".
+        let latest = self.next_time().unwrap_or(u64::MAX - 1);
+        let at = at.clamp(self.now(), latest.max(self.now()));
         if starts_branch {
             // Keep the previous state: the branch is created only if the action succeeds.
             let before = self.world.clone();

@@ -44,6 +44,7 @@ pub(crate) fn node_options(setup: &Setup, id: u64) -> NodeConfig {
     placement.id = id;
     placement.max_replica_id = Some(setup.max_id());
     if let Some(zones) = setup.zones {
+        // Assign zones round-robin. With zero zones, the label stays empty.
         let zone = id.checked_rem(zones).map(|zone| zone.to_string());
         placement.zone = zone.unwrap_or_default();
         placement.min_nodes = Some(MIN_NODES);

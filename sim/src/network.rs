@@ -186,8 +186,8 @@ impl Network {
         if let Some((delay, foreign)) = foreign {
             self.enqueue(queue, now, now + delay, route, lost, foreign);
         }
-        if let Some(delay) = duplicate_delay.filter(|_| !lost) {
-            self.enqueue(queue, now, now + delay, route, false, content.clone());
+        if !lost && let Some(delay) = duplicate_delay {
+            self.enqueue(queue, now, now + delay, route, lost, content.clone());
         }
         self.enqueue(queue, now, now + delay, route, lost, content);
     }
@@ -201,9 +201,11 @@ impl Network {
         (from, to): (u64, u64),
         packet: Box<Packet>,
     ) {
-        // In group 0, replica IDs are machine IDs.
-        let route = (0, Endpoint::Node(from), Endpoint::Node(to));
-        self.enqueue(queue, sent, due, route, false, Content::Packet(packet));
+        // Route the packet through the first Raft group, whose replica IDs equal the machine IDs.
+        let main_group = 0;
+        let route = (main_group, Endpoint::Node(from), Endpoint::Node(to));
+        let lost = false;
+        self.enqueue(queue, sent, due, route, lost, Content::Packet(packet));
         // Packets have no trace event, so they are not attributed to this step's cause.
         self.sent_this_step.pop();
     }
@@ -259,7 +261,8 @@ impl Network {
     pub fn requeue(&mut self, queue: &mut Queue, now: u64, envelope: Envelope) {
         let route = (envelope.group, envelope.from, envelope.to);
         let cause = envelope.cause;
-        self.enqueue(queue, envelope.sent, now, route, false, envelope.content);
+        let lost = false;
+        self.enqueue(queue, envelope.sent, now, route, lost, envelope.content);
         // Keep the original cause instead of attributing the message to this step.
         let slot = self.sent_this_step.pop();
         if let Some(envelope) = slot.and_then(|slot| self.in_flight[slot as usize].as_mut()) {

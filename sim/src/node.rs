@@ -208,8 +208,9 @@ impl Node {
         self.has_unloadable_snapshot = false;
     }
 
-    /// Consumes the random numbers of a start and an immediate crash. A replay of a single range
-    /// represents a replica that has yet to start in that way, and must draw the same numbers.
+    /// Consumes the random numbers of a start and an immediate crash. When one Raft group is
+    /// replayed alone, a replica that has not started yet appears as a node that joins and crashes
+    /// at once. The original run must draw the same numbers as that replay.
     pub fn skip_first_start(&mut self, model: &DiskModel) {
         self.boot_rng.bits();
         self.power_off(model);
@@ -351,7 +352,10 @@ impl NodeMut<'_> {
         // With a real WAL, the node knows its last applied entry and can restore its commit index.
         if let Some(applied) = self.disk.applied.take() {
             let has_restored_commit = raft.recall(applied);
-            options.starting &= !has_restored_commit;
+            if has_restored_commit {
+                // The store catches up from the local log, so stale reads need no leader.
+                options.starting = false;
+            }
         }
         let mut replica = Replica::new(raft, store.unwrap_or_default(), options);
         replica.track_settings();
@@ -422,7 +426,7 @@ impl NodeRef<'_> {
     pub fn memory(&self) -> u64 {
         // Stores share their rows; between two copies only a few chunks differ.
         const STORE_BYTES: u64 = 8 << 10;
-        // A rough estimate. The log on disk is mostly shared with other copies.
+        // The log on disk is mostly shared with other clones, so count only two bytes per entry.
         let entries_in_memory = self.raft().map_or(0, |raft| {
             raft.view().last().index.0 - raft.view().base().index.0
         });

@@ -196,6 +196,7 @@ pub(crate) fn request(client_request: &ClientRequest, with_fields: bool) -> Mess
 
 /// The view of an in-flight response to `op`.
 pub(crate) fn response(reply: &Reply, op: Option<&Op>, with_fields: bool) -> MessageView {
+    // The term is 0 for a response that does not carry one.
     let (term, accepted) = match &reply.result {
         ReplyBody::Done { id, .. } => (id.term.0, Some(true)),
         ReplyBody::Read { .. } => (0, Some(true)),
@@ -273,6 +274,7 @@ fn reply_fields(result: &ReplyBody, op: Option<&Op>) -> Vec<(String, String)> {
 /// The view of an in-flight snapshot chunk or acknowledgement.
 pub(crate) fn snapshot_transfer(content: &Content, with_fields: bool) -> Option<MessageView> {
     let field = |name: &str, value: String| (name.to_string(), value);
+    let is_reply = matches!(content, Content::ChunkAck(_));
     let (kind, term, accepted, mut fields) = match content {
         Content::Chunk(chunk) => {
             let to = chunk.offset + chunk.bytes.len() as u64;
@@ -304,7 +306,7 @@ pub(crate) fn snapshot_transfer(content: &Content, with_fields: bool) -> Option<
     Some(MessageView {
         kind: kind.to_string(),
         term: term.0,
-        reply: accepted.is_some(),
+        reply: is_reply,
         accepted,
         fields,
         ..MessageView::default()

@@ -37,10 +37,11 @@ const IDLE: Due = Due {
 /// All future events of a world.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Queue {
+    /// The last sequence number issued. It orders events that have the same time.
     seq: u64,
-    /// By group.
+    /// For each Raft group, one *slot* per node, client and fault plan, with its next deadline.
     slots: Vec<Vec<Due>>,
-    /// By machine.
+    /// For each machine, the time at which its server process runs next.
     processes: Vec<u64>,
     /// A min-heap of (time, sequence number, message slot).
     arrivals: BinaryHeap<Reverse<(u64, u64, u32)>>,
@@ -149,7 +150,8 @@ mod tests {
     fn events_are_ordered_by_time_then_sequence() {
         let mut queue = Queue::default();
         queue.add_group(2);
-        // The arguments of `set` are the group, the slot and the time.
+        // Schedule three events for time 5: slot 1, a message, then slot 0. They must run in that
+        // order. The arguments are `set(group, slot, time)` and `arrive(time, message_slot)`.
         queue.set(0, 1, 5);
         let seq = queue.arrive(5, 9);
         queue.set(0, 0, 5);
@@ -167,8 +169,10 @@ mod tests {
         );
         queue.pop_arrival();
         assert_eq!(queue.peek(), Some((5, Next::Slot(0, 0))));
+        // An earlier time comes first, although it was scheduled last.
         queue.arrive(4, 3);
         assert_eq!(queue.peek().map(|next| next.0), Some(4));
+        // Cancel everything.
         queue.drop_stale(|_, _| false);
         queue.set(0, 0, NEVER);
         assert_eq!(queue.peek(), None);

@@ -132,7 +132,7 @@ impl Cluster {
         }
     }
 
-    /// Makes the load write these keys, whichever group owns them.
+    /// Makes the random writers use only these keys, whichever Raft group owns them.
     #[must_use]
     pub fn with_keys(self, keys: &'static [&'static str]) -> Cluster {
         Cluster { keys, ..self }
@@ -188,8 +188,8 @@ impl Cluster {
 
     /// Runs until a condition holds. Returns false after a simulated minute.
     pub fn run_until(&mut self, condition: &dyn Fn(&Cluster) -> bool) -> bool {
-        // 60 seconds, in microseconds.
-        (0..60_000_000 / TICK).any(|_| {
+        const MINUTE_MICROS: u64 = 60_000_000;
+        (0..MINUTE_MICROS / TICK).any(|_| {
             self.tick();
             condition(self)
         })
@@ -204,7 +204,7 @@ impl Cluster {
     /// The newest committed range map: the routing table that assigns keys to Raft groups.
     #[must_use]
     pub fn map(&self) -> &RangeMap {
-        self.world.sharding.maps.at(u64::MAX)
+        self.world.sharding.maps.newest()
     }
 
     /// The range map as of a log index of `main`, the Raft group that stores it.

@@ -211,6 +211,7 @@ impl<S: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned> Recording
                     .iter()
                     .all(|action| action.event <= branch.end)
         };
+        // The saved position must also lie within its branch, unless it has no event number.
         let current = branches.get(self.position.branch);
         require(
             branches.iter().all(is_in_bounds)
@@ -313,16 +314,17 @@ impl Recording {
         if text.is_empty() {
             return Err(RecordingError::Empty);
         }
-        // Anything but JSON is a token or a link. An annotation inside the JSON may contain a link
-        // too.
-        let is_json = text.contains('{') && !text.contains(URL_FRAGMENT);
-        if !is_json && !text.starts_with('{') {
+        // Text that starts with a brace is JSON, even if an annotation in it contains a link. Other
+        // text with a brace and no link is parsed as JSON too, to report a useful syntax error.
+        let is_json = text.starts_with('{') || (text.contains('{') && !text.contains(URL_FRAGMENT));
+        if !is_json {
             return Recording::from_token(text);
         }
         let file: Value = serde_json::from_str(text).map_err(RecordingError::malformed_json)?;
         if file["version"].as_u64() > Some(VERSION.into()) {
             return Err(RecordingError::NewerVersion);
         }
+        // Files in format version 1 have no branches.
         let recording = if file.get("branches").is_some() {
             let file: Recording<Value> =
                 serde_json::from_str(text).map_err(RecordingError::malformed_json)?;
@@ -381,6 +383,7 @@ impl From<Run> for Recording {
     /// The recording is positioned at the end of the run.
     fn from(run: Run) -> Recording {
         let action = |timed: TimedAction| RecordedAction {
+            // A run has no event numbers. Zero means that the action is placed by its time.
             event: 0,
             at: timed.at,
             action: timed.action,

@@ -22,15 +22,17 @@ impl Run {
         let mut previous_time = None;
         for action in faults {
             // Actions with the same time follow each other with no event in between.
-            if previous_time.replace(action.at) != Some(action.at) {
+            if previous_time != Some(action.at) {
                 run_to(world, action.at);
             }
+            previous_time = Some(action.at);
             if world.violation().is_some() {
                 return;
             }
             // An action that is no longer possible is skipped.
             let _ = world.act_at(&action.action, action.at);
         }
+        // If the run goes on to end all faults, stop at the time of that action.
         let Some(heal) = healing.first() else {
             return run_to(world, self.until);
         };

@@ -43,7 +43,7 @@ pub enum Purpose {
     ForeignMessage = 16,
     /// The timing and targets of write errors.
     DiskFailure = 17,
-    /// A profile's adjustments to the setup.
+    /// The changes that a test profile of `raftwerk-lab` makes to a random setup.
     Profile = 18,
     /// Snapshot latency.
     Snapshot = 19,
@@ -63,7 +63,7 @@ pub enum Purpose {
     Ranges = 26,
     /// Delays and losses of packets between processes.
     Peers = 27,
-    /// The path of a random walk through a scope of the explorer.
+    /// The steps of a random walk in the state space explorer.
     Walk = 40,
     /// The keys and nodes that a client watches, and when it reads.
     Watch = 41,

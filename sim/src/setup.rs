@@ -80,14 +80,16 @@ pub struct Setup {
     /// For the nodes of a [`Cluster`](crate::ranges::Cluster): the number of zones, or 0 for none.
     #[serde(skip)]
     pub zones: Option<u64>,
-    /// The range whose replicas these nodes are, if they run as servers; otherwise 0.
+    /// In a sharded cluster, the number of the Raft group that these nodes form. It is set only
+    /// with `as_server` or `has_migrations`, and is 0 otherwise.
     #[serde(skip)]
     pub group: u32,
     /// For a range: the cluster's time when the range was created.
     #[serde(skip)]
     pub created_at: u64,
-    /// Whether ranges work as in the server: a new range takes its keys from `main` in a migration,
-    /// and replicas pause until their map is confirmed.
+    /// Whether key ranges work as in the real server: a new range migrates its keys out of the
+    /// initial Raft group, `main`, and its replicas pause while their node has not confirmed that
+    /// its routing table is current.
     #[serde(skip)]
     pub has_migrations: bool,
     /// Groups may use IDs above [`MAX_NODES`], which the web UI cannot replay.
@@ -138,7 +140,8 @@ impl HostMutant {
             .find(|rule| rule.name_and_effect().0 == name)
     }
 
-    /// Activates its mutant for one call into a node. Other worlds may share the thread.
+    /// Enables this bug on the current thread until the guard is dropped. Hold the guard for only
+    /// one call into a node, because other simulations may run on the same thread.
     pub(crate) fn activate(self) -> raftwerk_kv::mutants::Guard {
         raftwerk_kv::mutants::activate(self.name_and_effect().0)
     }
@@ -359,10 +362,10 @@ impl Setup {
     /// so many that trying them all would exceed the client's timeout.
     pub(crate) fn node_after(&self, node: u64) -> u64 {
         let next = node % self.nodes + 1;
-        // Search from the next ID, wrapping around. `dead_replicas` is a bit set.
+        let is_dead = |id: u64| (self.dead_replicas >> id) & 1 == 1;
+        // Search from the next ID, wrapping around.
         let mut all = (next..=self.nodes).chain(1..next);
-        all.find(|id| (self.dead_replicas >> id) & 1 == 0)
-            .unwrap_or(next)
+        all.find(|id| !is_dead(*id)).unwrap_or(next)
     }
 
     /// The initial members of every node except the spares.

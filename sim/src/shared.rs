@@ -91,8 +91,8 @@ mod tests {
             let mut shared = SharedList::default();
             let mut expected = Vec::new();
             let mut kept: Option<(SharedList<u16>, Vec<u16>)> = None;
-            // Apply the same random operations to both lists. Operation 1 keeps a clone, which
-            // later operations must not affect.
+            // Apply the same random operations to both lists: 0 truncates, 1 keeps a clone that
+            // later operations must not affect, 2 overwrites, 3 drops a prefix, the rest append.
             for (operation, value) in steps {
                 match operation % 16 {
                     0 => {

@@ -32,11 +32,9 @@ impl Snapshot {
     pub fn corrupted(&self) -> Snapshot {
         let mut bytes = self.bytes.to_vec();
         let middle = bytes.len() / 2;
-        bytes
-            .iter_mut()
-            .skip(middle)
-            .take(1)
-            .for_each(|byte| *byte ^= 1);
+        if let Some(byte) = bytes.get_mut(middle) {
+            *byte ^= 1;
+        }
         Snapshot {
             meta: self.meta.clone(),
             bytes: bytes.into(),

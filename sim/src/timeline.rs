@@ -240,8 +240,8 @@ impl Recorder {
         if marks.len() <= MAX_MARKS {
             return;
         }
-        // Every second commit mark is dropped; if that is not enough, every second mark of any kind
-        // except violations.
+        // Mark commits half as often from now on. The first pass drops every second commit mark. If
+        // that frees too little, a second pass drops every second mark except violations.
         self.commit_step *= 2;
         self.last_thinned_position = position;
         for thins_all_kinds in [false, true] {

@@ -30,6 +30,9 @@ pub struct PeerMessage {
     pub held: bool,
 }
 
+/// Message IDs start at 1, so every message comes after this ID.
+const BEFORE_FIRST_MESSAGE: u64 = 0;
+
 /// How many entries of each log are shown.
 const SHOWN_ENTRIES: usize = 64;
 
@@ -37,7 +40,8 @@ impl World {
     /// The full view for the web UI. `now` is the playhead time.
     #[must_use]
     pub fn view(&self, now: u64) -> ClusterView {
-        let (flights, client_flights) = self.in_flight_messages(0, |_| true);
+        let with_fields = |_id| true;
+        let (flights, client_flights) = self.in_flight_messages(BEFORE_FIRST_MESSAGE, with_fields);
         ClusterView {
             nodes: self
                 .replicas()
@@ -56,7 +60,8 @@ impl World {
     /// includes its fields.
     #[must_use]
     pub fn stage(&self, now: u64, message: Option<u64>) -> ClusterView {
-        let (flights, client_flights) = self.in_flight_messages(0, |id| message == Some(id));
+        let with_fields = |id| message == Some(id);
+        let (flights, client_flights) = self.in_flight_messages(BEFORE_FIRST_MESSAGE, with_fields);
         ClusterView {
             nodes: self
                 .replicas()
@@ -233,7 +238,10 @@ fn full_node_view(node: NodeRef, now: u64) -> NodeCard {
 fn reduced_node_view(node: NodeRef, now: u64) -> NodeCard {
     let view = match node.raft() {
         Some(raft) => to_simulation_time(node, NodeView::outline(raft, now)),
-        None => crashed_node_view(node, now, 0),
+        None => {
+            let max_entries = 0;
+            crashed_node_view(node, now, max_entries)
+        }
     };
     node_card(node, view)
 }

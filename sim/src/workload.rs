@@ -57,6 +57,7 @@ impl OperationSource {
             pause_min: workload.pause_min,
             pause_max: workload.pause_max,
             values: 0,
+            // Spread the clients evenly over the nodes.
             node: (client - 1) % setup.nodes + 1,
             last_seen: vec![None; workload.keys.min(64) as usize],
         }
@@ -81,11 +82,14 @@ impl OperationSource {
             workload.read_quorum,
             workload.read_lease,
         ];
-        // The index follows the order of `weights`.
+        // Indexes into `weights`. Index 0 is a put, which is also the default if all weights are 0.
+        const DELETE: usize = 1;
+        const COMPARE: usize = 2;
+        const FIRST_READ: usize = 3;
         let op = match self.op_rng.weighted(&weights) {
-            Some(1) => Op::Delete { key },
+            Some(DELETE) => Op::Delete { key },
             // Expect the value that this client saw last, so that the comparison often succeeds.
-            Some(2) => {
+            Some(COMPARE) => {
                 let expect = self.last_seen.get(key_index).copied().flatten();
                 let expect = expect.map(value_text);
                 Op::CompareAndSet {
@@ -94,9 +98,9 @@ impl OperationSource {
                     value: self.value(client),
                 }
             }
-            Some(kind @ 3..) => Op::Get {
+            Some(index) if index >= FIRST_READ => Op::Get {
                 key,
-                mode: READ_MODES[kind - 3],
+                mode: READ_MODES[index - FIRST_READ],
             },
             _ => Op::Put {
                 key,

@@ -106,12 +106,14 @@ impl Device {
         {
             return are_intact;
         }
-        let covered = self.snapshot_index();
-        let end = self.end().0 - 1;
-        // Without the snapshot, a log that does not cover it from index 1 cannot be replayed.
-        if self.base > 0 || end < covered {
+        let snapshot_index = self.snapshot_index();
+        let last_index = self.end().0 - 1;
+        // The log can replace the corrupt snapshot only if it has every entry from index 1 to the
+        // snapshot's index. Otherwise the log is useless too, and all of it counts as lost.
+        let is_compacted = self.base > 0;
+        if is_compacted || last_index < snapshot_index {
             corruption.copies_before_loss.push(Arc::new(self.clone()));
-            corruption.suspect(1, end.max(covered), self.hard_state.term);
+            corruption.suspect(1, last_index.max(snapshot_index), self.hard_state.term);
             corruption.corrupt_indexes.clear();
             self.entries = SharedList::default();
             self.base = 0;
@@ -168,6 +170,7 @@ mod tests {
         let mut corruption = Corruption::default();
         device.recover(&mut corruption);
         assert!(!corruption.is_present());
+        // Entries 4 and 7 of 9 are corrupt, so entries 4 to 9 are lost.
         corruption.corrupt_indexes.extend([4, 7]);
         device.recover(&mut corruption);
         let suspicion = corruption.suspicion.expect("the corruption is detected");
@@ -177,6 +180,7 @@ mod tests {
             corruption.copies_before_loss[0].has_entry(9, Some(1)),
             "the checks keep the log as it was before the loss"
         );
+        // A second corruption, before any repair, extends the lost range back to entry 2.
         corruption.corrupt_indexes.insert(2);
         device.recover(&mut corruption);
         let suspicion = corruption.suspicion.expect("the log is still suspect");
@@ -194,7 +198,8 @@ mod tests {
             ..Corruption::default()
         };
         // The append of index 9 lands on index 6, so both are unreadable.
-        assert!(corruption.on_append(0, 9));
+        let log_base = 0;
+        assert!(corruption.on_append(log_base, 9));
         assert_eq!(corruption.corrupt_indexes, BTreeSet::from([6, 9]));
         corruption.retain(|index| index < 9);
         corruption.next = Some(NextWrite::Lost);

@@ -211,6 +211,7 @@ mod tests {
         (from..=to).map(noop).collect()
     }
 
+    /// A write that only sets currentTerm.
     fn write(term: u64) -> Write {
         Write {
             seq: WriteSeq(1),
@@ -253,6 +254,7 @@ mod tests {
         assert_eq!(device.id_at(3), None);
         assert_eq!(device.id_at(4), Some(LogId::new(1, 4)));
         assert_eq!(device.last(), LogId::new(1, 9));
+        // The snapshot still covers the trimmed entry 2. The second argument is the entry's term.
         assert!(device.has_entry(2, Some(1)) && device.has_entry(9, Some(1)));
         assert!(!device.has_entry(9, Some(2)) && !device.has_entry(10, None));
     }
@@ -261,6 +263,8 @@ mod tests {
     /// or the snapshot, and a node can start from either (pitfall S3).
     #[test]
     fn snapshot_install_is_atomic() {
+        // The device has entries 4 to 9 of term 1. One write installs a snapshot up to index 7 of
+        // term 2, and appends entries 8 to 10.
         let mut before = device();
         let new = snapshot(2, 7);
         before.staged.push(new.clone());
@@ -278,20 +282,23 @@ mod tests {
             let durable = device.read();
             let first = durable.entries.first().map(|entry| entry.id);
             if durable.snapshot.as_ref() == Some(&new.meta) {
+                // The snapshot was installed, and the old log is gone.
                 installed += 1;
                 assert!(first.is_none_or(|first| first == LogId::new(2, 8)));
                 assert_eq!(device.base, 7);
                 assert!(device.staged.is_empty());
             } else {
+                // The snapshot was not installed, and the old log is intact.
                 assert_eq!((first, device.last()), (before.id_at(4), before.last()));
                 assert_eq!(device.staged, before.staged, "it can still be installed");
             }
             let config = Setup::playground(3, 1).config(1, 1);
             let raft = Raft::boot(config, durable, Time(0)).expect("the recovered state is valid");
             assert_eq!(raft.view().last(), device.last());
-            // If the log starts before the snapshot's end, its first entry becomes the base: only
-            // its ID is kept.
-            let base = if device.base == 3 { 4 } else { 7 };
+            // The core's log follows a *base* entry, of which it keeps only the ID. That is the old
+            // log's first entry, or else the new snapshot's last.
+            let has_old_log = device.base == before.base;
+            let base = if has_old_log { 4 } else { 7 };
             assert_eq!(raft.view().base().index.0, base);
         }
         assert_eq!(installed, 4, "the snapshot is followed by 0 to 3 entries");
@@ -300,6 +307,7 @@ mod tests {
     #[test]
     fn older_snapshot_is_ignored() {
         let mut device = device();
+        // The active snapshot ends at index 5. A newer one replaces it, without trimming the log.
         device.activate_snapshot(snapshot(1, 4));
         assert_eq!(device.snapshot_index(), 5);
         device.activate_snapshot(snapshot(1, 8));

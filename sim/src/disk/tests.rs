@@ -8,6 +8,9 @@ use proptest::prelude::*;
 use raftwerk_core::{Entry, EntryBody, Term};
 use std::collections::BTreeSet;
 
+/// The ID of the trace event that caused a write, for tests that do not look at it.
+const NO_CAUSE: u64 = 0;
+
 const LOSES_UNSYNCED: DiskModel = DiskModel {
     sync_min: 0,
     sync_max: 0,
@@ -56,9 +59,9 @@ fn write(seq: u64, cut: Option<u64>, ids: &[(u64, u64)]) -> Write {
 #[test]
 fn crash_loses_only_unsynced_writes() {
     let mut disk = Disk::default();
-    disk.submit(write(1, None, &[(1, 1), (1, 2)]), 0);
+    disk.submit(write(1, None, &[(1, 1), (1, 2)]), NO_CAUSE);
     disk.start_sync();
-    disk.submit(write(2, Some(2), &[(2, 2)]), 0);
+    disk.submit(write(2, Some(2), &[(2, 2)]), NO_CAUSE);
     assert_eq!(
         disk.finish_sync().map(|synced| synced.seq),
         Some(WriteSeq(1))
@@ -78,12 +81,13 @@ fn crash_loses_only_unsynced_writes() {
 #[test]
 fn pending_writes_share_one_fsync() {
     let mut disk = Disk::default();
-    disk.submit(write(1, None, &[(1, 1), (1, 2)]), 0);
-    disk.submit(write(2, Some(2), &[(2, 2)]), 7);
+    disk.submit(write(1, None, &[(1, 1), (1, 2)]), NO_CAUSE);
+    let last_cause = 7;
+    disk.submit(write(2, Some(2), &[(2, 2)]), last_cause);
     assert!(disk.wants_sync());
     disk.start_sync();
     let synced = disk.finish_sync().unwrap();
-    assert_eq!((synced.seq, synced.cause), (WriteSeq(2), 7));
+    assert_eq!((synced.seq, synced.cause), (WriteSeq(2), last_cause));
     assert_eq!(synced.truncated_from, Some(Index(2)));
     assert_eq!(disk.id_at(2), Some(LogId::new(2, 2)));
 }
@@ -97,13 +101,13 @@ fn state(disk: &Disk) -> (u64, Vec<LogId>) {
 /// Three synced entries, then pending writes that append and that truncate a stale suffix.
 fn disk_with_pending_writes() -> Disk {
     let mut disk = Disk::default();
-    disk.submit(write(1, None, &[(1, 1), (1, 2), (1, 3)]), 0);
+    disk.submit(write(1, None, &[(1, 1), (1, 2), (1, 3)]), NO_CAUSE);
     disk.start_sync();
     disk.finish_sync();
-    disk.submit(write(2, None, &[(1, 4), (1, 5)]), 0);
+    disk.submit(write(2, None, &[(1, 4), (1, 5)]), NO_CAUSE);
     disk.start_sync();
-    disk.submit(write(3, Some(4), &[(3, 4), (3, 5), (3, 6)]), 0);
-    disk.submit(write(4, None, &[]), 0);
+    disk.submit(write(3, Some(4), &[(3, 4), (3, 5), (3, 6)]), NO_CAUSE);
+    disk.submit(write(4, None, &[]), NO_CAUSE);
     disk
 }
 
@@ -141,7 +145,8 @@ fn assert_recovers_every_prefix(model: &DiskModel, seeds: u64) {
         match disk.open().condition {
             Condition::TornTail { cut_at } => {
                 torn += 1;
-                assert_eq!(cut_at.0, after_crash.1.len() as u64 + 1);
+                let (_, entry_ids) = &after_crash;
+                assert_eq!(cut_at.0, entry_ids.len() as u64 + 1);
             }
             condition => {
                 clean += 1;
@@ -171,6 +176,7 @@ fn d3_entries_after_a_hole_are_discarded() {
         .collect();
     let count: u64 = all.iter().map(record_count).sum();
     let mut subsets_with_gap = 0;
+    // Bit n of `subset` is set if record n has reached the device.
     for subset in 0..1_u64 << count {
         let persisted: Vec<bool> = (0..count).map(|record| subset >> record & 1 == 1).collect();
         let first_gap = subset.trailing_ones().min(count as u32) as u64;
@@ -192,7 +198,7 @@ fn d3_entries_after_a_hole_are_discarded() {
         assert_eq!(is_torn, has_records_after_gap, "{subset:b}");
         // Write over the recovered log: nothing from behind the gap may show up after the new
         // entry.
-        disk.submit(write(9, Some(4), &[(9, 4)]), 0);
+        disk.submit(write(9, Some(4), &[(9, 4)]), NO_CAUSE);
         disk.start_sync();
         disk.finish_sync();
         assert_eq!(disk.id_at(4), Some(LogId::new(9, 4)));
@@ -222,7 +228,7 @@ proptest! {
             let cut = (last > 0 && draw.chance(MILLION / 3)).then(|| draw.within(1, last));
             let from = cut.unwrap_or(last + 1);
             let ids: Vec<_> = (from..from + draw.below(4)).map(|at| (seq, at)).collect();
-            disk.submit(write(seq, cut, &ids), 0);
+            disk.submit(write(seq, cut, &ids), NO_CAUSE);
             if draw.chance(MILLION / 2) {
                 disk.start_sync();
                 disk.finish_sync();

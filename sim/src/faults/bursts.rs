@@ -36,7 +36,8 @@ impl BurstInjector {
         let rng = &mut self.stream;
         if self.remaining == 0 {
             self.remaining = rng.within(2, plan.max_faults.max(2));
-            self.is_restart_burst = rng.weighted(&[plan.restart, plan.transfer])? == 0;
+            const RESTART: usize = 0;
+            self.is_restart_burst = rng.weighted(&[plan.restart, plan.transfer])? == RESTART;
         }
         self.remaining -= 1;
         let gap = rng.within(1, plan.gap_max.max(1));
@@ -52,7 +53,11 @@ impl BurstInjector {
         // Half of the transfers name their target. The remaining bits choose the leader to ask.
         let action = AdminAction::Transfer(choice.is_multiple_of(2).then_some(node));
         let leader = state.pick_leader(choice / 2)?;
-        Some((Fault::BurstTransfer(AdminRequest { leader, action }), 0))
+        let no_duration = 0;
+        Some((
+            Fault::BurstTransfer(AdminRequest { leader, action }),
+            no_duration,
+        ))
     }
 }
 
@@ -79,21 +84,25 @@ mod tests {
             leader: Some(2),
             down: 0,
             stalled: 0,
-            leader_set: 0b100,
+            // Bit n stands for node n.
+            leader_set: 1 << 2,
         };
         let mut now = bursts.next;
         let mut pauses = 0;
         let mut drawn = Vec::new();
         for _ in 0..400 {
             drawn.extend(bursts.draw(now, &setup.faults.bursts, state));
-            pauses += u32::from(bursts.next - now > 10);
+            let has_burst_ended = bursts.next - now > setup.faults.bursts.gap_max;
+            pauses += u32::from(has_burst_ended);
             now = bursts.next;
         }
         assert_eq!(drawn.len(), 400);
+        // A burst has 2 to 5 faults, so 400 faults form 80 to 200 bursts.
         assert!(
             (80..=200).contains(&pauses),
             "{pauses} bursts of two to five"
         );
+        // Every fault is a short restart or a request to the leader, and both kinds are common.
         let restarts = drawn.iter().filter(|(fault, duration)| {
             matches!(fault, Fault::Restart(1..=3)) && (1..=10).contains(duration)
         });

@@ -68,9 +68,11 @@ impl ChurnInjector {
         let leader_choice = rng.bits();
         let node = rng.within(1, nodes);
         let role_choice = rng.below(4);
+        // Random bit sets of nodes, for a change of the whole membership.
         let voters = rng.below(1 << nodes);
         let learner_bits = rng.bits();
-        // Three of four transfers name their target, and half of the role changes make a voter.
+        // `class` is an index into the weights above. `role_choice`, from 0 to 3, makes three of
+        // four transfers name their target, and half of the role changes create a voter.
         let action = match class {
             0 => AdminAction::Transfer((role_choice > 0).then_some(node)),
             1 => AdminAction::SetRole {
@@ -221,7 +223,7 @@ mod tests {
         };
         assert_eq!(draw(state), None);
         // Nodes 2 and 4 both consider themselves leader.
-        state.leader_set = 0b1_0100;
+        state.leader_set = (1 << 2) | (1 << 4);
         let drawn: Vec<AdminRequest> = (0..200).filter_map(|_| draw(state)).collect();
         assert_eq!(drawn.len(), 200);
         for leader in [2, 4] {
@@ -232,6 +234,7 @@ mod tests {
             AdminAction::SetMembers { voters, learners } => Some((voters, learners)),
             _ => None,
         });
+        // In these bit sets, no node is both a voter and a learner, and only nodes 1 to 5 occur.
         for (voters, learners) in many {
             assert_eq!(voters & learners, 0);
             assert_eq!((voters | learners) & !0b11_1110, 0);

@@ -32,6 +32,7 @@ impl DriftInjector {
     /// Draws the clock that changes next, and the change.
     pub fn draw(&mut self, now: u64, plan: &Clocks, state: ClusterState) -> Fault {
         let rng = &mut self.stream;
+        // The first draws, all at time zero, give each node in turn its initial rate.
         if self.initialized_nodes < state.nodes {
             self.initialized_nodes += 1;
             if self.initialized_nodes == state.nodes {
@@ -86,12 +87,14 @@ mod tests {
             let now = injector.next;
             drawn.push((now, injector.draw(now, &setup.faults.clocks, state)));
         }
+        // First, each node gets its initial rate at time zero. The next fault follows a pause.
         for node in 1..=3 {
             let (now, fault) = drawn[node as usize - 1];
             assert!(matches!(fault, Fault::ClockRate(drawn_node, _) if drawn_node == node));
             assert_eq!(now, 0);
         }
         assert!((10..=20).contains(&drawn[3].0));
+        // Rates stay within 100 ppm of one million, and both extremes occur.
         let rates = drawn.iter().filter_map(|(_, fault)| match fault {
             Fault::ClockRate(_, rate) => Some(*rate),
             _ => None,
@@ -104,6 +107,7 @@ mod tests {
         for end in [999_900, 1_000_100] {
             assert!(rates.clone().any(|rate| rate == end));
         }
+        // About a third of the 300 faults are jumps.
         let jumps = drawn
             .iter()
             .filter(|(_, fault)| matches!(fault, Fault::ClockJump(1..=3, 1..=50)));

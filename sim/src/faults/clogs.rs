@@ -68,7 +68,8 @@ mod tests {
             leader: Some(2),
             down: 0,
             stalled: 0,
-            leader_set: 0b100,
+            // Bit n stands for node n.
+            leader_set: 1 << 2,
         };
         let mut drawn = std::collections::BTreeMap::new();
         for _ in 0..300 {

@@ -45,6 +45,7 @@ impl CorruptionInjector {
         } else {
             offset % 64
         };
+        // `class` is an index into the weights above.
         Some(match class {
             0 => Fault::CorruptRecord(node, offset),
             1 => Fault::Misdirect(node, offset),

@@ -82,26 +82,29 @@ mod tests {
     #[test]
     fn only_a_minority_may_be_lost() {
         let survives = |members: &[Members], lost: &[u64]| {
-            keeps_quorum_without(members, |node| lost.contains(&node.0), 0)
+            let abstaining = 0;
+            keeps_quorum_without(members, |node| lost.contains(&node.0), abstaining)
         };
         // The arguments of `membership` are the voters and, during joint consensus, the old voters.
         assert!(survives(&[membership(&[1, 2, 3], &[])], &[3]));
         assert!(!survives(&[membership(&[1, 2, 3], &[])], &[2, 3]));
         assert!(!survives(&[membership(&[1, 2], &[])], &[2]));
+        // A joint membership also needs a majority of the old voters.
         assert!(!survives(&[membership(&[1, 2, 3], &[3, 4])], &[4]));
         assert!(survives(&[membership(&[1, 2, 3], &[3, 4, 5])], &[3]));
+        // Each of several possible memberships must keep its quorum.
         assert!(!survives(
             &[membership(&[1, 2, 3], &[]), membership(&[3], &[])],
             &[3]
         ));
+        // Losing a non-member has no effect.
         assert!(survives(&[membership(&[1, 2, 3], &[])], &[7]));
+        // With node 1 lost, five voters tolerate one abstaining node, but not two.
         let five = [membership(&[1, 2, 3, 4, 5], &[])];
         assert!(keeps_quorum_without(&five, |node| node.0 == 1, 1));
         assert!(!keeps_quorum_without(&five, |node| node.0 == 1, 2));
-        assert!(
-            keeps_quorum_despite(5, 2)
-                && !keeps_quorum_despite(5, 3)
-                && !keeps_quorum_despite(3, 2)
-        );
+        for (voters, missing, has_quorum) in [(5, 2, true), (5, 3, false), (3, 2, false)] {
+            assert_eq!(keeps_quorum_despite(voters, missing), has_quorum);
+        }
     }
 }

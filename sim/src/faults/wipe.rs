@@ -78,7 +78,8 @@ impl WipeInjector {
             return Some(Fault::Wipe(self.node));
         }
         self.poll_at = now + self.stream.within(1, MAX_POLL_INTERVAL);
-        // With a single replacement, draw no random number, so that existing seeds keep their runs.
+        // Pick the wiped node whose replacement the operator works on next. If there is only one,
+        // draw no random number, so that existing seeds keep their runs.
         let choice = match self.replacements.len() as u64 {
             1 => 0,
             count => self.stream.below(count.max(1)) as usize,

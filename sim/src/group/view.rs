@@ -41,8 +41,8 @@ impl<'a> GroupView<'a> {
         let rejects = |store: &Store| {
             store.is_importing() || store.check_keys(&Keys::One(key.into())).is_err()
         };
-        // Group 0 (`main`) serves only the keys that no range has taken over.
-        if self.number == 0 && is_in_range() {
+        // The group `main` serves only the keys that no range has taken over.
+        if self.number == raftwerk_node::node::MAIN && is_in_range() {
             return false;
         }
         // A key migration may also have moved the key out, or may still be moving it in.
@@ -131,9 +131,11 @@ impl<'a> GroupView<'a> {
     pub fn memory_estimate(&self) -> u64 {
         let nodes: u64 = self.replicas().map(|node| node.memory()).sum();
         let clients: u64 = self.clients.iter().map(Client::memory).sum();
-        // Copies share the checks' records, and each pays only for its list of chunks, estimated at
-        // a sixteenth. The last term is a fixed overhead.
-        nodes + clients + self.world.network.memory() + self.checks.memory() / 16 + 4_096
+        // Clones share the records that the invariant checks keep, and copy only pointers to them.
+        // Those are estimated at a sixteenth of the records' size.
+        let checks = self.checks.memory() / 16;
+        let fixed_overhead = 4_096;
+        nodes + clients + self.world.network.memory() + checks + fixed_overhead
     }
 
     /// Whether the nodes with intact disks outside `down` are a quorum of every membership that may
@@ -147,7 +149,8 @@ impl<'a> GroupView<'a> {
             down.contains(&id) || self.nodes.get(id as usize - 1).is_none_or(is_unavailable)
         };
         // Nodes with corrupt disks already count as lost, so no further nodes abstain.
-        keeps_quorum_without(self.possible_memberships(), lost, 0)
+        let abstaining = 0;
+        keeps_quorum_without(self.possible_memberships(), lost, abstaining)
     }
 
     /// Every membership that may take effect without a new request, except for those known only to

@@ -24,6 +24,7 @@ pub(super) fn every_node_serves(world: &mut World) -> bool {
         };
         let reads = keys.iter().map(|key| read(key, ReadMode::Follower));
         let mut ops: VecDeque<Op> = reads.collect();
+        // Also read one key in every other mode, and write it. The key varies with the node.
         if let Some(key) = keys.get(node as usize % keys.len().max(1)).cloned() {
             let modes = other_read_modes(world, node).into_iter();
             ops.extend(modes.map(|mode| read(&key, mode)));
@@ -55,6 +56,7 @@ fn other_read_modes(world: &World, node: u64) -> Vec<ReadMode> {
 /// Sends all these operations to one node, using all clients concurrently.
 fn serves(world: &mut World, node: u64, mut ops: VecDeque<Op>) -> bool {
     let clients = world.setup().clients;
+    // Each client's operation in flight, indexed by client ID, which starts at 1.
     let mut pending: Vec<Option<Op>> = vec![None; clients as usize + 1];
     run_until(world, |world| {
         // At most one request is sent per event. Run links depend on this order.

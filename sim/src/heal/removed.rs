@@ -53,7 +53,8 @@ fn uninformed(world: &World) -> Option<NodeId> {
             && accepts_leader_term
             && !has_corrupt_log
     };
-    let non_members = world.replicas();
-    let mut non_members = non_members.filter(|node| !members.contains(NodeId(node.id)));
+    let mut non_members = world
+        .replicas()
+        .filter(|node| !members.contains(NodeId(node.id)));
     non_members.find(is_uninformed).map(|node| NodeId(node.id))
 }

@@ -159,6 +159,7 @@ mod tests {
     #[test]
     fn times_are_counted_by_binary_search() {
         let mut times = Times::default();
+        // Two events at each multiple of 10: 0, 0, 10, 10, 20, 20, and so on.
         (0..5_000).for_each(|n| times.push(10 * (n / 2)));
         assert_eq!(times.count_until(0), 2);
         assert_eq!(times.count_until(9), 2);

@@ -200,6 +200,7 @@ mod tests {
     use raftwerk_core::trace::{Cause, Kind};
     use raftwerk_core::{LogId, NodeId, Term, Time};
 
+    /// A trace event at a simulation step: an election if it is notable, otherwise an append.
     fn event(id: u64, step: u64, is_notable: bool) -> EventView {
         let to = NodeId(2);
         let kind = if is_notable {
@@ -223,6 +224,7 @@ mod tests {
         EventView {
             id,
             step,
+            // Cover events both with and without a cause.
             cause: (id > 5).then(|| id - 3),
             event,
         }
@@ -240,14 +242,16 @@ mod tests {
         }
         assert_eq!(log.get(0), None);
         assert_eq!(log.get(2_000), None);
-        assert!(log.memory() < 2_000 * 40);
+        let max_bytes_per_event = 40;
+        assert!(log.memory() < 2_000 * max_bytes_per_event);
     }
 
     #[test]
     fn notable_events_are_found_in_both_directions() {
         let mut log = EventLog::default();
         (1..2_000).for_each(|id| log.push(&event(id, 2 * id, id % 100 == 0)));
-        // Every hundredth event is notable, and events are two steps apart.
+        // Every hundredth event is notable, and events are two steps apart, so the notable steps
+        // are 200, 400, ..., 3,800. `notable_step_after` searches the steps in `(from, to]`.
         assert_eq!(log.notable_step_after(0, 9_999), Some(200));
         assert_eq!(log.notable_step_after(200, 9_999), Some(400));
         assert_eq!(log.notable_step_after(200, 399), None);

@@ -48,6 +48,7 @@ pub struct TracedMessage {
 /// A cache of one branch's reconstructed messages.
 #[derive(Clone, Debug)]
 pub struct MessageCache {
+    /// Identifies the run by pointer equality with the same field of its `History`.
     run: Arc<()>,
     branch: usize,
     replay_world: World,
@@ -156,7 +157,8 @@ impl MessageCache {
         let event = replay_world.events();
         let time = replay_world.now();
         let envelopes = replay_world.network.in_flight(replay_world.index);
-        // A heartbeat's response is sent in the event that delivers the heartbeat.
+        // A successful AppendEntries response counts as a heartbeat if it is sent in the event that
+        // delivers one. At the start of a replay the cause is unknown, so assume a heartbeat.
         let mut delivered_heartbeat = is_start;
         // Update the messages that were in flight. Those that are gone have arrived or were lost.
         self.in_flight.retain(|id| {
@@ -187,7 +189,7 @@ impl MessageCache {
         let clients = clients.into_iter().map(MessageInFlight::Client);
         for sent in peers.into_iter().map(MessageInFlight::Peer).chain(clients) {
             let id = sent.id();
-            let is_heartbeat = sent.is_heartbeat() || delivered_heartbeat && sent.is_accepted();
+            let is_heartbeat = sent.is_heartbeat() || (delivered_heartbeat && sent.is_accepted());
             let sent_in_event = (!is_start).then_some(event);
             self.in_flight.push(id);
             let message = TracedMessage {
@@ -220,12 +222,12 @@ impl MessageCache {
         (next < to).then_some(next)
     }
 
-    /// Marks the event after this position as cached.
-    fn mark_cached(&mut self, event: u64) {
-        let index = self.cached.partition_point(|(_, last)| *last < event);
+    /// Marks the event after this position as cached, by extending or adding an interval.
+    fn mark_cached(&mut self, position: u64) {
+        let index = self.cached.partition_point(|(_, last)| *last < position);
         match self.cached.get_mut(index) {
-            Some((first, last)) if *first <= event => *last = (*last).max(event + 1),
-            _ => self.cached.insert(index, (event, event + 1)),
+            Some((first, last)) if *first <= position => *last = (*last).max(position + 1),
+            _ => self.cached.insert(index, (position, position + 1)),
         }
         // Merge with the next interval if the two now touch.
         if let Some((next, last)) = self.cached.get(index + 1).copied()

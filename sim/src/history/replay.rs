@@ -112,6 +112,8 @@ impl<S: Simulation> History<S> {
     fn replay_actions(&mut self, actions: &[RecordedAction<S::Action>], last: u64) {
         let mut previous_time = None;
         for action in actions {
+            // The action is itself an event, so play up to the event before it. Event number 0
+            // means that only the action's time is known.
             match action.event.checked_sub(1) {
                 Some(event) => self.play_to(event.min(last)),
                 // An action without an event number follows all events up to its time. Further

@@ -98,6 +98,7 @@ impl Simulation for World {
     }
 
     fn roles(&self) -> impl Iterator<Item = (u64, (Role, u64, NodeCondition))> {
+        // Node IDs are consecutive, so stop at the first ID that does not exist.
         (1..).map_while(|node| Some((node, self.node_status(node)?)))
     }
 

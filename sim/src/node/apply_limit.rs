@@ -48,7 +48,7 @@ impl ApplyLimiter {
     }
 
     /// Whether this iteration has deferred entries to the next.
-    pub fn is_executing(&self) -> bool {
+    pub fn has_deferred_entries(&self) -> bool {
         self.background_index.is_some() || self.budget.is_exhausted()
     }
 
@@ -57,10 +57,11 @@ impl ApplyLimiter {
         self.background_index = None;
     }
 
-    /// Executes an entry. Work is measured from the MVCC history, not from the store's estimate.
+    /// Executes an entry, and counts the changes that it adds to or removes from the MVCC history
+    /// as work. This checks the budget independently of the store's own cost estimate.
     pub fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> CommandResult {
         let before = kept_changes(store);
-        let response = store.apply_decoded(index, 0, entry);
+        let response = store.apply_decoded(index, super::clients::NO_TIMESTAMP, entry);
         // Work done in the background does not count against the iteration.
         if self.background_index.take().is_none()
             && let (Some(before), Some(after)) = (before, kept_changes(store))

@@ -90,7 +90,7 @@ impl NodeMut<'_> {
                 process.step(now, host.group, ReplicaWork::Apply(to), &mut host);
                 // Entries that did not fit in the apply budget belong to the next batch.
                 let limiter = host.apply_limiter();
-                if limiter.is_some_and(|limiter| limiter.is_executing()) {
+                if limiter.is_some_and(|limiter| limiter.has_deferred_entries()) {
                     self.apply_batch_end = self.reborrow().applied();
                 }
             }

@@ -20,6 +20,9 @@ use std::ops::DerefMut;
 /// Maximum number of pending client attempts per node. More are rejected as overload.
 const MAX_WAITING: usize = 1_024;
 
+/// The timestamp with which the simulator applies every entry.
+pub(super) const NO_TIMESTAMP: u64 = 0;
+
 /// A client attempt that is waiting for its reply.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Attempt {
@@ -71,7 +74,7 @@ pub(crate) struct CheckedHost<'a> {
     disk_full: bool,
     /// The used node IDs and the members' versions. Only group `main`, which manages the cluster's
     /// membership, has them.
-    roster: Option<&'a mut MemberRegistry>,
+    registry: Option<&'a mut MemberRegistry>,
     state: &'a mut Option<Box<HostState>>,
     pub checks: &'a mut Checks,
 }
@@ -91,17 +94,17 @@ impl Host for CheckedHost<'_> {
 
     /// Whether a node ID has been used before, and so must not be added again.
     fn is_used(&self, id: u64) -> bool {
-        self.roster
+        self.registry
             .as_ref()
-            .is_some_and(|roster| roster.used_ids.contains(id))
+            .is_some_and(|registry| registry.used_ids.contains(id))
     }
 
     /// Whether a node's version is too old for the features that the cluster uses.
     fn is_too_old(&self, node: raftwerk_core::NodeId) -> bool {
         let levels = self
-            .roster
+            .registry
             .as_ref()
-            .and_then(|roster| roster.levels.as_ref());
+            .and_then(|registry| registry.levels.as_ref());
         levels.is_some_and(|levels| levels.check(node.0).is_err())
     }
 
@@ -114,12 +117,13 @@ impl Host for CheckedHost<'_> {
         store: &Store,
     ) -> Result<Payload, u64> {
         use raftwerk_kv::{MIGRATED_VERSION, Request};
-        if let Some(roster) = &mut self.roster {
-            command = roster.encode_for_members(command, members, store)?;
+        if let Some(registry) = &mut self.registry {
+            command = registry.encode_for_members(command, members, store)?;
         }
-        // Only nodes with the server's options (`state` is set) upgrade key migration steps to the
-        // newest format. The playground's saved runs need the old format.
-        if self.state.is_none() || !Request::is_migration(&command) {
+        // Only nodes with the real server's options upgrade key migration commands to the newest
+        // format. Runs that were saved in the web UI depend on the old format.
+        let has_server_options = self.state.is_some();
+        if !has_server_options || !Request::is_migration(&command) {
             return Ok(command);
         }
         Ok(Request::upgrade_format(&command, MIGRATED_VERSION).map_or(command, Payload::from))
@@ -167,12 +171,12 @@ impl Host for CheckedHost<'_> {
     fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> CommandResult {
         match self.apply_limiter() {
             Some(apply_limiter) => apply_limiter.execute(store, index, entry),
-            None => store.apply_decoded(index, 0, entry),
+            None => store.apply_decoded(index, NO_TIMESTAMP, entry),
         }
     }
 
-    /// Passes each applied command to the checks, which compare it with the other nodes and the
-    /// oracle.
+    /// Passes each applied command to the checks, which compare its result with those of the other
+    /// nodes and of a reference store.
     fn applied(&mut self, store: &Store, command: &[u8], response: &CommandResult) {
         if let Some(work) = self
             .apply_limiter()
@@ -207,7 +211,7 @@ impl NodeMut<'_> {
             node: self.id,
             group: self.group,
             disk_full: self.disk.is_low(),
-            roster: (self.host.group == node::MAIN).then_some(&mut self.machine.member_registry),
+            registry: (self.host.group == node::MAIN).then_some(&mut self.machine.member_registry),
             state: &mut self.host.host_state,
             checks: self.checks,
         };

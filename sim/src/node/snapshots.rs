@@ -156,7 +156,8 @@ impl Snapshots {
             self.incoming = Some(incoming);
             return Some(received_bytes);
         }
-        // A snapshot with the wrong hash is dropped and requested from the start.
+        // Drop a snapshot with the wrong hash, without a response. When the sender resends its
+        // chunk, the acknowledgement tells it to start over.
         let snapshot = Snapshot::verified(meta.clone(), &incoming.bytes)?;
         let latency = self.rng.within(setup.disk.sync_min, setup.disk.sync_max);
         self.syncing = Some(Syncing {
@@ -224,7 +225,7 @@ impl NodeMut<'_> {
             staged: true,
         };
         if commit.is_some_and(|commit| meta.last.index <= commit) {
-            // The snapshot is no longer needed. The core responds to the leader.
+            // This node has already committed everything in the snapshot, so end the transfer.
             let ack = Some(complete_ack);
             let staged = None;
             return ChunkOutcome { ack, staged };

@@ -78,7 +78,8 @@ impl Cluster {
         // No replica of the range is moving, and its leader has no membership step left.
         let is_converged = |range: &KeyRange| {
             let report = view.report(range.group).filter(|report| report.settled);
-            range.moving == 0 && report.is_some_and(|report| view.next_step(report).is_none())
+            let is_moving = range.moving != 0;
+            !is_moving && report.is_some_and(|report| view.next_step(report).is_none())
         };
         // `main` is the Raft group whose leader edits the routing table and places replicas.
         Some(if view.leader.is_none() {
@@ -139,9 +140,10 @@ impl Cluster {
                 .filter(|machine| machine.is_stopping)
                 .count()
         };
-        // Wait for each decommission to end. A node that may not leave just stops, so restart it:
-        // the next node may need it for a majority.
-        while let before @ 1.. = stopping_count(self) {
+        // Wait for each decommission to end. A node that is not allowed to leave shuts down anyway,
+        // so `heal` restarts it: the next decommission may need it for a majority.
+        while stopping_count(self) > 0 {
+            let before = stopping_count(self);
             self.wait("a node neither leaves nor stops", &|cluster| {
                 stopping_count(cluster) < before
             })?;
@@ -222,14 +224,14 @@ impl Cluster {
 
     /// Whether every replica has every acknowledged write to its group.
     fn has_all_writes(&self) -> bool {
-        self.writers.acked_writes.iter().all(|receipt| {
-            let group = self.group(receipt.group);
+        self.writers.acked_writes.iter().all(|write| {
+            let group = self.group(write.group);
             let has_write = |store: &Store| {
-                let item = store.get(receipt.key.as_bytes());
-                item.is_some_and(|item| item.mod_revision >= receipt.revision)
+                let item = store.get(write.key.as_bytes());
+                item.is_some_and(|item| item.mod_revision >= write.revision)
             };
             // A group that is not a range is `main`, which has a replica on every node.
-            let Some(range) = self.map().group(receipt.group) else {
+            let Some(range) = self.map().group(write.group) else {
                 return self
                     .nodes()
                     .all(|(id, _)| group.store(id).is_some_and(has_write));
@@ -258,7 +260,8 @@ impl Cluster {
                 .count();
             let voters = self.group(range.group).members().voters;
             let is_fully_replicated = replica_count == REPLICAS.min(eligible_nodes.len());
-            // A range does not grow from one replica to two.
+            // With only two eligible nodes, a range may keep a single replica: two replicas would
+            // not tolerate a failure either.
             let stays_single = replica_count == 1 && eligible_nodes.len() == 2;
             (is_fully_replicated || stays_single)
                 && range.replicas.len() == replica_count.max(1)
@@ -272,8 +275,8 @@ impl Cluster {
                 .map(|node| map.groups_on(*node).count())
         };
         let may_move = |range: &KeyRange| !range.pinned && range.replicas.len() > 1;
-        let is_unconstrained =
-            self.world.initial_setup.zones == Some(0) && map.ranges.iter().all(may_move);
+        let has_no_zones = self.world.initial_setup.zones == Some(0);
+        let is_unconstrained = has_no_zones && map.ranges.iter().all(may_move);
         let is_unbalanced = loads().max() > loads().min().map(|min| min + 1);
         // `main` must have the largest odd number of voters that its nodes allow, up to seven.
         let voters = self.group(MAIN).members().voters.len();
@@ -303,7 +306,8 @@ mod tests {
 
     /// The error that the final checks report after `corrupt` has tampered with a healthy cluster.
     fn failure_after(corrupt: impl Fn(&mut Cluster)) -> String {
-        let mut cluster = Cluster::new(Setup::playground(3, 1), 0);
+        let zones = 0;
+        let mut cluster = Cluster::new(Setup::playground(3, 1), zones);
         cluster.act(Event::add("r", "a", "b")).unwrap();
         cluster.finish().unwrap();
         corrupt(&mut cluster);
@@ -313,7 +317,7 @@ mod tests {
     #[test]
     fn detects_hidden_write_lost_write_and_destroyed_voter() {
         assert!(
-            failure_after(|cluster| cluster.writers.acked_writes[0].group = 0)
+            failure_after(|cluster| cluster.writers.acked_writes[0].group = MAIN)
                 .contains("is hidden")
         );
         assert!(

@@ -34,7 +34,7 @@ pub enum Event {
         /// The key.
         key: String,
     },
-    /// Sets the load, in writes per million ticks.
+    /// Sets the probability, per million, that a random write starts in a tick.
     Load(u32),
     /// A link, disk or clock fault. It names machines, and affects all their replicas, except that
     /// corruption affects only `main`.
@@ -208,8 +208,9 @@ impl Cluster {
         let range = self.map().named(name)?;
         let keys = self.group(range.group).keys(usize::MAX);
         let key = keys.get(keys.len() / 2)?;
-        let split_key = key.get(..1).filter(|letter| **letter > *range.from);
-        Some(split_key.unwrap_or(key).to_string()).filter(|at| *at > range.from)
+        // The split point must lie above the range's lower bound, `from`.
+        let first_letter = key.get(..1).filter(|letter| **letter > *range.from);
+        Some(first_letter.unwrap_or(key).to_string()).filter(|at| *at > range.from)
     }
 
     fn require_machine(&mut self, node: u64) -> Result<&mut MachineState, ActionError> {

@@ -42,7 +42,7 @@ pub(super) struct Write {
     group: u32,
     value: String,
     /// The record to keep once the write is acknowledged, at which point its revision is set.
-    receipt: AckedWrite,
+    record: AckedWrite,
 }
 
 #[derive(Clone, Default)]
@@ -58,9 +58,9 @@ pub(super) struct Writers {
 impl Writers {
     /// Forgets the writes to a range after its forced recovery, which may have lost any of them.
     pub fn on_range_recovered(&mut self, group: u32) {
-        self.acked_writes.retain(|receipt| receipt.group != group);
+        self.acked_writes.retain(|record| record.group != group);
         for write in &mut self.waiting {
-            write.take_if(|write| write.group == group || write.receipt.group == group);
+            write.take_if(|write| write.group == group || write.record.group == group);
         }
     }
 
@@ -68,7 +68,7 @@ impl Writers {
     /// table `map` shows. Writes to those keys must now be found in `target`.
     pub fn on_migration_switched(&mut self, source: u32, target: u32, map: &RangeMap) {
         let pending = self.waiting.iter_mut().flatten();
-        let pending = pending.map(|write| &mut write.receipt);
+        let pending = pending.map(|write| &mut write.record);
         for AckedWrite { key, group, .. } in pending.chain(&mut self.acked_writes) {
             let owner = map.group_of(key.as_bytes());
             if (*group, owner) == (source, target) {
@@ -85,7 +85,7 @@ impl Cluster {
         self.writers
             .acked_writes
             .iter()
-            .find(|receipt| receipt.key == key)
+            .find(|record| record.key == key)
     }
 
     /// Where a node sends a request for a key.
@@ -134,7 +134,8 @@ impl Cluster {
         }
         let group = self.rng.below(self.groups().len() as u64) as u32;
         let number = self.rng.below(8);
-        // In `main`, write only DNS keys: any other key could prevent a range from being created.
+        // For a range, use its lower bound as the prefix. In `main`, write only keys with the
+        // prefix for DNS records: any other key could prevent a range from being created.
         let prefix = self
             .map()
             .group(group)
@@ -149,21 +150,22 @@ impl Cluster {
     /// Sends a write from the first idle writer. `value` is set when a misrouted write is resent.
     fn send_write(&mut self, node: u64, key: String, value: Option<String>) -> Option<()> {
         let writer = self.writers.waiting.iter().position(Option::is_none)?;
-        // The value is the time in milliseconds. Test workloads, which have extra clients, identify
-        // a write by its value, so there each writer adds its index. The playground must keep the
-        // values that released runs contain.
+        // The value is the current time in milliseconds. If a test has added its own clients, it
+        // identifies writes by their values, so the writer's index is added to make them unique.
+        // Without such clients nothing is added, because saved runs depend on the plain value.
         let needs_unique_value = self.world.setup.clients > super::WRITER_CLIENTS;
         let offset = if needs_unique_value { writer as u64 } else { 0 };
         let number = self.world.now / 1_000 + offset;
         let value = value.unwrap_or_else(|| number.to_string());
         let route = self.route(node, &key);
         let group = route.group;
+        // The real revision is filled in when the write is acknowledged.
         let revision = 0;
         let op = Op::Put {
             key: key.clone(),
             value: value.clone(),
         };
-        let receipt = AckedWrite {
+        let record = AckedWrite {
             key,
             group,
             revision,
@@ -175,7 +177,7 @@ impl Cluster {
             self.writers.waiting[writer] = Some(Write {
                 group,
                 value,
-                receipt,
+                record,
             })
         })
     }
@@ -193,7 +195,7 @@ impl Cluster {
         let is_sealed_forever = group_view.is_rejected_as_sealed(client) && !has_keys();
         let has_ended = group_view.is_idle(client) || is_sealed_forever;
         let Write {
-            value, mut receipt, ..
+            value, mut record, ..
         } = self.writers.waiting[writer].take_if(|_| has_ended)?;
         let result = || match &group_view.last_operation(client)?.outcome {
             OperationOutcome::Written(result) => Some(result),
@@ -201,24 +203,24 @@ impl Cluster {
         };
         if !is_sealed_forever && let CommandResult::Put { revision, .. } = *result()? {
             self.totals.written += 1;
-            receipt.revision = revision;
+            record.revision = revision;
             let mut acked_writes = self.writers.acked_writes.iter_mut();
-            match acked_writes.find(|old| old.group == receipt.group && old.key == receipt.key) {
+            match acked_writes.find(|old| old.group == record.group && old.key == record.key) {
                 Some(old) => old.revision = old.revision.max(revision),
-                None => self.writers.acked_writes.push(receipt),
+                None => self.writers.acked_writes.push(record),
             }
             return Some(());
         }
         // The group rejected the write because it no longer owns the key, so route it again.
         self.totals.misrouted += 1;
         if group == MAIN {
-            // The rejecting node's routing table has the key's range, so route through that node.
-            // `main` rejects before it checks sessions, so an earlier attempt may have been
-            // executed. This is therefore a new write with a new value.
-            return self.begin_write(group_view.last_operation(client)?.node, receipt.key);
+            // The node that rejected the write knows the key's new owner, so route through it.
+            // `main` rejects a write without looking for a duplicate in the client's session, so an
+            // earlier attempt may have been executed. Send a new value instead of repeating it.
+            return self.begin_write(group_view.last_operation(client)?.node, record.key);
         }
         // The leader of `main` has the newest routing table.
         let node = self.group(MAIN).newest_leader()?;
-        self.send_write(node, receipt.key, Some(value))
+        self.send_write(node, record.key, Some(value))
     }
 }

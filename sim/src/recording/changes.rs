@@ -115,6 +115,7 @@ mod tests {
     /// A build without mutants rejects the run and names the missing feature.
     #[test]
     fn mutant_is_stored_with_the_run() {
+        // `sabotage` is the stored name of `core_mutant`. `nodes` is a bit set, so 4 is node S2.
         let result = build_setup(3, 1, &json!({"sabotage": {"rule": "e1-vote", "nodes": 4}}));
         #[cfg(not(feature = "mutants"))]
         {

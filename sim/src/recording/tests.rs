@@ -39,6 +39,7 @@ fn token_and_file_round_trip() {
 #[test]
 fn annotation_is_shown_at_its_event() {
     let mut history = History::of(&sample_recording());
+    // The sample has a root (branch 0) and a child (branch 1), with a note at event 31.
     assert_eq!(history.annotation_here(), None);
     assert_eq!(history.annotation_after(0), Some(31));
     history.seek(31);
@@ -68,6 +69,7 @@ fn annotation_is_shown_at_its_event() {
 fn link_with_thirty_actions_is_short() {
     let mut history = History::new(Setup::playground(5, 7));
     for number in 0..30 {
+        // Crash and restart each of the five nodes in turn.
         let node = number / 2 % 5 + 1;
         let time = 500_000 + 100_000 * number;
         history.run_until(time, 10_000);

@@ -16,6 +16,7 @@ impl Setup {
             };
             // Only the mutants of "Break a rule" are in the catalog.
             let effect = CATALOG.find(&format!("mutant.{name}")).unwrap_or(effect);
+            // A core mutant has a bit set of the nodes that it affects. A host mutant affects all.
             let breaks = |node: &u64| {
                 self.core_mutant
                     .is_none_or(|mutant| mutant.nodes & (1 << node) != 0)

@@ -48,6 +48,7 @@ struct Streams {
 
 impl Streams {
     fn of(seed: u64) -> Streams {
+        // The stream numbers are arbitrary, but changing one changes the setup of every seed.
         let setup = |number| Stream::new(seed, Purpose::Setup, number);
         Streams {
             basics: setup(0),
@@ -127,6 +128,7 @@ mod tests {
                 .any(|setup| setup.network.loss_per_million > 0)
         );
         assert!(setups.iter().any(|setup| setup.faults.freeze == 0));
+        // Of the 100 setups, about two thirds take snapshots, and a minority has an autopilot.
         let with_snapshots = setups.iter().filter(|setup| setup.switches.snapshots);
         assert!((50..90).contains(&with_snapshots.count()));
         let has_autopilot = setups.iter().filter(|setup| setup.autopilot.is_some());
@@ -141,6 +143,7 @@ mod tests {
                 .clone()
                 .any(|setup| setup.faults.churn.changes_membership())
         );
+        // A minority of the 100 setups has clock faults, and some of those have clock jumps.
         let drift = setups.iter().filter(|setup| setup.faults.clocks.is_on());
         assert!((15..50).contains(&drift.clone().count()));
         assert!(drift.clone().any(|setup| setup.faults.clocks.jump_max > 0));
@@ -171,6 +174,7 @@ mod tests {
         );
         let clog = setups.iter().filter(|setup| setup.faults.clogs.is_on());
         assert!((20..50).contains(&clog.count()));
+        // Leases are safe only if clocks stay within the configured drift and never jump.
         for setup in drift.filter(|setup| setup.switches.lease_reads) {
             let clocks = &setup.faults.clocks;
             assert_eq!(u64::from(clocks.drift_ppm), setup.timing.drift_ppm);

@@ -29,6 +29,7 @@ impl Setup {
     /// # Errors
     /// The errors, if there are any.
     pub fn validate(&self) -> Result<(), Vec<String>> {
+        // Start with the errors in the Raft configuration, for which any node ID and seed will do.
         let mut errors = Errors(self.config(1, 0).validate().err().unwrap_or_default());
         self.check_nodes(&mut errors);
         for (name, min, max) in self
@@ -237,6 +238,7 @@ mod tests {
     #[test]
     fn invalid_setup_reports_every_error() {
         let mut setup = Setup::playground(5, 1);
+        // There are too many nodes, and the minimum delay is above the maximum.
         setup.nodes = 10;
         setup.network.delay_min = 30_000;
         let errors = setup.validate().unwrap_err();

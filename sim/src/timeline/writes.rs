@@ -114,7 +114,8 @@ fn is_overwritten(entry: &Entry, view: &ClusterView) -> bool {
     let mut on_crashed_node = false;
     let mut replaced = false;
     for node_card in &view.nodes {
-        // A snapshot may contain the entry.
+        // If the index lies before the part of the log that the view shows, this node may still
+        // have the entry, in its log or its snapshot.
         let Some(node) = node_card
             .view
             .as_ref()

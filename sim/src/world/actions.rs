@@ -79,13 +79,15 @@ impl World {
     fn stop_transient_faults(&mut self) {
         self.faults.stop();
         self.schedule_faults();
-        // A leader that is busy for an election timeout cannot stay leader (paper 5.6).
+        // A leader that is busy for an election timeout cannot stay leader (paper 5.6), so limit
+        // busy periods to a tenth of that timeout.
         let busy_limit = self.setup.timing.election_min.0 / 10;
         self.host_model.busy_max = self.host_model.busy_max.min(busy_limit);
         let model = &mut self.network.model;
         model.loss_per_million = 0;
         model.reorder_per_million = 0;
         model.foreign_per_million = 0;
+        // Remove the delay and loss overrides of all links.
         self.network.overrides.set(None, None);
         self.network.heal();
         self.network.unclog_all(&mut self.queue, self.now);
@@ -119,15 +121,10 @@ impl World {
             Action::CompleteWrite(node) => self.complete_write(*node as usize - 1),
             Action::StallDisk(node) => self.set_disk_stalled(*node, true),
             Action::ResumeDisk(node) => self.set_disk_stalled(*node, false),
-            // The last argument of `set_links_cut` is true to cut links and false to restore them.
-            Action::Isolate(node) => {
-                self.set_links_cut(&Fault::Isolate(*node).cut_links(nodes), true)
-            }
-            Action::Reconnect(node) => {
-                self.set_links_cut(&Fault::Isolate(*node).cut_links(nodes), false)
-            }
-            Action::Cut { from, to } => self.set_links_cut(&[(*from, *to)], true),
-            Action::Restore { from, to } => self.set_links_cut(&[(*from, *to)], false),
+            Action::Isolate(node) => self.cut_links(&Fault::Isolate(*node).cut_links(nodes)),
+            Action::Reconnect(node) => self.restore_links(&Fault::Isolate(*node).cut_links(nodes)),
+            Action::Cut { from, to } => self.cut_links(&[(*from, *to)]),
+            Action::Restore { from, to } => self.restore_links(&[(*from, *to)]),
             Action::Partition(groups) => self.partition(groups),
             Action::Heal => {
                 self.network.heal();
@@ -147,12 +144,8 @@ impl World {
                 voters,
                 learners,
             } => self.request_membership_change(*node, members(voters, learners)),
-            Action::CutOff(group) => {
-                self.set_links_cut(&Fault::of_group(group).cut_links(nodes), true)
-            }
-            Action::Rejoin(group) => {
-                self.set_links_cut(&Fault::of_group(group).cut_links(nodes), false)
-            }
+            Action::CutOff(group) => self.cut_links(&Fault::of_group(group).cut_links(nodes)),
+            Action::Rejoin(group) => self.restore_links(&Fault::of_group(group).cut_links(nodes)),
             Action::FailDisk(node) => self.nodes[*node as usize - 1].fails_next_write = true,
             Action::RepairDisk(node) => self.nodes[*node as usize - 1].fails_next_write = false,
             Action::StopFaults => self.stop_faults(),
@@ -174,8 +167,8 @@ impl World {
             Action::Link { ends, quality } => self.network.overrides.set(*ends, *quality),
             Action::Timeouts(timeouts) => self.set_timeouts(timeouts.as_ref()),
             Action::JumpClock { node, by } => self.jump_clock(*node, *by),
-            // This action and the next replay requests that a sharded node made itself: proposing a
-            // routing table, and reading to confirm that its own is current.
+            // In a sharded cluster, nodes propose routing tables themselves. This action repeats
+            // such a proposal when a group is replayed alone.
             Action::Propose { node, entry } => {
                 let entry = self
                     .store(*node)
@@ -183,6 +176,7 @@ impl World {
                 let entry = entry.expect("validation has decoded the entry");
                 self.request(*node, Request::Write(entry), Caller::Discard);
             }
+            // Likewise, this repeats the read that confirms a node's routing table as current.
             Action::ConfirmMap(node) => {
                 let path = Some(ReadPath::Follower);
                 let subject = ReadSubject::Store;
@@ -265,7 +259,17 @@ impl World {
         self.schedule_node(node_index);
     }
 
-    pub(super) fn set_links_cut(&mut self, links: &[(u64, u64)], cut: bool) {
+    /// Cuts these link directions, given as (sender, receiver).
+    pub(super) fn cut_links(&mut self, links: &[(u64, u64)]) {
+        self.set_links_cut(links, true);
+    }
+
+    /// Undoes `cut_links`.
+    pub(super) fn restore_links(&mut self, links: &[(u64, u64)]) {
+        self.set_links_cut(links, false);
+    }
+
+    fn set_links_cut(&mut self, links: &[(u64, u64)], cut: bool) {
         links
             .iter()
             .for_each(|(from, to)| self.network.set_cut(*from, *to, cut));
@@ -300,7 +304,9 @@ impl World {
     }
 }
 
+/// Builds a membership from node IDs.
 pub(super) fn members(voters: &[u64], learners: &[u64]) -> Members {
+    // `of_voters` is used only to sort the learners and remove duplicates.
     let learners = Members::of_voters(learners.iter().copied().map(NodeId)).voters;
     Members {
         learners,

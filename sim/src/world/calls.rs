@@ -106,7 +106,8 @@ impl World {
     pub fn send_lock_input(&mut self, node: u64, number: u64, input: LockInput) {
         let machine = self.nodes[node as usize - 1].machine_id;
         let group = self.number;
-        // Tag the waiter's number with the group, so that its outputs find their way back.
+        // Put the group's index in the high bits of the waiter's ID. `lock_event` uses it to route
+        // the waiter's outputs back to this group.
         let number = (self.index as u64) << LOCK_NUMBER_BITS | number;
         let input = match input {
             LockInput::Begin(waiter) => Input::WaitForLock {
@@ -165,8 +166,8 @@ impl World {
                 self.record_action(action);
             }
             self.step_queued_work(node_index);
-            // Like the real server, feed the whole batch before polling for outputs. A journal
-            // cannot express that, so other runs take one item per event.
+            // With `as_server`, feed all queued items before polling for outputs, as the real
+            // server does. Otherwise feed one item per event, because the journal has no batches.
             while self.setup.as_server && self.step_queued_work(node_index) {}
             self.drain(node_index, NO_CAUSE);
             self.end_event();
@@ -186,7 +187,8 @@ impl World {
             },
             // A process reads only to confirm that its routing table is current.
             Request::Read { .. } => Action::ConfirmMap(node),
-            // No action can express a guard. Only the workloads of `raftwerk-lab` use one.
+            // No action can express a request that is conditional on a lease guard. Only the test
+            // workloads of `raftwerk-lab` send such requests.
             Request::Guarded(..) => return None,
             Request::Admin(AdminRequest::Transfer(to)) => Action::Transfer { node, to: *to },
             Request::Admin(AdminRequest::Reconfigure(members)) => reconfigure(node, members),

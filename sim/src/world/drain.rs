@@ -85,12 +85,12 @@ impl World {
                     // The core has no more outputs. If applying takes no time, do it now, which may
                     // produce more.
                     last_rank = 0;
-                    if self.check_polled(node_index)
-                        && self
-                            .groups
-                            .host(node_index, &mut self.machines)
-                            .begin_apply(self.now, &self.host_model)
-                    {
+                    if !self.check_polled(node_index) {
+                        continue;
+                    }
+                    let mut node = self.groups.host(node_index, &mut self.machines);
+                    let is_instant = node.begin_apply(self.now, &self.host_model);
+                    if is_instant {
                         self.apply(node_index, cause);
                     }
                 }
@@ -170,8 +170,8 @@ impl World {
                     .on_read_released(node.id, node.last_emitted_index(), index.0)
             }
             Output::Removed => group.checks.on_removed(raft),
-            // A leader has repaired this node's corrupt log, so its own disk must hold the entries
-            // again.
+            // A leader has repaired this node's corrupt log. Check that the entries that were lost
+            // are on a quorum of disks again.
             Output::Trusted => {
                 if let Some(from) = group.nodes[node_index].disk.on_trusted() {
                     group.check_disks_from(from.0);
@@ -262,7 +262,7 @@ impl World {
             self.trace_count += 1;
             node.last_event = self.trace_count;
             let id = self.trace_count;
-            let cause = (cause > 0).then_some(cause);
+            let cause = (cause != NO_CAUSE).then_some(cause);
             self.step_events.push(EventView {
                 id,
                 step,

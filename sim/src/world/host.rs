@@ -63,8 +63,8 @@ impl World {
     /// Handles a node's next internal event.
     pub(super) fn on_node_due(&mut self, node_index: usize) {
         let machine = self.nodes[node_index].machine_id;
-        // If a test has put real files beneath the disk, they must be written before the fsync is
-        // reported. An I/O error there crashes the machine.
+        // Some tests mirror the simulated disk to real files. Their hook must write those files
+        // before the fsync is reported. If the hook fails, the machine crashes.
         if self.nodes[node_index].sync_due() <= self.now
             && !self.run_hooks_or_crash(machine, |platform, world| {
                 platform.before_sync(world, machine)
@@ -142,9 +142,9 @@ impl World {
                 // The election timer checks compare the state before and after the message. `raft`
                 // is `None` if the node is going to drop the message.
                 let arrival = raft.map(|raft| Arrival::new(raft, &message));
-                arrival
-                    .iter()
-                    .for_each(|arrival| self.checks.on_arrival(arrival));
+                if let Some(arrival) = &arrival {
+                    self.checks.on_arrival(arrival);
+                }
                 self.handle_input(node_index, envelope.cause, Input::Message(message));
                 let group = &mut *self.groups;
                 let node = group.nodes[node_index].with_process(&self.machines);
@@ -203,7 +203,7 @@ impl World {
     /// caused it.
     fn complete_sync(&mut self, node_index: usize) -> u64 {
         if self.nodes[node_index].fails_next_write {
-            return self.sync_failed(node_index);
+            return self.inject_sync_failure(node_index);
         }
         let Some(synced) = self.nodes[node_index].finish_sync() else {
             return NO_CAUSE;
@@ -211,7 +211,7 @@ impl World {
         let seq = synced.seq;
         let cause = synced.cause;
         if synced.failed {
-            return self.report_failed(node_index, synced);
+            return self.report_failed_sync(node_index, synced);
         }
         let id = self.nodes[node_index].id;
         self.checks.on_persisted(id, seq);
@@ -224,14 +224,16 @@ impl World {
     }
 
     /// Fails the pending fsync and reports the error to the core.
-    fn sync_failed(&mut self, node_index: usize) -> u64 {
+    fn inject_sync_failure(&mut self, node_index: usize) -> u64 {
         let failed = self.nodes[node_index].fail_sync();
-        failed.map_or(NO_CAUSE, |failed| self.report_failed(node_index, failed))
+        failed.map_or(NO_CAUSE, |failed| {
+            self.report_failed_sync(node_index, failed)
+        })
     }
 
     /// Reports a failed fsync to the core. A prefix of its writes, even a truncation, may have
     /// persisted.
-    fn report_failed(&mut self, node_index: usize, failed: SyncResult) -> u64 {
+    fn report_failed_sync(&mut self, node_index: usize, failed: SyncResult) -> u64 {
         let seq = failed.seq;
         let cause = failed.cause;
         if let Some(cut) = failed.truncated_from {

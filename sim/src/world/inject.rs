@@ -27,7 +27,7 @@ impl World {
                 Fault::Stall(node) => self.set_disk_stalled(node, false),
                 Fault::Clog(from, to) => self.unclog(from, to),
                 // The remaining faults cut links.
-                fault => self.set_links_cut(&fault.cut_links(nodes), false),
+                fault => self.restore_links(&fault.cut_links(nodes)),
             }
         } else {
             let count_nodes = |predicate: fn(&Node) -> bool| {
@@ -108,7 +108,7 @@ impl World {
             Fault::ClockRate(node, rate) => self.set_clock_rate(node, rate),
             Fault::ClockJump(node, jump) => self.jump_clock(node, jump),
             // The remaining faults cut links.
-            fault => self.set_links_cut(&fault.cut_links(self.setup.nodes), true),
+            fault => self.cut_links(&fault.cut_links(self.setup.nodes)),
         }
     }
 }

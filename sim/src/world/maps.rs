@@ -29,6 +29,11 @@ impl Default for Maps {
 }
 
 impl Maps {
+    /// The newest committed map.
+    pub fn newest(&self) -> &RangeMap {
+        self.at(u64::MAX)
+    }
+
     /// The map in effect at a log index.
     pub fn at(&self, index: u64) -> &RangeMap {
         let position = self.all.partition_point(|(since, _)| *since <= index) - 1;
@@ -47,8 +52,10 @@ impl Maps {
         let Some((index, json)) = main.checks.settings().get(self.all.len() - 1) else {
             return Ok(false);
         };
-        let settings = Settings::read(0, json);
-        // Reserving a node ID or changing permissions leaves the map unchanged.
+        let unused_revision = 0;
+        let settings = Settings::read(unused_revision, json);
+        // The map is one part of the cluster settings. A write that reserves a node ID or changes
+        // permissions also creates a settings revision, but leaves the map unchanged.
         let has_other_writers = settings.last_id > 0 || !settings.access.users.is_empty();
         let map = self.at(*index);
         let next = settings.ranges;
@@ -60,6 +67,7 @@ impl Maps {
                 "map {next} at index {index} does not follow map {before}"
             )));
         }
+        // Counts the ranges with a replica move in progress. `range.moving` is 0 for all others.
         let moving = |map: &RangeMap| map.ranges.iter().filter(|range| range.moving > 0).count();
         let begins_move = moving(&next) > moving(map);
         // A key migration leaves its copying phase either by *switching* the keys to the target

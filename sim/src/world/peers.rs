@@ -4,7 +4,7 @@
 //! breaks the connection. The sender then does not know the outcome, and its request may still
 //! arrive much later.
 
-use super::World;
+use super::{MAIN_INDEX, World};
 use crate::NodeEvent;
 use crate::machine::{PEER_TIMEOUT, Packet, RequestId, ServedReply};
 use crate::network::{Content, Endpoint, Envelope};
@@ -50,6 +50,8 @@ impl World {
         let to = attempt.node;
         let is_down = self.main_node(to).condition == Crashed;
         let can_connect = self.reaches(from, to) && self.reaches(to, from);
+        // Connections break at the message loss rate. In key migration tests, some break even if
+        // no messages are lost.
         let min_break_rate = if self.setup.has_migrations {
             BROKEN_PER_MILLION
         } else {
@@ -122,7 +124,8 @@ impl World {
                     reply,
                     store: Store::new(),
                 })),
-                // In these cases no replica has received the request.
+                // In these cases no replica has received the request. `Stopped(false)` means that
+                // the replica stopped before the request reached it.
                 AttemptError::Stopped(false)
                 | AttemptError::Retired
                 | AttemptError::NotAdmitted
@@ -257,9 +260,12 @@ impl World {
 
     /// Whether a forwarded request or its response is on a working link.
     pub(crate) fn is_forwarding(&self) -> bool {
-        self.network.in_flight(0).into_iter().any(|envelope| {
-            matches!(&envelope.content, Content::Packet(packet) if packet.is_forwarding())
-                && !self.network.blocks(envelope)
-        })
+        self.network
+            .in_flight(MAIN_INDEX)
+            .into_iter()
+            .any(|envelope| {
+                matches!(&envelope.content, Content::Packet(packet) if packet.is_forwarding())
+                    && !self.network.blocks(envelope)
+            })
     }
 }

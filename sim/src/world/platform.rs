@@ -186,7 +186,7 @@ impl World {
         passed
     }
 
-    /// Like [`hook`](Self::run_hooks), but false crashes the machine.
+    /// Like [`run_hooks`](Self::run_hooks), but crashes the machine if a hook returns false.
     pub(super) fn run_hooks_or_crash(
         &mut self,
         machine: u64,
@@ -205,8 +205,12 @@ impl World {
 
     /// Offers an action to each installed test platform. Returns false if none performs it.
     pub(crate) fn act_on_host(&mut self, machine: u64, action: HostAction) -> bool {
-        // `hook` stops at the first platform that returns false, so both results are negated.
-        let has_acted = !self.run_hooks(|platform, world| !platform.act(world, machine, action));
+        let mut has_acted = false;
+        self.run_hooks(|platform, world| {
+            has_acted = platform.act(world, machine, action);
+            // Continue with the next platform only if this one did not perform the action.
+            !has_acted
+        });
         if has_acted {
             self.after_event(machine);
         }
@@ -269,7 +273,8 @@ impl World {
 
     /// Sets the range replicas and tombstones that a starting process finds in its WAL.
     pub fn restore_replicas(&mut self, machine: u64, replicas: Vec<(u32, Replica)>) {
-        // A tombstone may be durable although its write failed.
+        // A *tombstone* records that a replica was destroyed. It may have reached the disk although
+        // its write failed, in which case the simulator has not marked the replica yet.
         for (group, Replica { id, .. }) in replicas.iter().filter(|(_, replica)| replica.destroyed)
         {
             self.in_replica(*group, *id, |world| world.mark_destroyed(*id));

@@ -1,7 +1,7 @@
 //! Drives each machine's `Node` as the server's event loop does: start, advance, outputs, exit.
 
 use super::calls::lock_event;
-use super::{CallEvent, Notice, World};
+use super::{CallEvent, MAIN_INDEX, Notice, World};
 use crate::Action;
 use crate::machine::{Peer, ServedReply, node_options};
 use crate::node::{Caller, Node, Process, Stage};
@@ -38,7 +38,7 @@ impl World {
     /// A machine's replica of `main`, the Raft group that every machine runs. Its power state and
     /// clock are those of the whole machine.
     pub(crate) fn main_node(&self, machine: u64) -> &Node {
-        &self.groups.all[0].nodes[machine as usize - 1]
+        &self.groups.all[MAIN_INDEX].nodes[machine as usize - 1]
     }
 
     pub(super) fn process(&mut self, machine: u64) -> Option<&mut Process> {
@@ -91,16 +91,19 @@ impl World {
         } = self.nodes[node_index];
         let index = self.index;
         let mut options = node_options(&self.setup, machine);
-        let has_process = group != MAIN
-            || self.run_hooks_or_crash(machine, |platform, world| {
+        if group == MAIN {
+            let has_started = self.run_hooks_or_crash(machine, |platform, world| {
                 platform.start_process(world, machine, &mut options)
             });
-        let has_files = has_process
-            && self.run_hooks_or_crash(machine, |platform, world| {
-                world.in_group(index, |world| {
-                    platform.start_replica(world, machine, group, id)
-                })
-            });
+            if !has_started {
+                return false;
+            }
+        }
+        let has_files = self.run_hooks_or_crash(machine, |platform, world| {
+            world.in_group(index, |world| {
+                platform.start_replica(world, machine, group, id)
+            })
+        });
         if !has_files {
             return false;
         }
@@ -123,7 +126,7 @@ impl World {
         self.before_crash(id);
         self.mirror_to_ranges(id, Action::Crash);
         // The machine's range replicas keep their logs, but must be started again.
-        let range_groups = self.groups.all[1..].iter_mut();
+        let range_groups = self.groups.all[MAIN_INDEX + 1..].iter_mut();
         for replica in range_groups.flat_map(|group| &mut group.nodes) {
             if replica.machine_id == id && replica.stage == Stage::Started {
                 replica.stage = Stage::Created;
@@ -167,6 +170,7 @@ impl World {
         while let Some(output) = self.process(id).and_then(Process::poll) {
             self.handle_output(id, output, has_confirmed_map);
         }
+        // With no reports, this sends the other machines a heartbeat if one is due.
         self.send_reports(id, &[]);
         self.schedule_process(id);
     }
@@ -230,7 +234,7 @@ impl World {
                 process.next_work(group),
                 Some(Work::Request(Request::Admin(_)))
             );
-        let newest_map = self.sharding.maps.at(u64::MAX);
+        let newest_map = self.sharding.maps.newest();
         let is_stale = process.view().map.generation < newest_map.generation;
         if is_reconciling && !has_confirmed_map && is_stale {
             self.sharding.violation = Some(format!(

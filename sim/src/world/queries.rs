@@ -74,7 +74,8 @@ impl World {
         let is_member = |id| members.is_none_or(|members| members.contains(NodeId(id)));
         let is_caught_up = |node: NodeRef| {
             let up = node.condition == NodeCondition::Up;
-            !node.is_present() || up && (node.applied() >= index || !is_member(node.id))
+            let is_behind = is_member(node.id) && node.applied() < index;
+            !node.is_present() || (up && !is_behind)
         };
         self.replicas().all(is_caught_up)
     }

@@ -116,6 +116,7 @@ mod tests {
     fn recalled_bootstrap_entry_counts_as_committed() {
         let world = run_after_recalling(LogId::new(0, 1));
         assert_eq!(world.violation(), None);
+        // The two entries from the disk and the new leader's no-op are committed.
         assert_eq!(world.counts().commits, 3);
     }
 

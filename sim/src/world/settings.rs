@@ -117,9 +117,9 @@ impl World {
         setup.nodes = node;
         setup.spares += 1;
         let node_index = self.nodes.len();
-        let is_driven = self.machines[0].runs_event_loop;
         let machine = Machine {
-            runs_event_loop: is_driven,
+            // Either all machines run an event loop or none does.
+            runs_event_loop: self.machines[0].runs_event_loop,
             ..Machine::new(&self.setup, node)
         };
         self.machines.push(machine);

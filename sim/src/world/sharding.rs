@@ -118,7 +118,7 @@ impl World {
                     return;
                 }
             }
-            for range in maps.at(u64::MAX).clone().groups() {
+            for range in maps.newest().clone().groups() {
                 self.plan_range(range);
             }
             self.record_cuts();
@@ -148,13 +148,13 @@ impl World {
     fn add_range(&mut self, range: &KeyRange) -> usize {
         let mut setup = (*self.groups.all[MAIN_INDEX].initial_setup).clone();
         // Give every incarnation of every range its own random streams.
-        setup.seed ^= u64::from(range.group) << 32 ^ range.recoveries << 48;
+        setup.seed ^= (u64::from(range.group) << 32) ^ (range.recoveries << 48);
         setup.nodes = range.last_initial_replica;
         if range.recoveries > 0 {
             // A recovered range starts from one replica. All earlier IDs belong to the replaced
             // group.
             setup.nodes = 1;
-            // A bit set of all those IDs.
+            // Mark those IDs as dead, by setting bits 0 to `last_lost_replica`.
             setup.dead_replicas = (2 << range.last_lost_replica) - 1;
         }
         if setup.as_server || setup.has_migrations {
@@ -177,7 +177,8 @@ impl World {
             setup.nodes = id;
             setup.spares += 1;
             self.record_action(Action::Join(id));
-            // In a replay, the new node would inherit the leader's cuts.
+            // In a replay, `Join` would cut the new node off from every node that the leader cannot
+            // reach. Record that all links heal instead; `record_cuts` then records the real cuts.
             if !std::mem::take(&mut self.recorded_cuts).is_empty() {
                 self.record_action(Action::Heal);
             }

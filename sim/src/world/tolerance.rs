@@ -122,9 +122,9 @@ impl World {
         self.setup.autopilot.is_none().then_some(voters)
     }
 
-    /// Whether a node fails permanently and is a voter in any of these memberships, or may become
-    /// one first. In runs with membership requests, healing restarts the node, so it does not count
-    /// as lost.
+    /// Whether the fault plan's permanent failure of this node can cost a vote. It can if the node
+    /// is a voter in one of these memberships, or has not failed yet and so may still become one.
+    /// In runs with random membership changes, the node is restarted at the end, so it is not lost.
     fn will_be_lost(&self, node: u64, memberships: &[&Members]) -> bool {
         let is_failure_permanent = !self.setup.faults.churn.changes_membership();
         let is_voter = memberships
@@ -144,7 +144,8 @@ impl World {
         lost: impl Fn(NodeId) -> bool,
         abstaining: usize,
     ) -> bool {
-        // Replica placement runs only where the processes run their own event loops.
+        // Machines that run their own event loops also run replica placement, which may shrink the
+        // voters to `MIN_NODES`.
         if self.machines.iter().any(|machine| machine.runs_event_loop) {
             return keeps_quorum_despite(MIN_NODES as u64, abstaining as u64);
         }

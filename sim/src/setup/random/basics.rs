@@ -25,6 +25,7 @@ pub(super) fn settings(rng: &mut Stream, setup: &mut Setup) {
 
 /// Draws the weights of quorum and lease reads, and enables leases in half of all runs.
 pub(super) fn reads(rng: &mut Stream, setup: &mut Setup) {
+    // The first factor is 0 or 1, so half of all runs have no quorum reads.
     setup.workload.read_quorum = (rng.below(2) * rng.between(1, 6)) as u32;
     setup.workload.read_lease = rng.below(7) as u32;
     setup.switches.lease_reads = rng.below(2) == 0;

@@ -46,15 +46,17 @@ pub(super) fn clogs(rng: &mut Stream) -> Clogs {
     if is_enabled { clogs } else { Clogs::default() }
 }
 
-/// In a quarter of all runs, disks corrupt data, within the limits set by `tolerance`.
+/// In a quarter of all runs, disks corrupt data, as long as the cluster keeps a quorum.
 pub(super) fn corruption(rng: &mut Stream, other_rng: &mut Stream, faults: &mut FaultPlan) {
     let is_enabled = rng.below(4) == 0;
     let pause_min = rng.between(20_000, 1_000_000);
-    // Each weight is 0, which disables the fault, in half of the runs.
+    // A weight is from 1 to 9, multiplied by 0 or 1. Zero disables that kind of corruption. Bit rot
+    // gets one more, so that at least one kind is enabled.
     let mut weight = || rng.between(1, 10) as u32 * rng.below(2) as u32;
     let bit_rot = 1 + weight();
     let misdirected = weight();
     let lost = weight();
+    // These two kinds have their own stream, so that they do not shift the draws of the others.
     let mut weight = || other_rng.between(1, 10) as u32 * other_rng.below(2) as u32;
     let vote = weight();
     let snapshot = weight();

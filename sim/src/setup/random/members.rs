@@ -26,7 +26,7 @@ pub(super) fn requests(rng: &mut Stream, setup: &mut Setup) {
 /// The intervals cover both overlapping and isolated requests.
 fn churn(rng: &mut Stream) -> Churn {
     let pause_min = rng.between(10_000, 400_000);
-    // Each weight is 0, which disables the request, in half of the runs.
+    // A weight is from 1 to 9, multiplied by 0 or 1. Zero disables that kind of request.
     let mut weight = || rng.between(1, 10) as u32 * rng.below(2) as u32;
     let transfer = weight();
     let change_one = weight();
@@ -59,7 +59,9 @@ pub(super) fn autopilot(rng: &mut Stream, setup: &mut Setup) {
 
 /// Draws an autopilot policy. All times are in microseconds.
 fn policy(rng: &mut Stream, nodes: u64) -> Policy {
+    // The target is three voters, or all nodes but two.
     let target = [3, nodes - 2][rng.below(2) as usize].max(3);
+    // The time for which a node may be silent and still count as healthy.
     let contact = rng.between(300_000, 600_000);
     let dead_after = contact + rng.between(300_000, 2_000_000);
     Policy {
