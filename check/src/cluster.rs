@@ -113,6 +113,8 @@ impl Step {
             response.dest == request.src
                 && response.body.name().strip_suffix("_res") == Some(request.body.name())
         });
+        // If there are several responses, a positive one wins, since `true` is greater than
+        // `false`.
         responses
             .filter_map(|response| response.body.accepted())
             .max()
@@ -266,6 +268,7 @@ impl<'a> Cluster<'a> {
         let before = self.trace.states[node.0].clone();
         let mut step = Step {
             action,
+            // The trace starts with one `init` step per node. Those all get the number 0.
             number: (self.trace.all.len() + 1).saturating_sub(self.trace.setup.size),
             input,
             output,
@@ -386,7 +389,8 @@ impl<'a> Cluster<'a> {
         Some(Action { trigger, ..*action })
     }
 
-    /// The message with the same origin, or else the link's newest message of the same type.
+    /// Finds this run's counterpart of a message from an earlier run. That is the message that the
+    /// same action sent, or else the newest one with the same type, sender and recipient.
     fn find_message(&self, wanted: &Sent) -> Option<&Rc<Sent>> {
         let Message {
             src, dest, body, ..

@@ -123,7 +123,8 @@ fn encode_request(request: &Request) -> String {
 
 /// The source text of a field of a valid JSON object. A `Value` would reorder keys and round numbers.
 fn raw_field<'a>(mut rest: &'a str, name: &str) -> Option<&'a str> {
-    /// Skips one delimiter and consumes the value after it.
+    /// Skips one delimiter (`{`, `:` or `,`) and consumes the JSON value after it. Returns the
+    /// value and its source text.
     fn next<'a, T: DeserializeOwned>(rest: &mut &'a str) -> Option<(T, &'a str)> {
         let text = rest.trim_start().get(1..)?;
         let mut values = Deserializer::from_str(text).into_iter();
@@ -270,6 +271,7 @@ fn state(body: &Value, setup: Setup) -> Result<State> {
         "leader" => Some(Role::Leader),
         _ => None,
     };
+    // `Some(None)` is a valid "no vote", and `None` is an invalid value.
     let vote = |vote: &Value| match vote.is_null() || vote == "" {
         true => Some(None),
         false => node(vote, setup.size).map(Some),
@@ -303,8 +305,10 @@ fn entry(entry: &Value) -> Result<Entry> {
     let command = &entry["command"];
     // Any command other than a well-formed write or append counts as a no-op.
     let write = integer(&command["key"]).zip(integer(&command["value"]));
-    let write = write
-        .filter(|(key, _)| command["type"] == if *key == LIST_KEY { "append" } else { "write" });
+    let write = write.filter(|(key, _)| {
+        let expected_type = if *key == LIST_KEY { "append" } else { "write" };
+        command["type"] == expected_type
+    });
     Ok(Entry { term, write })
 }
 

@@ -232,7 +232,8 @@ fn run_case(
         notify(case, Event::Running(number + 1, runs));
         let seed = options.seed.unwrap_or(0).wrapping_add(number);
         // Reusing processes is faster, but a variable that survives `init` can hide a missing
-        // `save`. One run in each default-sized batch therefore restarts for real.
+        // `save`. The last of every `stage.runs()` seeds therefore starts a new process for each
+        // restart.
         program.respawn_on_init(match case {
             Case::Stage(stage) => stage.has_restarts() && seed % stage.runs() == stage.runs() - 1,
             Case::Scenario(_) => false,

@@ -257,14 +257,12 @@ pub fn excerpt(line: &str) -> String {
     let mut text = String::new();
     for (index, c) in line.chars().enumerate() {
         // Bidirectional control characters can disguise the surrounding text.
-        let reorders = matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        let is_bidi_control = matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
         if omitted.contains(&index) {
-            text += if index == omitted.start {
-                " [...] "
-            } else {
-                ""
-            };
-        } else if reorders || c.is_control() && c != '\t' {
+            if index == omitted.start {
+                text += " [...] ";
+            }
+        } else if is_bidi_control || (c.is_control() && c != '\t') {
             text.extend(c.escape_default());
         } else {
             text.push(c);

@@ -19,6 +19,7 @@ pub enum Next {
     Done,
 }
 
+/// Checks that the cluster elects a leader and serves requests after the network has healed.
 pub struct Progress {
     healed_at: u64,
     sends_requests: bool,
@@ -48,7 +49,8 @@ impl Progress {
         }
     }
 
-    /// `write` is an unused request, and `appends` are the requests that clients may still retry.
+    /// Decides how the healed run continues. `write` is a fresh request that may be sent to test
+    /// the leader, and `appends` are the requests that clients may still retry.
     pub fn poll(
         &mut self,
         now: u64,
@@ -100,7 +102,9 @@ impl Probe {
     ) -> Result<Next, Failure> {
         let leader = self.leader;
         let Some((rule, problem)) = pending_write_requirement(cluster, leader, self.current) else {
-            // Read a key that exists, because Maelstrom programs report a missing key as an error.
+            // The write is complete, so queue a final read. It reads the list key if appends come
+            // first, and otherwise the key just written, because Maelstrom programs report a
+            // missing key as an error. `send` replaces the request ID 0.
             let key = if self.remaining.is_empty() {
                 self.current.key
             } else {
@@ -120,8 +124,10 @@ impl Probe {
             .current
             .position_in(&cluster.state(leader).log)
             .is_none();
-        // Some leaders announce their commit index only together with the next entry.
-        if now < self.sent_at + RETRY_INTERVAL || !(rejected || rule == Rule::Arguments) {
+        // `Rule::Arguments` means that only the announcement of the commit index is missing. Some
+        // leaders announce it only together with the next entry.
+        let needs_new_write = rejected || rule == Rule::Arguments;
+        if now < self.sent_at + RETRY_INTERVAL || !needs_new_write {
             return Ok(Next::Wait);
         }
         self.sent_at = now;

@@ -97,7 +97,8 @@ pub struct Output {
     pub save: Option<Rc<str>>,
     /// Whether a `save` line has differed from the disk's contents.
     pub changed_disk: bool,
-    /// The type of a message that depends on persistent state but preceded the first such line.
+    /// The type of a message that depends on persistent state, if one was sent before the first
+    /// `save` line that changed the disk.
     pub sent_before_save: Option<String>,
     /// All protocol lines, for the report.
     pub lines: Vec<Rc<str>>,
@@ -106,18 +107,19 @@ pub struct Output {
 }
 
 impl Output {
-    /// Records a `save` line that follows the output so far and replaces the line `previous`.
+    /// Records a `save` line. `previous` is the node's last `save` line, which is what its disk
+    /// holds. At the step's first real change, notes whether a message was sent too early.
     pub fn record_save(&mut self, line: Rc<str>, previous: Option<&str>) {
         if !self.changed_disk && previous != Some(&line) {
             self.changed_disk = true;
             // A leader may replicate entries while it writes them (section 10.2.1 of the thesis).
             let mut bodies = self.messages.iter().map(|message| &message.body);
-            let to_peer = bodies.find(|body| !body.is_custom() && !body.is_leader_request());
+            let early_message = bodies.find(|body| !body.is_custom() && !body.is_leader_request());
             let acknowledged = self
                 .responses
                 .iter()
                 .any(|(_, response)| *response == Response::Written);
-            let name = to_peer
+            let name = early_message
                 .map(Body::name)
                 .or(acknowledged.then_some("write_ok"));
             self.sent_before_save = name.map(String::from);
@@ -309,7 +311,8 @@ pub struct State {
 }
 
 impl State {
-    /// Converts one of the program's indexes to a position.
+    /// Converts one of the program's indexes to a position. Positions count log entries from 1,
+    /// whatever the program's first index is, and 0 means "before the first entry".
     #[must_use]
     pub fn position(&self, index: i64) -> usize {
         usize::try_from(index - self.first_index + 1).unwrap_or(0)

@@ -84,6 +84,8 @@ fn cluster_views(
     number: usize,
     age: u64,
 ) -> Vec<RecordingItem> {
+    // `age` counts back from the end of the recording, so the states appear just before the
+    // caption.
     let age = age + MARGIN;
     let process = |node: Node| ProcessView {
         node: id(node),
@@ -127,9 +129,12 @@ fn message_events(step: &Step, message: &Message, age: u64) -> [RecordingItem; 2
         entries,
         ..MessageView::default()
     };
-    // A larger age is earlier. A response departs earlier, to offset the player's delay.
+    // An age counts back from the end of the recording, so adding to it moves an event earlier. The
+    // message arrives just before the new states appear. The web UI delays a response by one flight
+    // time, so a response must depart that much earlier.
     let arrival = age + 2 * MARGIN;
-    let departure = arrival + FLIGHT_TIME * (1 + u64::from(content.reply));
+    let playback_delay = if content.reply { FLIGHT_TIME } else { 0 };
+    let departure = arrival + FLIGHT_TIME + playback_delay;
     let serial = step.number as u64;
     let from = id(message.src);
     let to = id(message.dest);

@@ -139,7 +139,11 @@ impl Report {
     /// The report for `--json`.
     #[must_use]
     pub fn json(&self) -> Value {
-        let result = ["passed", "failed", "error"][usize::from(self.exit_code())];
+        let result = match self.exit_code() {
+            0 => "passed",
+            1 => "failed",
+            _ => "error",
+        };
         let cases = |kind: &str| {
             let results = self
                 .outcome

@@ -144,9 +144,11 @@ impl Rule {
         };
         let mut rules = Rule::ALL.to_vec();
         rules.retain(|rule| {
-            let group = rule.name().trim_end_matches(char::is_numeric);
-            let full = [rule.source(), rule.name()].concat();
-            [rule.name(), group, rule.source(), &full]
+            // For "Leaders 4" from "Figure 2", the accepted names are "Leaders 4", "Leaders",
+            // "Figure 2" and "Figure 2, Leaders 4".
+            let without_number = rule.name().trim_end_matches(char::is_numeric);
+            let with_source = [rule.source(), rule.name()].concat();
+            [rule.name(), without_number, rule.source(), &with_source]
                 .map(simplify)
                 .contains(&simplify(name))
         });

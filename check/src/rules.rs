@@ -52,9 +52,10 @@ pub struct Checker {
     /// Whether the program's `match_index` points one past the last matching entry. `None` until a
     /// response has shown its convention.
     match_index_is_exclusive: Option<bool>,
-    /// Whether a leader has sent `first_index` - 1 as `prev_log_index`, the usual value for "none".
+    /// Whether a leader has sent `first_index` - 1 as `prev_log_index`, which is the usual way to
+    /// say that there is no previous entry.
     sent_usual_none: bool,
-    /// Whether a follower has correctly handled a lower `prev_log_index` than that.
+    /// Whether a follower has correctly handled a `prev_log_index` below `first_index` - 1.
     accepted_low_prev: bool,
     /// The number of requests that sent a whole log to a peer that was known to have part of it.
     whole_log_resends: usize,

@@ -20,6 +20,7 @@ struct Shrinker<'a> {
     failure: &'a Failure,
     /// The shortest failing sequence so far.
     best: Vec<Action>,
+    /// How much of `BUDGET` the replays have used, in steps.
     spent: usize,
 }
 
@@ -39,6 +40,7 @@ pub fn shrink(
         spent: 0,
     };
     // Steps that leave the state unchanged are the bulk of a run, and often all irrelevant.
+    // Try to drop them all at once, except for the last step, which is the one that fails.
     let steps = trace.steps();
     shrinker.try_without(|index, _| {
         index + 1 < steps.len() && steps[index].before == steps[index].after
@@ -66,6 +68,7 @@ pub fn shrink(
 }
 
 impl Shrinker<'_> {
+    /// Tries to remove `chunk` consecutive actions at every `stride`-th offset.
     fn remove_chunks(&mut self, chunk: usize, stride: usize) {
         let mut start = 0;
         while start < self.best.len() {
@@ -94,6 +97,7 @@ impl Shrinker<'_> {
         let Err(failure) = run.result else {
             return false;
         };
+        // A program error takes more real time than its steps suggest, so it costs extra budget.
         self.spent += match failure.error_kind() {
             None => 0,
             Some(ErrorKind::Exit) => EXIT_COST,

@@ -25,8 +25,10 @@ const BUSY_QUEUE: usize = 60;
 enum Event {
     Timer(Node),
     Deliver(Rc<Sent>),
+    /// Clients send one or more requests.
     Requests,
     Fault,
+    /// The node's election timer fires before it is due.
     EarlyTimeout(Node),
     Isolate(Node),
     Restart(Node),
@@ -48,7 +50,9 @@ struct Rates {
     isolate_leader: u64,
     /// Redelivering responses from an earlier term.
     repeat_responses: u64,
+    /// Restarting a node along with another fault, or after it has failed to save a change.
     restart: u64,
+    /// Compacting a node's log after its commit index has advanced.
     compact: u64,
 }
 
@@ -59,6 +63,7 @@ struct Simulation<'a> {
     rng: Rng,
     rates: Rates,
     now: u64,
+    /// The number of events scheduled so far, which is the newest `Slot`'s sequence number.
     scheduled: u64,
     queue: BTreeMap<Slot, Event>,
     timers: [Slot; MAX_NODES],
@@ -79,6 +84,7 @@ pub fn run(program: &mut dyn Program, options: &Options, stage: Stage, seed: u64
     };
     // Each run picks a low, medium or high rate for each fault.
     let mut rate = |choices: [u64; 3]| choices[rng.below(3) as usize];
+    // The rates are percentages.
     let rates = match stage {
         Stage::Replication => Rates::default(),
         _ => Rates {
@@ -121,7 +127,8 @@ pub fn recover(cluster: Cluster, rng: Rng, leftovers: Vec<Rc<Sent>>) -> Run {
         simulation.schedule(1..=2 * HEARTBEAT, Event::Deliver(sent));
     }
     simulation.schedule(0..=0, Event::Heal);
-    let result = simulation.run(0);
+    let heal_at = 0;
+    let result = simulation.run(heal_at);
     simulation.cluster.finish(result)
 }
 
@@ -192,7 +199,8 @@ impl<'a> Simulation<'a> {
                 Event::EarlyTimeout(node) if self.is_leader(node) => {}
                 Event::EarlyTimeout(node) => self.step(node, Trigger::ElectionTimeout)?,
                 Event::Isolate(node) => {
-                    // In a cluster of five, one follower can keep acknowledging entries that will be lost.
+                    // In a cluster of five, a random node joins the isolated leader. The two are
+                    // still a minority, so that follower acknowledges entries that will be lost.
                     let follower = if self.size == 5 {
                         self.random_node()
                     } else {
@@ -233,7 +241,8 @@ impl<'a> Simulation<'a> {
             self.restart_timer(node);
         }
 
-        // These faults aim at moments that random faults rarely hit.
+        // The faults below aim at moments that random faults rarely hit. The first argument of
+        // `schedule` is the range of the random delay, in milliseconds.
         if elected && self.chance(self.rates.isolate_leader) {
             self.schedule(0..=100, Event::Isolate(node));
         }
@@ -243,7 +252,8 @@ impl<'a> Simulation<'a> {
         if after.is_leader() && after.log.len() > before.log.len() {
             self.repeat_responses(node, "append_entries_res", after.term);
         }
-        // If this node wins, what it knew about its peers refers to entries that no longer exist.
+        // The node's log was truncated. Make it campaign: if it wins, any matchIndex that it kept
+        // from an earlier term refers to entries that no longer exist.
         if !after.log.starts_with(&before.log) && self.chance(self.rates.repeat_responses) {
             self.schedule(0..=5, Event::EarlyTimeout(node));
         }
@@ -256,9 +266,10 @@ impl<'a> Simulation<'a> {
         {
             self.schedule(0..=30, Event::Compact(node));
         }
-        // Only a node that leads can show what it has restored from a snapshot.
-        let installed = after.snapshot > before.log.len();
-        if installed && self.chance(self.rates.isolate_leader) {
+        // Only a leader serves the reads that reveal what it restored from a snapshot, so a node
+        // that has just installed one is made to campaign.
+        let installed_snapshot = after.snapshot > before.log.len();
+        if installed_snapshot && self.chance(self.rates.isolate_leader) {
             self.schedule(0..=HEARTBEAT, Event::EarlyTimeout(node));
         }
         Ok(())
@@ -285,7 +296,8 @@ impl<'a> Simulation<'a> {
             && self.queue.len() < BUSY_QUEUE
             && self.chance(self.rates.duplicate);
         // Each copy is lost or delayed independently.
-        for _ in 0..=u8::from(duplicate) {
+        let copies = if duplicate { 2 } else { 1 };
+        for _ in 0..copies {
             if !self.chance(self.rates.loss) {
                 let delay = if self.chance(self.rates.long_delay) {
                     LONG_DELAY
@@ -351,6 +363,7 @@ impl<'a> Simulation<'a> {
     fn inject_fault(&mut self) {
         let node = self.random_node();
         let other = self.random_node();
+        // Out of eight cases, two heal, two partition, one cuts a link and three fire timeouts.
         match self.rng.below(8) {
             0 | 1 => self.blocked_links = Default::default(),
             2 | 3 => {
@@ -387,12 +400,14 @@ impl<'a> Simulation<'a> {
         if self.stage.has_faults() && self.chance(50) {
             while self.cluster.trace.running().count() > self.size / 2 + 1 {
                 let node = self.random_node();
+                // Stop the node for good, and record after how many steps that happened.
                 self.cluster.trace.stopped[node.0] = Some(self.cluster.trace.steps().len());
             }
         }
         self.schedule(HEARTBEAT..=HEARTBEAT, Event::CheckProgress);
     }
 
+    /// Queues an event after a random delay from this range, in milliseconds.
     fn schedule(&mut self, delay: RangeInclusive<u64>, event: Event) -> Slot {
         self.scheduled += 1;
         let due = self.now + self.rng.between(*delay.start(), delay.end() + 1);
@@ -408,6 +423,7 @@ impl<'a> Simulation<'a> {
         self.rng.below(100) < percent
     }
 
+    /// Key 0 or key 1, with equal probability.
     fn random_key(&mut self) -> i64 {
         i64::from(self.chance(50))
     }

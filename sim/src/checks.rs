@@ -80,7 +80,8 @@ pub(crate) struct Checks {
     votes: Vec<(u64, NodeId)>,
     /// By node: the newest term in which it voted. Survives a crash.
     vote_terms: Vec<u64>,
-    /// The learners that have blocked a candidate since they last heard from a leader.
+    /// The learners that have rejected a candidate because of their newer log, since they last
+    /// heard from a leader. Each may campaign once, to break the deadlock.
     blockers: BTreeMap<NodeId, elections::Blocker>,
     /// How often such a learner has campaigned.
     pub learner_campaigns: u64,
@@ -138,6 +139,8 @@ impl Checks {
 
     /// Records a violation; only the first of a run keeps its details.
     pub fn fail(&mut self, check: Check, detail: String) {
+        // `muted` silences the simulator's own checks, to measure what external checkers catch
+        // alone.
         if self.muted && check.is_built_in() {
             return;
         }
@@ -290,8 +293,8 @@ pub fn describe_check(name: &str) -> Option<(&'static str, &'static str)> {
     catalog.find(&format!("{key}.title")).zip(catalog.find(key))
 }
 
-/// An output's position in the order that the core promises within one batch of outputs. Writes
-/// come first, so that the disk works while messages are sent.
+/// The core promises to emit each batch of outputs in ascending rank. Outputs of equal rank may
+/// come in any order. Writes come first, so that the disk works while messages are sent.
 fn rank(output: &Output) -> u8 {
     match output {
         Output::Write(_) => 0,

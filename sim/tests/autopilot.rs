@@ -79,6 +79,7 @@ fn spares_are_promoted_only_to_reach_target() {
 #[test]
 fn healing_detects_unreplaced_voter() {
     let mut setup = setup_with_spares();
+    // S2 fails for good after one second. With the normal policy, the autopilot replaces it.
     setup.faults.permanent_failure = 2;
     setup.faults.permanent_failure_at = 1_000_000;
     let mut world = World::new(&setup);
@@ -87,6 +88,7 @@ fn healing_detects_unreplaced_voter() {
     assert_eq!(world.violation(), None);
     assert!(!world.members().is_voter(NodeId(2)));
 
+    // With a policy that waits 50 minutes, S2 stays a voter, which healing must report.
     let slow_policy = Policy {
         dead_after: raftwerk_core::Span::millis(3_000_000),
         ..Policy::demo(3)

@@ -161,6 +161,7 @@ fn every_near_miss_is_reported() {
         for (id, script) in attempts.iter().filter(|(id, _)| *id == file.id) {
             let (mut lesson, mut history) = begin(id);
             let start = history.position();
+            // A bare number in the script lets that many milliseconds pass.
             for command in script.split("; ") {
                 if let Ok(millis) = command.parse::<u64>() {
                     let until = history.now() + millis * 1_000;
@@ -179,6 +180,7 @@ fn every_near_miss_is_reported() {
             history.seek(start);
             assert_eq!(near_miss(&history), None, "{id}: after a rewind");
         }
+        // The attempts must have triggered every near miss of the challenge, in order.
         let all = file.challenge.as_ref().unwrap().near_misses.len();
         let expected = Vec::from_iter((0..all).map(Some));
         assert_eq!(reported, expected, "{}", file.id);

@@ -42,6 +42,7 @@ fn failover_takes_under_100_ms_without_leases() {
         // Run until the new leader commits its first entry.
         while world.committed() == committed && world.now() < crashed + 5_000_000 && world.step() {}
         let millis = (world.now() - crashed) / 1_000;
+        // A lease lasts a little less than the minimum election timeout of 500 ms.
         let expected = if lease_reads { 450..5_000 } else { 0..100 };
         assert!(expected.contains(&millis), "seed {seed}: {millis} ms");
         assert_eq!(world.violation(), None);

@@ -73,6 +73,7 @@ fn any_action() -> impl Strategy<Value = Action> {
                 loss_per_million: 100_000,
                 duplicate_per_million: 100_000,
             };
+            // A small delay stands for resetting the link, and two equal nodes stand for all links.
             let quality = (delay > 9_000).then_some(quality);
             let ends = (a != b).then_some((a, b));
             Action::Link { ends, quality }
@@ -83,8 +84,10 @@ fn any_action() -> impl Strategy<Value = Action> {
                 election_max: 40_000 * scale,
                 heartbeat: 10_000 * scale,
             };
+            // The smallest scale stands for restoring the default timeouts.
             Action::Timeouts((scale > 2).then_some(timeouts))
         }),
+        // These take a message ID, which may or may not be in flight.
         (1..400u64).prop_map(Action::Drop),
         (1..400u64).prop_map(Action::Deliver),
         (1..400u64).prop_map(Action::Duplicate),
@@ -113,6 +116,7 @@ fn perform(history: &mut History, step: UserStep) {
             history.back();
         }
         UserStep::Act(action) => {
+            // Act halfway between now and the next event.
             let at = history
                 .next_time()
                 .map_or(history.now(), |next| (history.now() + next) / 2);
@@ -166,11 +170,11 @@ proptest! {
     #[test]
     fn seeking_is_the_same_as_playing(
         seed in 0..1_000u64,
-        is_random: bool,
+        has_faults: bool,
         steps in prop::collection::vec(any_step(), 1..40),
         targets in prop::collection::vec((0..6usize, 0..4_000u64), 1..25),
     ) {
-        let setup = if is_random { faulty_setup(seed) } else { Setup::playground(3, seed) };
+        let setup = if has_faults { faulty_setup(seed) } else { Setup::playground(3, seed) };
         let mut history = History::new(setup);
         for step in steps {
             perform(&mut history, step);
@@ -198,10 +202,10 @@ proptest! {
     #[test]
     fn recording_restores_the_history(
         seed in 0..1_000u64,
-        is_random: bool,
+        has_faults: bool,
         steps in prop::collection::vec(any_step(), 1..40),
     ) {
-        let setup = if is_random { faulty_setup(seed) } else { Setup::playground(3, seed) };
+        let setup = if has_faults { faulty_setup(seed) } else { Setup::playground(3, seed) };
         let mut history = History::new(setup);
         for step in steps {
             perform(&mut history, step);
@@ -274,6 +278,8 @@ fn linear_history(recording: &Recording, mut branch: usize) -> History {
     let end = recording.branches[branch].end;
     let mut last = u64::MAX;
     let mut actions = Vec::new();
+    // Walk from the branch to the root. Each ancestor contributes its actions up to the event at
+    // which its child forked.
     loop {
         let recorded = &recording.branches[branch];
         let shared = recorded
@@ -499,11 +505,12 @@ fn branch_with_messages() -> (History, MessageCache) {
     let mut history = History::new(faulty_setup(5));
     play(&mut history, 1_500);
     history.seek(600);
-    let done = (1..=3).any(|node| {
+    // Crash the first node that is still running, which starts branch 1.
+    let has_crashed = (1..=3).any(|node| {
         let now = history.now();
         history.act(Action::Crash(node), now).is_ok()
     });
-    assert!(done && history.branch() == 1);
+    assert!(has_crashed && history.branch() == 1);
     play(&mut history, 700);
     let mut messages = MessageCache::new(&history);
     // Read overlapping intervals out of order, ten events at a time.
@@ -568,6 +575,7 @@ fn branch_has_only_its_own_messages_and_notable_events() {
         };
         assert!(is_in_flight, "{message:?}");
     }
+    // Each mark is a (position, time) pair. Asking for those after 700 gives the end of the list.
     assert_eq!(
         history.notable_events(700),
         notable_events[notable_events.partition_point(|mark| mark.0 <= 700)..]

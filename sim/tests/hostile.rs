@@ -64,6 +64,7 @@ fn play_extreme_variants(setup: &Setup) -> u64 {
 
 #[test]
 fn extreme_setup_values_do_not_panic() {
+    // Three arbitrary seeds.
     let setups = [3, 12, 40].map(Setup::random);
     let fault_free = Setup::playground(5, 1).with_autopilot(Some(3));
     for setup in setups.iter().chain([&fault_free]) {

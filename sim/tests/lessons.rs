@@ -384,6 +384,7 @@ fn lesson_resumes_at_saved_position() {
                 break;
             }
             pauses += 1;
+            // At every third stop, also play the resumed lesson to its end.
             if pauses % 3 == 0 {
                 play_to_end(&mut resumed, &mut resumed_history);
                 assert_eq!(
@@ -403,6 +404,7 @@ fn lesson_resumes_at_saved_position() {
 /// A link stays valid after its lesson is edited, as long as the run stays the same.
 #[test]
 fn edited_lesson_resumes_with_its_answer() {
+    // Save the progress in an older version of the lesson, which lacks the first caption.
     let mut before = ScenarioFile::clone(&file("one-write"));
     let first = before.steps.iter_mut().find(|step| step.caption.is_some());
     first.expect("the lesson has a caption").caption = None;

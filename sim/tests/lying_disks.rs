@@ -57,7 +57,8 @@ fn survives(world: &World) -> bool {
 #[test]
 fn correct_disks_survive_power_cut() {
     for nodes in [1, 3, 5] {
-        let world = power_cut(nodes, 0);
+        let volatile_syncs = 0;
+        let world = power_cut(nodes, volatile_syncs);
         assert!(survives(&world), "{nodes} nodes");
         assert_eq!(world.violation(), None, "{nodes} nodes");
     }
@@ -66,7 +67,8 @@ fn correct_disks_survive_power_cut() {
 #[test]
 fn volatile_cache_loses_acknowledged_write() {
     for nodes in [1, 3, 5] {
-        let world = power_cut(nodes, 2);
+        let volatile_syncs = 2;
+        let world = power_cut(nodes, volatile_syncs);
         assert!(!survives(&world), "{nodes} nodes");
         let violation = world.violation().expect("a committed entry is gone");
         assert_eq!(violation.check, "Leader completeness", "{nodes} nodes");
@@ -76,7 +78,9 @@ fn volatile_cache_loses_acknowledged_write() {
 #[test]
 fn deep_volatile_cache_is_detected() {
     // The hard state is lost too, so a different check may fail first.
-    let world = power_cut(5, 64);
+    let nodes = 5;
+    let volatile_syncs = 64;
+    let world = power_cut(nodes, volatile_syncs);
     assert!(!survives(&world));
     assert!(world.violation().is_some());
 }

@@ -147,11 +147,12 @@ fn majority_makes_progress_after_lost_promotion() {
         }
     };
     // The remaining voter. Isolating it lets the second leader replicate only to the learner, S4.
-    let third = 1 + 2 + 3 - first - second;
+    let third = (1..=3).find(|id| ![first, second].contains(id)).unwrap();
     world.act(&Action::Isolate(third)).unwrap();
     run(&mut world, 1_000_000);
     world.act(&Action::Crash(second)).unwrap();
     let last = |id: u64| world.raft(id).unwrap().view().last();
+    // The learner S4 now has the newest log of the running nodes.
     assert!(last(third) < last(first) && last(first) < last(4));
     heal(&mut world);
     assert_eq!(world.violation(), None);

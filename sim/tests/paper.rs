@@ -22,6 +22,8 @@ fn run(world: &mut World, commands: &[&str], millis: u64) {
 /// Three nodes, led by S1.
 fn cluster() -> World {
     let mut world = World::new(&Setup::playground(3, 1).with_paper_rules());
+    // `run` executes scenario commands and then lets this many milliseconds pass. The command `ask
+    // 1 at 2: ...` sends a request from client 1 to S2.
     run(&mut world, &["time-out 1"], 140);
     world
 }
@@ -92,7 +94,8 @@ fn write_follows_redirect_but_not_leader_change() {
     assert_eq!(texts(&world, 1), ["no-op", "put x=1", "no-op"]);
 }
 
-/// Covers snapshots, membership changes and lost disks with members that no entry names.
+/// With `paper_log`, no log entry holds the initial members. Random runs cover snapshots,
+/// membership changes and lost disks in that mode.
 #[test]
 fn random_runs_pass_every_check() {
     for seed in 0..24 {
@@ -132,6 +135,7 @@ fn terms_at(lesson: &mut Lesson, history: &mut History, caption: &str) -> Vec<St
 #[test]
 fn figure_7_matches_the_paper() {
     let (mut lesson, mut history) = Lesson::begin(file_in("scenarios", "figure-7")).unwrap();
+    // Each string is one node's log, with a digit for each entry's term.
     let paper = [
         "1114455666",
         "111445566",

@@ -32,6 +32,7 @@ fn loaded_cluster() -> Cluster {
         let mut setup = Setup::playground(5, seed);
         setup.snapshots.chunk_bytes = 16;
         let mut cluster = Cluster::new(setup, 0);
+        // The load is in writes per million ticks: write on every tick, and then stop.
         cluster.act_when_idle(vec![Event::add("r", "a", "g"), Event::Load(1_000_000)]);
         run_until(&mut cluster, |cluster| cluster.totals().written > 200);
         cluster.act_when_idle(vec![Event::Load(0)]);
@@ -94,9 +95,9 @@ fn messages_to_uncreated_replica_are_harmless() {
 /// its replicas. If it destroyed and recreated them, they could vote twice in one term.
 #[test]
 fn hard_state_survives_power_cut_during_range_change() {
-    // Cut the power at varying times after the new range appears. `votes` counts the runs that
-    // reach the dangerous case.
-    let mut votes = 0;
+    // Cut the power at varying times after the new range appears. A run is dangerous if a
+    // replica has voted and the restarted cluster's map lacks its range.
+    let mut dangerous_runs = 0;
     for delay_ticks in 0..30 {
         let mut cluster = loaded_cluster();
         cluster.act_when_idle(vec![Event::add("s", "g", "m"), move_to_4()]);
@@ -128,11 +129,11 @@ fn hard_state_survives_power_cut_during_range_change() {
             assert!(after.term > before.term || (after.term == before.term && same_vote));
         }
         let has_voted = before.iter().flatten().any(|state| state.vote.is_some());
-        votes += u64::from(has_voted && has_older_map);
+        dangerous_runs += u64::from(has_voted && has_older_map);
         cluster.finish().unwrap();
     }
     assert!(
-        votes > 0,
+        dangerous_runs > 0,
         "no run had a vote in a range that was missing from the map after the restart"
     );
 }
@@ -187,7 +188,8 @@ fn write_routed_by_stale_map_reaches_its_range() {
     );
     cluster.finish().unwrap();
     assert_eq!(cluster.totals().misrouted, before + 1);
-    assert!(cluster.group(2).keys(9).contains(&"hat".to_string()));
+    let max_keys = 9;
+    assert!(cluster.group(2).keys(max_keys).contains(&"hat".to_string()));
 }
 
 /// A node with a stale routing table sends a write to a replica that has been removed from its
@@ -225,7 +227,8 @@ fn range_uses_up_to_31_replica_ids() {
     setup.has_more_ids = true;
     let mut cluster = Cluster::new(setup, 0);
     cluster.act_when_idle(vec![Event::add("r", "a", "g"), Event::Load(200_000)]);
-    // Rotate the replicas through four nodes. Each move uses a new ID, from 4 to 31.
+    // Rotate the three replicas through four nodes: 1 to 4, 2 to 1, 3 to 2, 4 to 3, and so on. Each
+    // of the 28 moves uses a new ID, from 4 to 31.
     for to in (0..28).map(|round| (round + 3) % 4 + 1) {
         let name = "r".into();
         let from = to % 4 + 1;
@@ -347,7 +350,9 @@ fn failed_transfer_is_retried_after_target_responds() {
         let raft = world
             .raft(1)
             .filter(|raft| raft.view().transfer().is_none())?;
-        view.next_step(&LeaderReport::of(1, 1, raft, world.store(1)?)?)
+        let group = 1;
+        let generation = 1;
+        view.next_step(&LeaderReport::of(group, generation, raft, world.store(1)?)?)
     };
     assert!(
         (0..1_000).any(|_| world.step() && next_step(&world) == Some(ReconfigureStep::Transfer(2)))
@@ -371,7 +376,9 @@ fn split_survives_power_cut_at_any_time() {
         let mut cluster = start.clone();
         (1..=5).for_each(|node| act(&mut cluster, Event::Crash(node)));
         cluster.finish().unwrap();
-        assert!(cluster.group(2).keys(99).contains(&"a7".to_string()));
+        // The new range, Raft group 2, must have received a key from the upper half.
+        let max_keys = 99;
+        assert!(cluster.group(2).keys(max_keys).contains(&"a7".to_string()));
         ticks(&mut start, 3);
     }
 }
@@ -396,7 +403,9 @@ fn main_run_fits_in_link_after_many_map_changes() {
     cluster.act_when_idle(vec![Event::Change(RangeChange::Drain { node: 1 })]);
     cluster.act_when_idle(vec![Event::Crash(2)]);
     cluster.finish().unwrap();
-    let run = cluster.run_of(0);
+    // The main group stores the routing table, whose generation counts its changes.
+    let main_group = 0;
+    let run = cluster.run_of(main_group);
     let maps = cluster.map().generation;
     let token = run.to_token();
     assert!(
@@ -406,7 +415,7 @@ fn main_run_fits_in_link_after_many_map_changes() {
     );
     let read = Run::from_token(&token).unwrap();
     assert_eq!(History::of_run(&read).hash(), History::of_run(&run).hash());
-    assert_replays(&read, &cluster, 0);
+    assert_replays(&read, &cluster, main_group);
 }
 
 /// `World::hash` cannot be compared: it covers absolute times, and sequence numbers that the groups

@@ -37,8 +37,8 @@ fn each_mutant_violates_safety_in_a_short_run() {
         let violation = history.world().violation().expect(id);
         assert!(SAFETY_CHECKS.contains(&violation.check), "{id}");
         let events = history.recent_events(usize::MAX);
-        let terms = events.iter().map(|event| event.event.term.0).max();
-        let terms = terms.unwrap_or(0);
+        let highest_term = events.iter().map(|event| event.event.term.0).max();
+        let terms = highest_term.unwrap_or(0);
         let events = history.position();
         assert!(
             captions <= 5 && terms <= 4 && events <= 150,
@@ -91,17 +91,17 @@ fn the_displayed_diff_matches_the_source_and_the_mutant() {
         }
         // The added and removed lines must equal those of the real mutant, in the core or another
         // crate.
-        let core = rule
+        let core_lines = rule
             .iter()
             .flat_map(|rule| rule.edits())
             .flat_map(|edit| edit.lines);
         let patches = raftwerk_kv::MUTANTS.iter().chain(raftwerk_node::MUTANTS);
-        let others = patches
+        let other_lines = patches
             .filter(|mutant| mutant.name == id.as_str())
             .flat_map(|mutant| mutant.diff.lines());
-        let edits = core
+        let edits = core_lines
             .copied()
-            .chain(others.filter(|line| !line.starts_with("---")));
+            .chain(other_lines.filter(|line| !line.starts_with("---")));
         let mut applied = diff_lines(edits, &['-', '+']);
         let mut shown = diff_lines(sources.iter().flat_map(lines), &['-', '+']);
         applied.sort_unstable();

@@ -74,7 +74,9 @@ fn log_is_compacted_to_retained_entries() {
         .snapshot
         .as_ref()
         .expect("the leader has a snapshot");
+    // The log keeps the last four entries that the snapshot covers (`retained_entries`).
     assert!(leader_view.first > 1 && leader_view.first + 4 == snapshot.last + 1);
+    // A snapshot is due every ten entries, and may lag slightly.
     assert!(leader_view.log.last - snapshot.last <= 12);
     assert_eq!(world.counts().installs, 0);
     assert!(world.counts().snapshots >= 3);
@@ -172,7 +174,8 @@ fn interrupted_stream_resumes() {
             .collect();
         seen.extend(new);
         if seen.len() == 6 {
-            // Interrupt the transfer once. The dummy ID keeps this from repeating.
+            // Interrupt the transfer after six chunks. Adding a dummy ID makes the count seven, so
+            // that this happens only once.
             seen.push(0);
             world
                 .act(&Action::Isolate(follower))

@@ -27,6 +27,7 @@ fn false_hints_during_random_faults_violate_no_invariant() {
         let mut world = World::new(&Setup::random(seed));
         let mut rng = Rng::new(seed);
         while world.events() < 5_000 && world.violation().is_none() && world.step() {
+            // After about one event in 50, give the hint to about three quarters of the nodes.
             if let Some(leader) = world.newest_leader().filter(|_| rng.between(0, 50) == 0) {
                 let nodes = (1..=world.setup().nodes).filter(|_| rng.between(0, 4) > 0);
                 nodes.for_each(|node| world.hint_stopped(node, leader));

@@ -25,14 +25,17 @@ pub enum Read {
     Closed,
 }
 
+/// A child process whose standard streams are non-blocking pipes.
 pub struct Child {
     process: std::process::Child,
+    /// A helper process that kills the child if the checker itself is killed.
     watchdog: Option<std::process::Child>,
     poll: Poll,
     events: Events,
     stdin: Option<Sender>,
     stdout: BufReader<Receiver>,
     stderr: BufReader<Receiver>,
+    /// Input that has not been written to the pipe yet.
     unsent: Vec<u8>,
     partial_line: Vec<u8>,
     debug_output: VecDeque<u8>,
@@ -43,6 +46,8 @@ pub struct Child {
 impl Child {
     pub fn spawn(command: &[OsString]) -> io::Result<Child> {
         let (program, arguments) = command.split_first().ok_or(ErrorKind::InvalidInput)?;
+        // Polling only wakes the checker when any of the three pipes is ready. The events are never
+        // inspected, so all pipes share one token.
         let poll = Poll::new()?;
         let output_pipe = || {
             let (reader, writer) = io::pipe()?;
@@ -157,6 +162,8 @@ impl Child {
 /// Kills the process group if the checker dies without running `drop`, for example from a grader's
 /// SIGKILL. Starting it fails if the group has already ended or the system has no shell.
 fn watchdog(leader: &std::process::Child) -> io::Result<std::process::Child> {
+    // The shell joins the program's process group and blocks on a pipe that only the checker holds
+    // open. When that pipe closes, `kill -9 0` kills the shell's own group.
     Command::new("/bin/sh")
         .args(["-c", "read line; kill -9 0"])
         .stdin(Stdio::piped())

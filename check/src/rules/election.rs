@@ -51,7 +51,7 @@ impl Checker {
             Some(term) => format!("ends with term {term} at index {}", before.index(position)),
             None => "is empty".into(),
         };
-        let expected = |grant| response(step, "request_vote_res", "vote_granted", grant);
+        let describe_mismatch = |grant| response(step, "request_vote_res", "vote_granted", grant);
         // The vote must be refused for an old term, an earlier vote or a log that is behind.
         // Otherwise it must be granted, unless the node knows a leader (section 6).
         if term < before.term {
@@ -60,7 +60,7 @@ impl Checker {
                 Rule::RequestVote1,
                 !granted,
                 "{}\nThe request is from term {term}, and {node} is in term {}.",
-                expected(false),
+                describe_mismatch(false),
                 before.term
             );
         } else if let Some(other) = earlier_vote.filter(|vote| *vote != candidate) {
@@ -69,7 +69,7 @@ impl Checker {
                 Rule::RequestVote2,
                 !granted,
                 "{}\n{node} had already voted for {other} in term {term}.",
-                expected(false)
+                describe_mismatch(false)
             );
         } else if candidate_log < voter_log {
             require!(
@@ -78,7 +78,7 @@ impl Checker {
                 !granted,
                 "{}\n{candidate}'s log {}, and {node}'s log {}.\n\
                  Compare the last terms first, and the lengths only if those are equal.",
-                expected(false),
+                describe_mismatch(false),
                 describe(candidate_log),
                 describe(voter_log)
             );
@@ -89,7 +89,7 @@ impl Checker {
                 granted || self.nodes[node.0].knows_leader,
                 "{}\n{node} has not voted for another node in term {term}, and votes from earlier \
                  terms do not count.\n{candidate}'s log {}, and {node}'s log {}.",
-                expected(true),
+                describe_mismatch(true),
                 describe(candidate_log),
                 describe(voter_log)
             );

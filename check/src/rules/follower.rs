@@ -79,7 +79,8 @@ impl Checker {
         if prev < before.snapshot {
             return Ok(true);
         }
-        // It is a deviation only if the node acknowledged a request that had something new for it.
+        // Skipping the request deviates from Figure 2 only if the node acknowledged it although it
+        // carried entries or a commit index that the node did not have.
         let last_new = prev + request.entries;
         let has_entries = common_prefix(&before.log, &sent.state.log) >= last_new;
         let has_commit = before.commit >= before.position(request.leader_commit).min(last_new);
@@ -101,6 +102,8 @@ impl Checker {
         let (node, before, after) = step.parts();
         let prev = before.position(request.prev_log_index);
         let matches = before.contains(prev, request.prev_log_term);
+        // `prev` counts entries from 1, whatever the program's first index is, so 0 is the empty
+        // prefix.
         let hint = match prev {
             0 => "\nAn index before the first entry always matches.",
             _ => "",
@@ -198,14 +201,14 @@ impl Checker {
     fn check_merge(&self, step: &Step, prev: usize, entries: &[Entry]) -> Verdict {
         let (node, before, after) = step.parts();
         let pairs = before.log[prev..].iter().zip(entries);
-        let known = pairs.take_while(|(old, new)| old.term == new.term).count();
+        let already_stored = pairs.take_while(|(old, new)| old.term == new.term).count();
         // Without a conflict or a missing entry, the whole log stays.
-        let kept = if known == entries.len() {
+        let kept = if already_stored == entries.len() {
             before.log.len()
         } else {
-            prev + known
+            prev + already_stored
         };
-        let expected = [&before.log[..kept], &entries[known..]].concat();
+        let expected = [&before.log[..kept], &entries[already_stored..]].concat();
         if after.log == expected {
             return Ok(());
         }
@@ -227,12 +230,14 @@ impl Checker {
             log_change(step, &expected),
             before.index(kept + 1)
         );
-        // If AppendEntries 3 is allowed, do not report its effects under another name.
+        // The log differs from the expected one. If either AppendEntries 3 condition above explains
+        // that, `--allow` has skipped it, and it must not be reported as AppendEntries 4.
         require!(
             self,
             Rule::AppendEntries4,
             kept_conflict || !after.log.starts_with(&before.log[..kept]),
-            "{}\nThe request's entries start at index {}, and {node} already had {known} of {}.\n\
+            "{}\nThe request's entries start at index {}, and {node} already had \
+             {already_stored} of {}.\n\
              Also check that the leader sends the entries that follow prev_log_index.",
             log_change(step, &expected),
             before.index(prev + 1),
@@ -241,7 +246,8 @@ impl Checker {
         Ok(())
     }
 
-    /// AppendEntries 5. Any value from the figure's up to the truly committed prefix is accepted.
+    /// AppendEntries 5. The follower's commit index may be anywhere from the value that Figure 2
+    /// prescribes up to the end of the prefix that is really committed.
     fn check_follower_commit(&self, step: &Step, request: AppendEntries, matches: bool) -> Verdict {
         let (_, before, after) = step.parts();
         let max_safe_commit = common_prefix(&after.log, &self.committed).max(before.commit);
@@ -278,19 +284,22 @@ impl Checker {
         };
         let last_new = before.position(request.prev_log_index) + request.entries;
         let reported = after.position(index);
-        // The field is the program's own, and may be a count or a nextIndex. A log that ends with the
-        // request's entries shows which.
+        // Programs report either the last matching index (inclusive) or the index after it
+        // (exclusive). A response from a log that ends with the request's entries shows which
+        // convention this program uses.
         if request.entries > 0 && after.log.len() == last_new && reported >= last_new {
             self.match_index_is_exclusive
                 .get_or_insert(reported > last_new);
         }
-        // Until the convention is known, assume the one that claims less.
+        // Until the convention is known, assume the exclusive one, which claims one entry less.
         let may_be_exclusive = self.match_index_is_exclusive != Some(false);
         let claimed = reported.saturating_sub(usize::from(may_be_exclusive));
         // An entry of the leader's term matches even if the leader appended it after this request.
         let matches = claimed <= common_prefix(&after.log, &sent.state.log)
             || after.contains(claimed, request.term);
-        // A wrong log is the fault of another rule, which must have been allowed.
+        // If the node claims no more than the request's entries but has stored them wrongly, an
+        // AppendEntries rule is broken instead, which `--allow` must have skipped. That excuse does
+        // not apply if the node left the request unprocessed.
         let skipped_entries =
             after.log == before.log && before.position(request.prev_log_index) < before.commit;
         require!(

@@ -22,6 +22,7 @@ impl Checker {
         }
         for peer in node.peers(self.size) {
             let mut messages = step.output.messages.iter();
+            // Responses to the peer's own requests (those with an `accepted` value) do not count.
             let contacted =
                 messages.any(|message| message.dest == peer && message.body.accepted().is_none());
             require!(
@@ -64,7 +65,8 @@ impl Checker {
                 entry.term
             );
         }
-        // The sender's true log is an upper bound on whatever its message claims.
+        // Record how much of the leader's log the sender really had when it sent this message. The
+        // leader cannot rightly assume more, whatever the message claims.
         let replicated = &mut self.nodes[node.0].term.replicated;
         if let Some(sent) = step.received().filter(|sent| sent.state.term == term) {
             let peer_length = &mut replicated[sent.message.src.0];

@@ -33,6 +33,8 @@ impl Checker {
                 "{}",
                 log_change(step, &before.log)
             );
+            // A leader may lack a committed entry only if it was committed in the leader's term or
+            // later. The first entry that this node lacks follows the `shared` common ones.
             if let Some(&committed_in) = self.commit_terms.get(shared) {
                 require!(
                     self,

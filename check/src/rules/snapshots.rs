@@ -18,7 +18,9 @@ impl Checker {
         if length == 0 {
             return Ok(reported);
         }
-        // A node may receive, commit and compact an entry within one step.
+        // Find the `length` entries that the snapshot replaces: in the committed log, in the node's
+        // previous log, or in the sender's log, because a node may receive, commit and compact an
+        // entry within one step.
         let sender_log = step.received().map_or(&[][..], |sent| &sent.state.log);
         let prefix = [&self.committed[..], &step.before.log, sender_log]
             .into_iter()

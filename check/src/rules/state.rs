@@ -18,7 +18,8 @@ impl Checker {
             return Err(ErrorKind::Protocol.error(detail).into());
         }
         let expected = State {
-            // Some implementations count terms from 1.
+            // The initial term may be 0, or 1 or a negative number by the program's own convention.
+            // For any other term, the report names 0 as the expected one.
             term: if after.term == 1 {
                 1
             } else {
@@ -125,7 +126,7 @@ impl Checker {
         // defeat `--allow`.
         let accepted = step.accepted() == Some(true);
         let voted = accepted && matches!(step.received_body(), Some(Body::RequestVote { .. }));
-        let appended = accepted && !voted;
+        let accepted_append = accepted && !voted;
         if let Some(vote) = before
             .voted_for
             .filter(|_| after.term == before.term && !voted)
@@ -143,7 +144,7 @@ impl Checker {
         require!(
             self,
             Rule::State,
-            appended || after.commit >= before.commit,
+            accepted_append || after.commit >= before.commit,
             "{}\nA committed entry stays committed.",
             commit_change(step, before.commit)
         );
@@ -151,7 +152,7 @@ impl Checker {
         let was_leader = after.is_leader() || before.is_leader() && before.term == after.term;
         let from_leader = step.received_body().filter(|body| body.is_leader_request());
         let from_current_leader = from_leader.is_some_and(|body| body.term() >= Some(before.term));
-        if was_leader || appended || from_current_leader {
+        if was_leader || accepted_append || from_current_leader {
             return Ok(());
         }
         require!(

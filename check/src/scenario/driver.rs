@@ -210,6 +210,8 @@ impl Driver<'_> {
         select: impl Fn(&Message) -> bool,
         goal: impl Fn(&Cluster) -> bool,
     ) -> Scripted<bool> {
+        // A wave is the selected messages that are in flight now. Their responses form the next
+        // wave.
         for _ in 0..EXCHANGE_WAVES {
             let mut wave = self.take(&select).into_iter();
             while !goal(&self.cluster)
@@ -217,6 +219,7 @@ impl Driver<'_> {
             {
                 self.deliver(&[sent])?;
             }
+            // Put the undelivered rest of the wave back at the front of the queue.
             self.in_flight.splice(..0, wave);
         }
         Ok(goal(&self.cluster))
@@ -262,7 +265,8 @@ impl Driver<'_> {
             format!("{node} did not step down"),
         )?;
         for attempt in 0..ELECTION_ATTEMPTS {
-            // The first attempt may have failed only because the candidate's term was behind.
+            // The first attempt may have failed only because the candidate's term was behind. After
+            // two failures, assume that the voters ignore it because they know a leader.
             if attempt == 2 {
                 self.forget_leader(voters)?;
             }
@@ -283,6 +287,7 @@ impl Driver<'_> {
 
     /// Lets the voters time out, because a node may ignore candidates while it knows a leader.
     fn forget_leader(&mut self, voters: &[Node]) -> Scripted {
+        // Set the messages in flight aside, so that only the voters' new messages are delayed.
         let earlier = std::mem::take(&mut self.in_flight);
         for &voter in voters {
             self.depose(voter)?;

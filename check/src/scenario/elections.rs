@@ -35,6 +35,7 @@ pub fn old_term_vote(driver: &mut Driver) -> Scripted {
         any_accepted(&old_vote),
         format!("{old_voter} did not grant its vote"),
     )?;
+    // `variant` picks one of the four values by seed.
     let arrives_late = driver.variant([true, false, true, false]);
     if !arrives_late {
         driver.deliver(&old_vote)?;

@@ -74,7 +74,8 @@ pub fn old_term_read(driver: &mut Driver) -> Scripted {
         driver.read(old)?;
         driver.heartbeat(old)?;
         let responses = driver.responses(old, follower)?;
-        // Custom messages cannot be duplicated, so the last ones stay undelivered.
+        // Deliver the previous round's responses and withhold this round's. They cannot be
+        // delivered now and again later, because custom messages are never duplicated.
         driver.deliver(&old_responses)?;
         old_responses = responses;
         driver.exchange(old, &[new])?;
@@ -109,7 +110,8 @@ pub fn new_leader_read(driver: &mut Driver) -> Scripted {
     let [old, new, follower] = driver.nodes();
     driver.bootstrap(old)?;
     let write = driver.append(old, 1)?;
-    // A lagging follower confirms leadership, by rejecting, before it can help to commit a no-op.
+    // For half of the seeds, the follower gets the write and its acknowledgment is lost. Otherwise
+    // it lags, and its rejection confirms the new leader before it can help to commit a no-op.
     if driver.variant([true, false, true, false]) {
         driver.replicate(old, &[follower])?;
         driver.intercept(follower, old);

@@ -141,6 +141,7 @@ pub fn stale_suffix_ack(driver: &mut Driver) -> Scripted {
         Body::AppendEntries(request) => request.entries,
         _ => 0,
     });
+    // The voter's responses acknowledge none of the writes below. They are held back until the end.
     let harmless_responses = driver.responses(leader, voter)?;
     let writes_first = driver.variant([true, true, false, false]);
     if writes_first {
@@ -156,7 +157,8 @@ pub fn stale_suffix_ack(driver: &mut Driver) -> Scripted {
     if !writes_first {
         driver.append(leader, suffix + 1)?;
     }
-    // Give the leader both kinds of occasion to advance its commit index.
+    // Some leaders advance their commit index on a response and others on a heartbeat, so trigger
+    // both.
     driver.deliver(&harmless_responses)?;
     driver.heartbeat(leader)
 }
@@ -181,8 +183,9 @@ pub fn stale_suffix_commit(driver: &mut Driver) -> Scripted {
 pub fn old_term_ack(driver: &mut Driver) -> Scripted {
     let [leader, old_follower, rival, new_follower, voter] = driver.nodes();
     driver.bootstrap(leader)?;
-    // Either one acknowledgment is withheld, or five arrive in time and are duplicated later. With five,
-    // one fits a leader that compares the echoed `prev_log_index` with nextIndex.
+    // Depending on the seed, either a single acknowledgment of five entries is withheld, or five
+    // acknowledgments of one entry each arrive in time and are duplicated later. One of those five
+    // is accepted even by a leader that compares the echoed `prev_log_index` with nextIndex.
     let withheld = driver.variant([true, true, false, false]);
     let batches: &[usize] = if withheld { &[5] } else { &[1; 5] };
     let mut old_acks = Vec::new();
@@ -205,6 +208,8 @@ pub fn old_term_ack(driver: &mut Driver) -> Scripted {
     driver.replicate(rival, &[leader])?;
 
     driver.elect(leader, &[new_follower, voter])?;
+    // The first leader is back. Depending on the seed (`variant`), the acknowledgments from its
+    // earlier term arrive before its log grows again, afterwards, or both.
     if driver.variant([false, true, false, false]) {
         driver.deliver(&old_acks)?;
     }
@@ -272,6 +277,8 @@ pub fn repeated_rejection(driver: &mut Driver) -> Scripted {
         driver.deliver(&rejections)?;
         driver.commit_write(leader, &[lagging])?;
     }
+    // Repeat the rejection often enough that decrementing nextIndex would pass the start of the
+    // log.
     for _ in 0..driver.state(leader).log.len() + 2 {
         driver.deliver(&rejections[..1])?;
     }

@@ -202,6 +202,8 @@ impl Handler<'_> {
         }
         self.flush();
         let mut reported = self.state();
+        // The model keeps its whole log, but like a real program it reports only the entries after
+        // the snapshot.
         if reported.snapshot > 0 {
             let state = Rc::make_mut(&mut reported);
             state.log.drain(..state.snapshot.min(state.log.len()));
@@ -252,8 +254,10 @@ impl Handler<'_> {
             },
             first_index: if self.has(FirstIndex0) {
                 0
+            } else if self.has(FirstIndex2) {
+                2
             } else {
-                1 + i64::from(self.has(FirstIndex2))
+                1
             },
             ..*saved
         });
@@ -286,6 +290,8 @@ impl Handler<'_> {
         // A correct leader ignores acknowledgments from earlier terms. Three bugs count some of
         // them.
         let is_current = term == self.state().term;
+        // `position` is the last entry that a response acknowledges, and `prev` is the previous
+        // entry of the request that it responds to.
         let is_within_log = payload.position <= self.state().log.len();
         let is_in_sequence = is_within_log && payload.prev + 1 == self.node.next_index[src.0];
         let counts_old_ack = self.has(CountsOldAcknowledgments)

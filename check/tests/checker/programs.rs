@@ -109,6 +109,7 @@ fn the_extended_reference_passes_the_optional_stages() {
 #[test]
 fn sending_before_save_is_a_warning() {
     let save_last = ("self.outbox.insert(0, self.outbox.pop())", "");
+    // This edit also saves the unchanged old state, which must not hide the late save.
     let redundant_save = (
         "list(self.log)]",
         "list(self.log)]; self.term and self.send('check', 'save', data=before)",
@@ -405,6 +406,7 @@ fn invalid_lines_say_what_was_expected() {
         let script = format!("echo '{}'; sleep 600", STATE.replace(old, new));
         assert_error(&shell(&script, LONG), "protocol", expected_text);
     }
+    // Edit the Python reference so that it prints one more line after `state`.
     let late = (
         "sys.stdout.flush()",
         "node.send('check', 'reset_timer'); print(json.dumps(node.outbox.pop()), flush=True)",

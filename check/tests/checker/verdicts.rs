@@ -75,7 +75,8 @@ fn sweep_scenarios(seeds: u64) {
     sweep(seeds, |_| Case::scenarios().collect());
 }
 
-/// Mixes of stages. Their lengths are odd, so that every stage meets every cluster size.
+/// The stages that consecutive seeds cycle through. The cluster size cycles every four seeds, so an
+/// odd length lets every stage run with every size.
 const DEFAULT_MIX: [Stage; 7] = {
     use Stage::*;
     [
@@ -142,17 +143,16 @@ fn a_leader_may_append_send_and_step_down_in_one_step() {
 #[test]
 fn legal_variants_reach_every_scenario() {
     let mut unreached = Vec::new();
-    for quirks in VARIANTS
-        .chunks(1)
-        .chain([&[][..], &[PreVote, StickyLeader, CheckQuorum, NoOp]])
-    {
+    // Each variant alone, then plain Raft, then a typical production design.
+    let combinations: [&[Quirk]; 2] = [&[], &[PreVote, StickyLeader, CheckQuorum, NoOp]];
+    for quirks in VARIANTS.chunks(1).chain(combinations) {
         for (case, status) in run(quirks, &only(Case::scenarios())).results {
             if !matches!(status, Status::Passed { .. }) {
                 unreached.push(format!("{quirks:?}: {}", Report::line(case, &status)));
             }
         }
     }
-    assert_eq!(unreached, [""; 0]);
+    assert!(unreached.is_empty(), "{unreached:#?}");
 }
 
 /// A design with a warning or a safe deviation passes by default, and fails with `--strict`.
@@ -212,7 +212,8 @@ fn each_bug_breaks_its_rule_and_shrinks() {
     }
     assert_eq!(wrong_verdicts, []);
     lengths.sort_unstable();
-    assert!(lengths[lengths.len() / 2] <= 10, "{lengths:?}");
+    let median_steps = lengths[lengths.len() / 2];
+    assert!(median_steps <= 10, "{lengths:?}");
     assert!(lengths.iter().all(|steps| *steps <= 40), "{lengths:?}");
 }
 

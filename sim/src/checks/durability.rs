@@ -49,7 +49,7 @@ impl Checks {
     pub fn on_term_after_boot(&mut self, node: u64, term: u64) {
         let vote_term = self.vote_terms.get(node as usize - 1).copied();
         if let Some(vote_term) = vote_term.filter(|vote_term| *vote_term > term) {
-            let detail = format!("S{node} starts in term {term} and was in term {vote_term}");
+            let detail = format!("S{node} starts in term {term} after voting in term {vote_term}");
             self.fail(Check::Monotonic, detail);
         }
     }
@@ -63,20 +63,22 @@ impl Checks {
         if on_disk.term != term || on_disk.vote != Some(candidate) {
             self.fail(
                 Check::DurableFirst,
-                format!("{from} gives {candidate} its vote of term {term}; disk: {on_disk:?}"),
+                format!(
+                    "{from} votes for {candidate} in term {term}, but its disk has {on_disk:?}"
+                ),
             );
         }
         let node_index = from.0 as usize - 1;
         if self.votes.len() <= node_index {
+            // `votes` holds each node's latest (term, candidate). Term 0 means that it has not
+            // voted.
             self.votes.resize(node_index + 1, (0, NodeId(0)));
         }
         let (last_term, last_candidate) = self.votes[node_index];
         if last_term == term.0 && last_candidate != candidate {
             self.fail(
                 Check::OneVote,
-                format!(
-                    "{from} gives its vote of term {term} to {last_candidate}, then to {candidate}"
-                ),
+                format!("{from} votes for both {last_candidate} and {candidate} in term {term}"),
             );
         }
         if last_term <= term.0 {

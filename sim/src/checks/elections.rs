@@ -81,6 +81,8 @@ impl Checks {
             return;
         };
         let on_disk = nodes[leader.0 as usize - 1].disk.hard_state();
+        // `votes` keeps only each node's latest vote, so a vote in a later term is taken as
+        // support.
         let voted = |node: NodeId| match self.votes.get(node.0 as usize - 1) {
             _ if node == leader => on_disk.term.0 == term && on_disk.vote == Some(leader),
             Some((vote_term, candidate)) => {
@@ -95,8 +97,9 @@ impl Checks {
                 .into_iter()
                 .filter(|node| voted(*node))
                 .collect();
-            let detail =
-                format!("{leader} leads term {term}; {granted:?} of {members:?} voted for it");
+            let detail = format!(
+                "{leader} leads term {term} with only the votes {granted:?} of {members:?}"
+            );
             self.fail(Check::Elected, detail);
         }
     }

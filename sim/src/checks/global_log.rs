@@ -65,6 +65,7 @@ pub(super) fn hash_of(entry: &Entry) -> u64 {
 impl GlobalLog {
     /// An empty record. `initial` are the members before the first entry, if no entry names them.
     pub fn new(initial: Option<Members>) -> GlobalLog {
+        // The initial members are stored under index 0 and term 0, before every real entry.
         let members = initial.map(|members| ((0, 0), Arc::new(members)));
         GlobalLog {
             members: members.into_iter().collect(),
@@ -96,6 +97,7 @@ impl GlobalLog {
                 return (*known != entry).then_some(*known);
             }
         }
+        // The entry has no inline record. Use a free inline slot, or else the overflow map.
         if let Some(free) = self
             .index_record(index)
             .known
@@ -211,6 +213,7 @@ impl GlobalLog {
     pub fn memory(&self) -> u64 {
         let indexes = self.indexes.len() * size_of::<IndexRecord>();
         let committed = self.committed.len() * size_of::<CommitRecord>();
+        // An overflow entry takes roughly 64 bytes, and a membership roughly 256.
         (indexes + committed + self.overflow.len() * 64 + self.members.len() * 256) as u64
     }
 }

@@ -121,8 +121,9 @@ impl Checks {
         };
         if !quorum.majority(|node| node == leader || now.since(contact_time(node)) < limit) {
             let last_contact = &leader_state.last_contact;
-            let detail =
-                format!("{leader} still leads {quorum} at {now:?}; it heard {last_contact:?}");
+            let detail = format!(
+                "{leader} still leads {quorum} at {now:?}; its last contacts are {last_contact:?}"
+            );
             self.fail(Check::LeaderStepsDown, detail);
         }
     }
@@ -138,8 +139,8 @@ impl Checks {
         now: Time,
     ) -> bool {
         let matched = peer(view, node).map_or(Index(0), |peer| peer.matched);
-        // Only a round of the current membership change counts. The ticket is the change's request
-        // ID.
+        // Only a catch-up round of the current membership change counts. A change is identified by
+        // its ticket, the ID of the request that started it.
         let ticket = view.change().map(|change| change.ticket);
         let leader_state = self.leader_states.get(view.id().0 as usize - 1);
         let round = leader_state.and_then(|leader_state| leader_state.rounds.get(&node));
@@ -163,7 +164,7 @@ impl Checks {
         let is_command = newest.is_some_and(|newest| matches!(newest.body, EntryBody::Command(_)));
         if is_command && from < last && bytes > limit {
             let detail = format!(
-                "{} has {bytes} bytes from {from} on that are not committed, and may have {limit}",
+                "{} has {bytes} uncommitted bytes from index {from} on; the limit is {limit}",
                 view.id()
             );
             self.fail(Check::BoundedLog, detail);
@@ -202,9 +203,11 @@ impl Checks {
         // nextIndex cannot go below matchIndex + 1, or into the compacted prefix.
         let lowest_next = new.matched.next().max(view.first());
         let term = view.term_at(next.prev());
+        // The leader stopped too early if it could go back further, and the entry before nextIndex
+        // still has a later term than the follower's hint.
         let stopped_early = next > lowest_next && term.is_some_and(|term| term > hint.term);
         if new.pace == Pace::Probe && (stopped_early || hint.term > probe.term) {
-            let detail = describe(&format!("the entry before is of {term:?}"));
+            let detail = describe(&format!("the entry before nextIndex has term {term:?}"));
             self.fail(Check::Backtracking, detail);
         }
     }

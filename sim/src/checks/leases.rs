@@ -27,7 +27,7 @@ impl Checks {
         for other in nodes.iter().filter(|other| other.id != node.id) {
             if let Some(other_expiry) = lease_expiry(other) {
                 let detail = format!(
-                    "S{} until {expiry} and S{} until {other_expiry}, and it is {now} now",
+                    "at time {now}, S{} has a lease until {expiry} and S{} until {other_expiry}",
                     node.id, other.id
                 );
                 return self.fail(Check::OneLease, detail);

@@ -38,8 +38,8 @@ impl Checks {
         if !is_removal_committed {
             let id = membership.map(|membership| membership.id);
             let detail = format!(
-                "{node} learns that it was removed, but the members {id:?} name it, or \
-                 are not committed"
+                "{node} concludes that it was removed, but its membership entry {id:?} still \
+                 includes it or is not committed"
             );
             self.fail(Check::Members, detail);
         }
@@ -60,7 +60,7 @@ impl Checks {
         let in_log = newest.map(|(id, _)| id);
         if in_log != active {
             return Some(format!(
-                "goes by the members of {active:?}, its log says {in_log:?}"
+                "uses membership entry {active:?}, but the newest in its log is {in_log:?}"
             ));
         }
 
@@ -74,27 +74,27 @@ impl Checks {
         // Find the first precondition of a membership change that does not hold.
         let added_voters = || new.voters.iter().filter(|node| !old.is_voter(**node));
         let problem = if leaves_too_few(raft, old, new) {
-            "which leaves fewer voters than the autopilot is to have".to_string()
+            "which leaves fewer voters than the autopilot's target".to_string()
         } else if old_id.index.0 > after.commit {
-            "which is not committed".to_string()
+            "although the previous membership is not committed".to_string()
         } else if view.term_at(Index(after.commit)) != Some(Term(after.term)) {
             "without a committed entry of its own term".to_string()
         } else if !is_safe_step(old, new) {
-            "in one step too large".to_string()
+            "which changes too many voters in one step".to_string()
         } else if let Some(node) =
             added_voters().find(|node| !has_entry_on_disk(nodes, **node, old_id))
         {
-            format!("with {node}, which has not got them")
+            format!("which promotes {node} before its disk has the previous membership")
         } else {
             let leader = nodes.get(view.id().0 as usize - 1);
             let now = leader.map_or(Time(0), |leader| leader.time(self.now));
             let last_index = new_id.index.prev();
             let node = added_voters()
                 .find(|node| self.is_too_slow_to_promote(view, **node, last_index, now))?;
-            format!("with {node}, which does not keep up")
+            format!("which promotes {node} before it has caught up")
         };
         Some(format!(
-            "appends members {new_id} after those of {old_id}, {problem}"
+            "appends membership entry {new_id} after {old_id}, {problem}"
         ))
     }
 }

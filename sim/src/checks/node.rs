@@ -48,7 +48,7 @@ impl Checks {
         let disk = node.disk.hard_state();
         if summary.term < disk.term.0 {
             let detail = format!(
-                "S{} starts in term {}, its disk: {disk:?}",
+                "S{} starts in term {}, below the term on its disk: {disk:?}",
                 node.id, summary.term
             );
             self.fail(Check::Monotonic, detail);
@@ -56,6 +56,7 @@ impl Checks {
         self.on_term_after_boot(node.id, summary.term);
         self.start_quiet_period(raft, node.time(self.now));
         self.record_entries(node.id, raft, 1, summary.last.index.0);
+        // Nothing was appended, so this only checks that the node uses its log's newest membership.
         self.on_members(&[], raft, &summary, &summary);
         if summary.snapshot != LogId::ORIGIN {
             self.check_snapshot_committed(node.id, summary.snapshot);
@@ -70,8 +71,9 @@ impl Checks {
     /// Checks the commit index that a starting node has restored from the applied-index file.
     pub fn on_commit_restored(&mut self, node: &mut Node) {
         let summary = node.summary;
-        // Index 1 is always allowed. A range that was recovered by force may restore its bootstrap
-        // entry as committed, because the replaced group's has the same ID.
+        // Index 1 always counts as committed. When a Raft group is recovered by force, the new
+        // group's bootstrap entry has the same ID as the old group's, so a node may restore it as
+        // committed before the new group has committed it.
         let snapshot_index = summary.snapshot.index.0;
         if summary.commit > self.global_log.committed().max(snapshot_index).max(1) {
             let detail = format!(
@@ -157,12 +159,12 @@ impl Checks {
             || after.commit < before.commit
             || after.applied < before.applied
         {
-            let detail = format!("S{node} was {before:?} and is {after:?}");
+            let detail = format!("S{node} went backwards from {before:?} to {after:?}");
             self.fail(Check::Monotonic, detail);
         }
         if after.term == before.term && before.vote.is_some() && after.vote != before.vote {
             let detail = format!(
-                "S{node} in term {}: {:?}, then {:?}",
+                "S{node} changed its vote in term {} from {:?} to {:?}",
                 after.term, before.vote, after.vote
             );
             self.fail(Check::OneVote, detail);
@@ -238,7 +240,10 @@ impl Checks {
             && before.role == Role::Leader
             && after.term == before.term
         {
-            let detail = format!("S{node} leads term {} and cut {}", after.term, before.last);
+            let detail = format!(
+                "S{node}, the leader of term {}, deleted its entry {}",
+                after.term, before.last
+            );
             self.fail(Check::AppendOnly, detail);
         }
         // After a truncation, everything above the commit index may be new.
@@ -280,7 +285,7 @@ impl Checks {
                 self.fail(
                     Check::LogMatching,
                     format!(
-                        "S{node} holds {} as {seen:x?}, elsewhere {known:x?}",
+                        "S{node} has entry {} as {seen:x?}, but it was first seen as {known:x?}",
                         entry.id
                     ),
                 );
@@ -290,7 +295,7 @@ impl Checks {
         }
         if next_index <= to {
             let detail =
-                format!("S{node} has a log up to {to}, and no entry {next_index} in its place");
+                format!("the log of S{node} reaches index {to}, but lacks entry {next_index}");
             self.fail(Check::NoHoles, detail);
         }
     }
@@ -317,7 +322,7 @@ impl Checks {
             before.role == Role::Leader && after.role == Role::Leader && before.term == after.term;
         if stayed_leader && commit_term != Some(after.term) {
             let detail = format!(
-                "S{node} leads {}, commits {} of {commit_term:?}",
+                "S{node}, the leader of term {}, commits index {} of term {commit_term:?}",
                 after.term, after.commit
             );
             self.fail(Check::CommitRule, detail);

@@ -225,8 +225,9 @@ impl Oracle {
     /// Replaces the settings if `expect` is their current revision.
     fn set_settings(&mut self, index: u64, expect: u64, value: &Payload) -> CommandResult {
         let succeeded = expect == self.settings.len() as u64;
-        self.settings
-            .extend(succeeded.then(|| (index, value.clone())));
+        if succeeded {
+            self.settings.push((index, value.clone()));
+        }
         CommandResult::Compared {
             succeeded,
             revision: self.revision,
@@ -322,12 +323,13 @@ impl Oracle {
     /// Opens a session. At the session limit, it evicts the least recently used one.
     fn open(&mut self, index: u64, actual: &CommandResult) -> CommandResult {
         if self.sessions.len() >= MAX_SESSIONS {
-            let age = |(id, session): (&u64, &Session)| (session.last_used_index, *id);
-            if let Some((_, oldest)) = self.sessions.iter().map(age).min() {
+            let last_use = |(id, session): (&u64, &Session)| (session.last_used_index, *id);
+            if let Some((_, oldest)) = self.sessions.iter().map(last_use).min() {
                 self.sessions.remove(&oldest);
             }
         }
-        // After a migration, a store may choose any free ID.
+        // A session's ID is normally the index of the entry that opens it. After a key migration
+        // between Raft groups, the real store may choose any free ID, so its choice is adopted.
         let session = match *actual {
             CommandResult::SessionOpened { session }
                 if self.last_migration_index > 0 && !self.is_open(session) =>
@@ -416,12 +418,12 @@ impl Oracle {
             let expected = self.item_at(key, index);
             let found = store.get(key);
             if expected != found.as_ref() {
-                return Some(format!("{found:?}, it was {expected:?}"));
+                return Some(format!("{found:?} instead of {expected:?}"));
             }
             keys += usize::from(expected.is_some());
         }
         if keys != store.keys() {
-            return Some(format!("{} keys, there were {keys}", store.keys()));
+            return Some(format!("{} keys instead of {keys}", store.keys()));
         }
         // The last sequence number of each session in the store. No session may be newer than
         // `index`.
@@ -435,7 +437,7 @@ impl Oracle {
             .keys()
             .find(|id| self.opened_at(**id).unwrap_or(**id) > index)
         {
-            return Some(format!("session {id} of later"));
+            return Some(format!("session {id}, which was opened later"));
         }
         // Each session that is still open records its newest request and the index that executed
         // it.
@@ -446,6 +448,8 @@ impl Oracle {
         let mut mismatched = open_at_index.filter(|(id, session)| {
             let found = open.get(id).copied();
             match &session.newest {
+                // If the session's newest request was executed by `index`, the store must have
+                // exactly its sequence number. Otherwise the store must have a lower one.
                 Some(newest) if newest.index <= index => found != Some(newest.sequence),
                 Some(newest) => found.is_none_or(|found| found >= newest.sequence),
                 None => found != Some(0),
@@ -454,7 +458,7 @@ impl Oracle {
         mismatched.next().map(|(id, session)| {
             let found = open.get(id);
             format!(
-                "session {id} at {found:?}; now it is at {:?}",
+                "session {id} at sequence number {found:?}, but its newest request is {:?}",
                 session.newest
             )
         })
@@ -478,6 +482,7 @@ impl Oracle {
 
     /// The approximate size of a deep copy, in bytes.
     pub fn memory(&self) -> u64 {
+        // Each item is assumed to take about 64 bytes beyond its own size.
         let sessions = self.sessions.len() * (size_of::<Session>() + 64);
         let changes = self.changes.len() * (size_of::<Change>() + 64);
         (sessions + changes + 64 * self.newest.len()) as u64
@@ -519,43 +524,44 @@ mod tests {
     }
 
     proptest! {
-            /// Both stores give the same responses, and the history does not change.
-            #[test]
-            fn oracle_matches_store(
-                entries in prop::collection::vec(
-                    (command(), prop::option::of((1..6u64, 0..4u64))), 1..80,
-                ),
-            ) {
-                let (mut oracle, mut store) = (Oracle::default(), Store::new());
-                let mut history = Vec::new();
-                // Open three sessions first, so that some of the random tags are valid.
-                let opening = (1..4).map(|_| Request::from(Command::OpenSession));
-                let others = entries.into_iter().map(|(command, tag)| Request {
-                    session: tag.map(|(session, sequence)| SessionTag { session, sequence }),
-                    command,
-                });
-                for (at, request) in opening.chain(others).enumerate() {
+        /// Both stores give the same responses, and the history does not change.
+        #[test]
+        fn oracle_matches_store(
+            // Each entry is a command with an optional (session ID, sequence number).
+            entries in prop::collection::vec(
+                (command(), prop::option::of((1..6u64, 0..4u64))), 1..80,
+            ),
+        ) {
+            let (mut oracle, mut store) = (Oracle::default(), Store::new());
+            let mut history = Vec::new();
+            // Open three sessions first, so that some of the random tags are valid.
+            let opening = (1..4).map(|_| Request::from(Command::OpenSession));
+            let others = entries.into_iter().map(|(command, tag)| Request {
+                session: tag.map(|(session, sequence)| SessionTag { session, sequence }),
+                command,
+            });
+            for (at, request) in opening.chain(others).enumerate() {
                 // Leave gaps in the indexes, as no-op and membership entries do.
-                    let index = 2 * at as u64 + 1;
-                    let expected = store.apply(index, 0, &request.encode());
+                let index = 2 * at as u64 + 1;
+                let expected = store.apply(index, 0, &request.encode());
                 let response = oracle.execute(index, request, &CommandResult::Malformed);
                 let (ExpectedResponse::First(result) | ExpectedResponse::Again(result)) = response;
-                    prop_assert_eq!(result, expected);
-                    history.push((index, store.clone()));
+                prop_assert_eq!(result, expected);
+                history.push((index, store.clone()));
+            }
+            // Every past state must still be readable, also at the unused index after it.
+            for (index, store) in history {
+                for key in [b"0", b"1", b"2"] {
+                    let found = store.get(key);
+                    prop_assert_eq!(oracle.item_at(key, index), found.as_ref());
+                    prop_assert_eq!(oracle.item_at(key, index + 1), found.as_ref());
                 }
-                // Every past state must still be readable, also at the unused index after it.
-                for (index, store) in history {
-                    for key in [b"0", b"1", b"2"] {
-    let found = store.get(key);
-                        prop_assert_eq!(oracle.item_at(key, index), found.as_ref());
-                        prop_assert_eq!(oracle.item_at(key, index + 1), found.as_ref());
-                    }
-                    let open = store.sessions().all(|session| {
-                        // A session that was open at that index may have been closed since.
-                        !oracle.is_open(session.id) || session.id <= index
-                    });
-                    prop_assert!(open);
-                }
+                let open = store.sessions().all(|session| {
+                    // A session that was open at that index may have been closed since.
+                    !oracle.is_open(session.id) || session.id <= index
+                });
+                prop_assert!(open);
             }
         }
+    }
 }

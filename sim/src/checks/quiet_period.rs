@@ -27,12 +27,14 @@ pub(super) fn is_transfer(message: &Message) -> bool {
 }
 
 impl Checks {
-    /// Called before and after a message is processed.
+    /// Records whether the message being processed belongs to a leadership transfer, which is
+    /// exempt from the quiet period.
     pub(super) fn set_transferring(&mut self, is_transfer_in_progress: bool) {
         self.quiet_period.is_transfer_in_progress = is_transfer_in_progress;
     }
 
-    /// Starts a quiet period at local time `now`: the node heard its leader, voted or booted.
+    /// Starts a *quiet period* at local time `now`, because the node heard its leader, voted or
+    /// booted. A leader's lease relies on the node neither voting nor campaigning during it.
     pub(super) fn start_quiet_period(&mut self, raft: &Raft, now: Time) {
         let view = raft.view();
         if !view.config().switches.lease_reads {
@@ -75,7 +77,7 @@ impl Checks {
             None => return,
         };
         let detail = format!(
-            "{node_id} {activity} at {}, silent until {}",
+            "{node_id} {activity} at time {}, but its quiet period lasts until {}",
             now.0, until.0
         );
         self.fail(Check::QuietPeriod, detail);

@@ -23,6 +23,8 @@ impl Quorum {
 
     /// Whether the nodes that satisfy `is_counted` are a majority of each voter set.
     pub fn majority(self, is_counted: impl Fn(NodeId) -> bool) -> bool {
+        // All sets are bit masks in which bit n stands for node n. `outgoing`, the old voters of a
+        // joint membership, is empty outside joint consensus.
         let counted = ids(self.voters | self.outgoing)
             .filter(|node| is_counted(NodeId(*node)))
             .fold(0, |bits, node| bits | 1 << node);

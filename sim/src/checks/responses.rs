@@ -120,8 +120,8 @@ impl Checks {
         match write.tag {
             None if *write.command == Command::OpenSession => self.on_opened(&write),
             None => self.on_sessionless(&write),
-            // A key migration has blocked the write. `execute` has checked that it was not executed
-            // earlier; a later duplicate may have been.
+            // The write was rejected because its key is moving to another Raft group. `execute` has
+            // checked that it was not executed earlier; a later duplicate may have been.
             Some(_) if is_rejected_as_sealed(write.command, write.result) => {}
             Some(tag) => self.on_executed(&write, tag),
         }
@@ -184,12 +184,17 @@ impl Checks {
             Some(executed) if executed.response != *write.result => {
                 let expected = &executed.response;
                 let reported = write.result;
-                let detail =
-                    format!("request {sequence} of session {session}: {expected:?}, {reported:?}");
+                let detail = format!(
+                    "request {sequence} of session {session} returned {expected:?}, but its client \
+                     received {reported:?}"
+                );
                 return self.fail(Check::SessionResponses, detail);
             }
             Some(executed) if executed.command != *write.command => {
-                format!("does {:?}, not {:?}", executed.command, write.command)
+                format!(
+                    "executed {:?} instead of {:?}",
+                    executed.command, write.command
+                )
             }
             Some(executed)
                 if executed.index <= write.completed_at_start
@@ -233,7 +238,7 @@ impl Checks {
         let expected = self.oracle.item_at(key.as_bytes(), applied);
         if read.item != expected {
             let detail = format!(
-                "S{node} read {key} after index {applied} as {:?}, it was {expected:?}",
+                "S{node} read {key} at index {applied} as {:?}, but expected {expected:?}",
                 read.item
             );
             self.fail(Check::Linearizable, detail);
@@ -260,7 +265,9 @@ impl Checks {
         if emitted < index {
             self.fail(
                 Check::FreshReads,
-                format!("S{node} serves a read of index {index}, emitted so far: {emitted}"),
+                format!(
+                    "S{node} serves a read at index {index}, but emitted entries only to {emitted}"
+                ),
             );
         }
     }

@@ -25,8 +25,8 @@ impl Checks {
         let committed = self.global_log.members_at(meta.last.index.0);
         if committed != Some((membership.id, &membership.members)) {
             let detail = format!(
-                "S{node} has a snapshot up to {} with the members {membership:?}; there they were \
-                 {committed:?}",
+                "S{node} has a snapshot up to {} with the members {membership:?}, but the \
+                 committed membership at that index is {committed:?}",
                 meta.last
             );
             self.fail(Check::Snapshots, detail);
@@ -54,7 +54,9 @@ impl Checks {
         if committed != Some(last.term.0) {
             self.fail(
                 Check::CommittedStays,
-                format!("S{node} has a snapshot up to {last}; committed there: {committed:?}"),
+                format!(
+                    "S{node} has a snapshot up to {last}, but the committed term is {committed:?}"
+                ),
             );
         }
     }
@@ -66,7 +68,9 @@ impl Checks {
         if base.index.0 > 0 && committed != Some(base.term.0) {
             self.fail(
                 Check::CommittedStays,
-                format!("the log of S{node} starts after {base}; committed there: {committed:?}"),
+                format!(
+                    "S{node}'s log starts after {base}, but the committed term is {committed:?}"
+                ),
             );
             return None;
         }
@@ -94,10 +98,12 @@ impl Checks {
                 ),
             );
         }
-        // Commands between that index and the snapshot's end would be lost.
+        // The store may have applied less than `last` only if no entry in between is a command.
+        // Only commands have a digest.
         let missing = (applied + 1..=last).find(|index| self.global_log.digest(*index).is_some());
         if let Some(index) = missing {
-            let detail = format!("S{node} has the state up to {last} without index {index}");
+            let detail =
+                format!("S{node} has a state up to index {last} that lacks command {index}");
             self.fail(Check::SameState, detail);
         }
     }

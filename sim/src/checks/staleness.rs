@@ -19,6 +19,7 @@ impl CompletionTimes {
     pub fn raise(&mut self, now: u64, index: u64) {
         self.0.push_back((now, index));
         if self.0.len() > MAX_SAMPLES {
+            // Keep the whole newer half, and every second sample of the older half.
             let mut position = 0;
             self.0.retain(|_| {
                 position += 1;

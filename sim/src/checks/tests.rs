@@ -219,7 +219,8 @@ fn detects_invalid_state_transitions() {
     assert!(failed.contains(check_name(Check::Monotonic)), "{failed:?}");
     let failed = failures_after(|summary| summary.vote = Some(NodeId(9)));
     assert!(failed.contains(check_name(Check::OneVote)), "{failed:?}");
-    // As if the leader, in a later term than its entries, had just moved its commit index.
+    // Commit rule: pretend that the leader is one term ahead of its entries and has just advanced
+    // its commit index.
     let (mut world, leader) = stable_cluster();
     let summary = world.nodes[leader as usize - 1].summary;
     let raft = world.node(leader as usize - 1).raft().cloned().unwrap();
@@ -239,6 +240,7 @@ fn detects_invalid_state_transitions() {
         world.violation().map(|violation| violation.check),
         Some(check_name(Check::CommitRule))
     );
+    // Leader Append-Only: pretend that the leader's log was one entry longer before.
     let failed = failures_after(|summary| {
         assert_eq!(summary.role, Role::Leader);
         summary.last.index = summary.last.index.next();
@@ -269,8 +271,8 @@ fn detects_message_sent_before_durable() {
         },
         token: raftwerk_core::AgeToken::default(),
     };
-    let id = raft.view().last();
-    let last = raft.view().last().index;
+    let last_id = raft.view().last();
+    let last = last_id.index;
     // Returns the check that fails if the leader sends this message.
     let failure = |body| {
         let mut checks = Checks::default();
@@ -287,14 +289,14 @@ fn detects_message_sent_before_durable() {
     assert_eq!(
         failure(granted),
         Some(check_name(Check::DurableFirst)),
-        "the leader voted for itself"
+        "the vote on the leader's disk is for itself, not for the recipient"
     );
     let request_vote = |last| Body::Vote {
         last,
         transfer: false,
     };
-    assert_eq!(failure(request_vote(id)), None);
-    let beyond = LogId::new(id.term.0, last.0 + 1);
+    assert_eq!(failure(request_vote(last_id)), None);
+    let beyond = LogId::new(last_id.term.0, last.0 + 1);
     assert_eq!(
         failure(request_vote(beyond)),
         Some(check_name(Check::DurableFirst))
@@ -330,10 +332,13 @@ fn detects_second_vote_in_term() {
         checks.on_send(&raft, &disk, &message);
         checks.violation().map(|violation| violation.check)
     };
-    assert_eq!(vote(7, 5), None);
-    assert_eq!(vote(7, 5), None, "a vote may be repeated");
-    assert_eq!(vote(8, 6), None, "a new term allows a new vote");
-    assert_eq!(vote(7, 6), Some(check_name(Check::OneVote)));
+    let first = 7;
+    let second = 8;
+    let term = 5;
+    assert_eq!(vote(first, term), None);
+    assert_eq!(vote(first, term), None, "a vote may be repeated");
+    assert_eq!(vote(second, term + 1), None, "a new term allows a new vote");
+    assert_eq!(vote(first, term + 1), Some(check_name(Check::OneVote)));
 }
 
 #[test]

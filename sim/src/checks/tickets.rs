@@ -27,7 +27,8 @@ pub(crate) enum TicketKind {
     Change,
 }
 
-/// Each node's open tickets, in the order of issue.
+/// Each node's unresolved requests, in the order of issue. A *ticket* is the ID under which the
+/// core reports a request's outcome.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tickets {
     nodes: Vec<Vec<(Ticket, TicketKind)>>,
@@ -91,7 +92,7 @@ impl Checks {
         };
         let open = self.tickets.for_node(node);
         let Some(position) = open.iter().position(|(other, _)| *other == ticket) else {
-            let detail = format!("S{node} ends {ticket}, which is not open: {output:?}");
+            let detail = format!("S{node} resolves {ticket}, which is not open: {output:?}");
             return self.fail(Check::Tickets, detail);
         };
         // Reads have no `Outcome`. `HandedOver` is a completed leadership transfer.
@@ -105,7 +106,7 @@ impl Checks {
             (TicketKind::Transfer | TicketKind::Change, Some(Outcome::Aborted(_))) => {}
             (TicketKind::Change, Some(Outcome::Unknown)) => {}
             (kind, _) => {
-                let detail = format!("S{node} ends {ticket}, given for {kind:?}, by {output:?}");
+                let detail = format!("S{node} resolves {ticket} of kind {kind:?} with {output:?}");
                 self.fail(Check::Tickets, detail);
             }
         }
@@ -115,26 +116,28 @@ impl Checks {
     fn on_settled(&mut self, node: u64, id: LogId, outcome: Outcome, emitted: u64) {
         let committed = self.global_log.committed_term(id.index.0);
         let problem = match outcome {
-            Outcome::Committed(other) if other != id => format!("committed as {other}"),
+            Outcome::Committed(other) if other != id => format!("committed under the ID {other}"),
             Outcome::Committed(_) if !self.global_log.is_committed(id) => {
-                format!("committed; committed there: {committed:?}")
+                format!("committed, but the committed term at that index is {committed:?}")
             }
             Outcome::Committed(_) if emitted < id.index.0 => {
                 format!("committed before it was emitted for applying; emitted up to {emitted}")
             }
-            Outcome::Lost if committed == Some(id.term.0) => "lost; it is committed".to_string(),
+            Outcome::Lost if committed == Some(id.term.0) => {
+                "lost, but it is committed".to_string()
+            }
             Outcome::Lost => {
                 self.tickets.lost.insert(id);
                 return;
             }
             Outcome::Committed(_) | Outcome::Unknown => return,
             Outcome::HandedOver(_) | Outcome::Aborted(_) => {
-                format!("{outcome:?}, which no command ends as")
+                format!("{outcome:?}, which is not a possible outcome of a proposal")
             }
         };
         self.fail(
             Check::Tickets,
-            format!("S{node} calls its entry {id} {problem}"),
+            format!("S{node} reports its entry {id} as {problem}"),
         );
     }
 
@@ -150,7 +153,7 @@ impl Checks {
         if self.tickets.lost.contains(&id) {
             self.fail(
                 Check::Tickets,
-                format!("{id} is committed and was called lost"),
+                format!("{id} is committed, but was reported as lost"),
             );
         }
     }
@@ -198,7 +201,10 @@ impl Checks {
             _ => view.reads().iter().map(|waiting| waiting.count).sum(),
         };
         if counted < reads {
-            let detail = format!("S{} has {reads} reads open and knows {counted}", node.id);
+            let detail = format!(
+                "S{} has {reads} unresolved reads, but tracks only {counted}",
+                node.id
+            );
             self.fail(Check::Tickets, detail);
         }
     }

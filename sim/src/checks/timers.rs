@@ -113,7 +113,7 @@ impl Checks {
         };
         if is_from_leader && new_timer.set != now {
             let detail = format!(
-                "{} hears its leader {} and waits since {:?}",
+                "{} heard from its leader {}, but last reset its timer at {:?}",
                 view.id(),
                 arrival.from,
                 new_timer.set
@@ -128,16 +128,17 @@ impl Checks {
             }
             _ => None,
         };
-        // A node that was asked for a vote, voted for the candidate, and restarted its timer has
-        // just voted.
+        // A vote must not go to a candidate whose log is behind. votedFor may be left from an
+        // earlier request, so only a timer reset shows that this request was granted.
         if let Some(candidate_last) = voted_for_log
             .filter(|candidate_last| old_timer != new_timer && *candidate_last < view.last())
         {
             let id = view.id();
             let own_last = view.last();
             let to = arrival.from;
-            let detail =
-                format!("{id}, log up to {own_last}, votes for {to}, log up to {candidate_last}");
+            let detail = format!(
+                "{id} votes for {to}, whose log ends at {candidate_last}, before {own_last}"
+            );
             self.fail(Check::CompleteLog, detail);
         }
         let voted = voted_for_log.is_some();
@@ -147,7 +148,7 @@ impl Checks {
             let id = view.id();
             let to = arrival.from;
             let set = new_timer.set;
-            let detail = format!("{id} gives {to} its vote and waits since {set:?}");
+            let detail = format!("{id} voted for {to}, but last reset its timer at {set:?}");
             return self.fail(Check::ElectionTimer, detail);
         }
         if voted && new_timer.set == now {
@@ -157,7 +158,7 @@ impl Checks {
         let campaigns = view.role() == Role::Candidate && arrival.role != Role::Candidate;
         if old_timer != new_timer && !is_from_leader && !voted && !campaigns {
             let detail = format!(
-                "{} puts its election off from {old_timer:?} for {arrival:?}",
+                "{} must not reset its election timer {old_timer:?} on {arrival:?}",
                 view.id()
             );
             self.fail(Check::ElectionTimer, detail);
@@ -217,7 +218,7 @@ impl Checks {
         let has_other_voters = voters.any(|voter| *voter != view.id());
         if has_other_voters && view.transfer().is_none() {
             let detail = format!(
-                "{} still leads, although its disk hangs since {since:?}",
+                "{} still leads, although its disk has been stalled since {since:?}",
                 view.id()
             );
             self.fail(Check::LeaderStepsDown, detail);

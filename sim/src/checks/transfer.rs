@@ -22,7 +22,8 @@ impl Checks {
         if matched < Some(last.index) || view.commit() < last.index {
             let commit = view.commit();
             let detail = format!(
-                "{} asks {to} to campaign, which has {matched:?} of {last}; committed: {commit}",
+                "{} sends TimeoutNow to {to} too early: its log ends at {last}, the target's \
+                 matchIndex is {matched:?} and commitIndex is {commit}",
                 view.id()
             );
             self.fail(Check::LeadershipTransfer, detail);

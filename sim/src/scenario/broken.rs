@@ -59,7 +59,7 @@ pub fn break_rule(setup: &mut Setup, name: &str) -> Result<(), ScenarioError> {
     use crate::setup::{CoreMutant, HostMutant};
     let host_mutants = [HostMutant::Sessions, HostMutant::SnapshotSessions];
     let has_name = |rule: &HostMutant| rule.name_and_effect().0 == name;
-    // A bit set of all nodes, in 16 bits.
+    // Bit n stands for node n. The mask has 16 bits, so it holds nodes 1 to 15.
     let nodes = (1..=setup.nodes.min(15)).fold(0, |nodes, node| nodes | 1 << node);
     setup.host_mutant = host_mutants.into_iter().find(has_name);
     setup.core_mutant = raftwerk_core::Rule::named(name).map(|rule| CoreMutant { rule, nodes });

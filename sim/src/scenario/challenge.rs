@@ -198,13 +198,17 @@ impl Attempt {
         }
         // If several hold, the last one listed is the closest to the goal.
         if let Some(miss) = challenge.near_misses.iter().rposition(holds)
-            && self.near_misses.last().is_none_or(|last| last.1 != miss)
+            && self
+                .near_misses
+                .last()
+                .is_none_or(|(_, previous)| *previous != miss)
         {
             self.near_misses.push((position, miss));
         }
         (position - start >= MAX_EVENTS).then_some(Verdict::TooLong)
     }
 
+    /// The goals reached, the latest near miss and the verdict, as of this position in the run.
     pub fn view(&self, position: u64) -> ChallengeView {
         let near_miss = self.near_misses.iter().rfind(|(at, _)| *at <= position);
         ChallengeView {

@@ -309,6 +309,8 @@ impl ScenarioFile {
         };
         validator.steps("step", &file.steps);
         if let Some(mutant) = &file.mutant {
+            // `broken` is the mutant's key in the file, and the `harm` text describes its
+            // consequence.
             validator.require_text("broken", "harm");
             validator.steps("kept step", &mutant.steps_without_mutant);
             if file.without_mutant().is_none() {
@@ -465,9 +467,9 @@ impl<'a> Validator<'a, '_> {
         let pauses = |step: &ScenarioStep| {
             step.caption.is_some() || step.task.is_some() || step.question.is_some()
         };
-        if challenge.goals.is_empty()
-            || setup_steps.iter().position(pauses) != setup_steps.len().checked_sub(1)
-        {
+        let first_pause = setup_steps.iter().position(pauses);
+        let last_step = setup_steps.len().checked_sub(1);
+        if challenge.goals.is_empty() || first_pause != last_step {
             self.report(
                 location,
                 "it needs a goal, and a caption on the last step only",

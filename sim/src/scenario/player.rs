@@ -56,13 +56,15 @@ pub struct Player {
     step_index: usize,
     /// Whether the step's start condition has been met.
     has_started: bool,
-    /// When the previous step ended, and the length of the trace before its commands.
+    /// When the previous step ended, in microseconds.
     step_ended_at: u64,
+    /// The length of the trace before the previous step's commands ran.
     trace_start: usize,
+    /// The current step's commands that have not run yet.
     commands: VecDeque<Command>,
     /// Messages that the current command has yet to process.
     targets: VecDeque<(MessageAction, u64)>,
-    /// The active `always` commands.
+    /// The active `always` commands, each of which acts on every new message that matches it.
     always_commands: Vec<(MessageAction, Pattern)>,
     /// The last message checked against the `always` commands.
     last_checked_message: u64,

@@ -40,6 +40,7 @@ impl Tempo {
         let end = notable_times.last().copied().unwrap_or(from);
         let mut at = from;
         for time in notable_times {
+            // Play at normal speed shortly before and after the event, and faster until then.
             let slow_from = time.saturating_sub(LEAD_IN).max(at);
             let slow_until = (time + LEAD_OUT).clamp(slow_from, end.max(slow_from));
             self.push_segment(at, slow_from, NORMAL_RATE * QUIET_SPEEDUP);
@@ -71,7 +72,9 @@ impl Tempo {
         let is_ahead = |segment: &&Segment| segment.until > from;
         let mut ahead = self.segments.iter().filter(is_ahead).peekable();
         // No speed is set unless a segment contains `from`.
-        ahead.peek().filter(|segment| segment.from <= from)?;
+        if ahead.peek()?.from > from {
+            return None;
+        }
         for segment in ahead {
             let rest = Segment {
                 from: at,
@@ -110,10 +113,14 @@ mod tests {
     fn playback_is_faster_between_notable_events() {
         let mut tempo = Tempo::default();
         tempo.add(1_000, &[201_000]);
+        // The interval runs from 1 ms to a notable event at 201 ms. One millisecond of playback
+        // covers 20 ms at its start, but only 1 ms close to the event. All values are in
+        // microseconds.
         assert_eq!(tempo.time_after(1_000, 1_000), Some(21_000));
         assert_eq!(tempo.time_after(180_000, 1_000), Some(181_000));
         // The first 175 ms have no notable event and take 8.75 ms to play.
         assert_eq!(tempo.time_after(1_000, 8_750 + 25_000), Some(201_000));
+        // No speed is set before or after the interval.
         assert_eq!(tempo.time_after(0, 1_000), None);
         assert_eq!(tempo.time_after(300_000, 1_000), None);
     }

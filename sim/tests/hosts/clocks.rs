@@ -19,6 +19,7 @@ fn clock_jump_fires_election_timer_once() {
     let (mut world, follower) = stable_cluster();
     act(&mut world, Action::Isolate(follower));
     let before = world.now();
+    // Move the follower's clock 100 seconds ahead, far beyond its election timeout.
     let by = 100_000_000;
     let node = follower;
     act(&mut world, Action::JumpClock { node, by });
@@ -55,6 +56,7 @@ fn slow_clock_stretches_election_timeout() {
     let (mut world, follower) = stable_cluster();
     let timeout = |timer: TimerView| timer.due - timer.set;
     let node = follower;
+    // Half speed: the rate is in local microseconds per simulated second.
     let rate = 500_000;
     act(&mut world, Action::SetClockRate { node, rate });
     act(&mut world, Action::Isolate(follower));

@@ -112,14 +112,12 @@ fn delayed_messages_from_deposed_leader_are_ignored() {
         .expect("the followers elect a new leader");
     assert_ne!(new_leader, leader);
     assert!(injected(&world, HELD) > 5);
-    let term = world.node_status(new_leader).expect("the node exists").1;
+    let (_, term, _) = world.node_status(new_leader).expect("the node exists");
     act(&mut world, Action::Heal);
     run(&mut world, 2_000_000);
     assert_eq!(world.newest_leader(), Some(new_leader));
-    assert_eq!(
-        world.node_status(new_leader).expect("the node exists").1,
-        term
-    );
+    let (_, term_after_healing, _) = world.node_status(new_leader).expect("the node exists");
+    assert_eq!(term_after_healing, term);
     heal(&mut world);
     assert_eq!(world.violation(), None);
 }

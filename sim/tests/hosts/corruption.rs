@@ -58,14 +58,14 @@ fn d9_node_with_corrupt_vote_returns_under_new_id() {
     let (mut world, leader, follower) = stable_cluster(&setup(4, 1), 3);
     act(&mut world, Action::CorruptVote(follower));
     run(&mut world, 1_000_000);
-    let condition = world.node_status(follower).expect("the node exists").2;
+    let (.., condition) = world.node_status(follower).expect("the node exists");
     assert_eq!(
         condition,
         NodeCondition::Up,
         "a running node does not read its hard state"
     );
     // The only spare is reserved for `follower`, so the remaining voter cannot be corrupted too.
-    let third = 1 + 2 + 3 - leader - follower;
+    let third = (1..=3).find(|id| ![leader, follower].contains(id)).unwrap();
     let message = world
         .act(&Action::CorruptVote(third))
         .unwrap_err()
@@ -80,8 +80,8 @@ fn d9_node_with_corrupt_vote_returns_under_new_id() {
         .unwrap_err()
         .to_string();
     assert_eq!(message, format!("The disk of S{follower} was wiped."));
-    let new = world.node_status(4).expect("the node exists").2;
-    assert_eq!(new, NodeCondition::Up);
+    let (.., spare_condition) = world.node_status(4).expect("the node exists");
+    assert_eq!(spare_condition, NodeCondition::Up);
     heal(&mut world);
     assert_eq!(world.violation(), None);
     let members = world.members();
@@ -99,6 +99,7 @@ fn new_term_repairs_corrupt_hard_state() {
     act(&mut world, Action::Heal);
     act(&mut world, Action::Crash(follower));
     act(&mut world, Action::Restart(follower));
+    // This fault counter counts the restarts that failed on a corrupt hard state.
     assert_eq!(injected(&world, "no start without term and vote"), 0);
     heal(&mut world);
     assert_eq!(world.violation(), None);
@@ -128,11 +129,14 @@ fn d9_nodes_with_corrupt_votes_are_replaced() {
     };
     let mut world = World::traced(&setup);
     run(&mut world, 60_000_000);
+    // Two nodes failed to restart, one for each spare.
     assert_eq!(injected(&world, "no start without term and vote"), 2);
     let members = world.members();
     assert_eq!(members.voters.len(), 3, "{members:?}");
-    let is_running =
-        |node: &NodeId| world.node_status(node.0).expect("the node exists").2 == NodeCondition::Up;
+    let is_running = |node: &NodeId| {
+        let (.., condition) = world.node_status(node.0).expect("the node exists");
+        condition == NodeCondition::Up
+    };
     assert!(members.voters.iter().all(is_running), "{members:?}");
     heal(&mut world);
     assert_eq!(world.violation(), None);

@@ -78,6 +78,7 @@ fn d7_full_follower_stops_without_data_loss() {
     let (mut world, leader) = stable_cluster();
     let follower = leader % 3 + 1;
     let before = node(&world, follower).disk.durable;
+    // Leave the follower 100 free bytes, too few for the three writes below.
     act(
         &mut world,
         Action::FillDisk {
@@ -116,6 +117,7 @@ fn d7_compaction_frees_space() {
         .newest_leader()
         .expect("a leader is elected within 3 s");
     let follower = leader % 3 + 1;
+    // Leave the follower 1,000 free bytes, which suffice only if compaction frees space.
     act(
         &mut world,
         Action::FillDisk {

@@ -25,7 +25,8 @@ fn majority_check_reaches_sole_voter_with_highest_id() {
 
 #[test]
 fn slow_store_gets_time_to_replay_its_log() {
-    // This seed enables the apply budget.
+    // Seed 6 is one of the seeds that limit how much a node applies per loop iteration. Applying a
+    // batch also takes at least 300 ms, so replaying the log is slow.
     let mut setup = Setup::playground(3, 6);
     setup.as_server = true;
     setup.switches.snapshots = false;

@@ -73,9 +73,9 @@ fn slow_state_machine_delays_responses_and_reads() {
     setup.host.apply_max = 200_000;
     let (mut world, leader) = stable_cluster(&setup);
     send_request(&mut world, 1, leader, put("x", "1"));
-    let last_operation = |world: &World, client: usize| {
+    let last_operation = |world: &World, client_id: usize| {
         let view = world.view(world.now());
-        view.clients[client].done.last().cloned()
+        view.clients[client_id - 1].done.last().cloned()
     };
     // First the session, then the write itself: each waits for its batch.
     let mut max_lag = 0;
@@ -84,7 +84,7 @@ fn slow_state_machine_delays_responses_and_reads() {
         assert!(world.step());
         let view = node(&world, leader);
         max_lag = max_lag.max(view.commit - view.applied);
-        assert_eq!(last_operation(&world, 0), None);
+        assert_eq!(last_operation(&world, 1), None);
     }
     assert!(max_lag > 0, "committed and not yet applied");
     // Read through a node that has not applied the write yet. The read must wait for it.
@@ -98,10 +98,10 @@ fn slow_state_machine_delays_responses_and_reads() {
     while !world.is_idle(2) {
         assert!(world.step());
     }
-    let read = last_operation(&world, 1).and_then(|read| read.answer);
+    let read = last_operation(&world, 2).and_then(|read| read.answer);
     assert_eq!(read.as_deref(), Some("x=1 at revision 2"));
     assert_eq!(node(&world, follower).applied, world.committed());
-    let written = last_operation(&world, 0).expect("the operation has finished");
+    let written = last_operation(&world, 1).expect("the operation has finished");
     assert_eq!(written.outcome.as_deref(), Some("ok"));
     assert!(
         written
@@ -266,8 +266,10 @@ fn write_error_stops_the_node() {
         let mut down = 0;
         for _ in 0..8_000 {
             world.step();
-            let crashed =
-                |node: &u64| world.node_status(*node).unwrap().2 == NodeCondition::Crashed;
+            let crashed = |node: &u64| {
+                let (.., condition) = world.node_status(*node).unwrap();
+                condition == NodeCondition::Crashed
+            };
             let down_now = (1..=setup.nodes).filter(crashed).count();
             crashes += usize::from(down_now > down);
             down = down_now;

@@ -56,7 +56,7 @@ fn message_delays(world: &mut World, a: u64, b: u64) -> Vec<u64> {
 #[test]
 fn link_override_applies_until_reset() {
     let (mut world, leader, follower) = stable_cluster(3);
-    let third = 1 + 2 + 3 - leader - follower;
+    let third = (1..=3).find(|id| ![leader, follower].contains(id)).unwrap();
     act(
         &mut world,
         link(Some((follower, leader)), Some(delay(40_000, 45_000))),
@@ -207,6 +207,7 @@ fn settings_are_part_of_the_run() {
         .world()
         .newest_leader()
         .expect("a leader is elected");
+    // Slow down a link, add S4 as a voter and change the timeouts, 400 ms apart.
     let actions = [
         link(Some((1, 2)), Some(delay(30_000, 60_000))),
         Action::Join(4),
@@ -225,6 +226,7 @@ fn settings_are_part_of_the_run() {
     let end = history.position();
     let hash = history.hash();
     assert_eq!(history.timeline().lanes.len(), 4);
+    // Rewind to before those changes, and start another branch with a crash.
     history.seek(early);
     assert_eq!(history.view(0).nodes.len(), 3);
     history.act(Action::Crash(1), 0).unwrap();
@@ -233,9 +235,11 @@ fn settings_are_part_of_the_run() {
         3,
         "S4 does not join on this branch"
     );
+    // The original branch, number 0, is unchanged.
     history.switch(0);
     history.seek(end);
     assert_eq!(history.hash(), hash);
+    // The run also survives being encoded as a link.
     let recording = history.recording();
     let opened = Recording::from_token(&recording.to_token()).unwrap();
     let replayed = History::of(&opened);

@@ -110,6 +110,7 @@ impl Handler<'_> {
         }
     }
 
+    /// Starts a ReadIndex read. It opens a new heartbeat round, which a majority must acknowledge.
     fn start_read(&mut self, request: Request) {
         self.node.round += 1;
         let round = self.node.round;

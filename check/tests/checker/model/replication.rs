@@ -77,6 +77,7 @@ impl Handler<'_> {
         let request = AppendEntries {
             term: state.term,
             prev_log_index: state.index(prev),
+            // -1 means that there is no previous entry.
             prev_log_term: state.term_at(prev).unwrap_or(-1),
             entries,
             leader_commit: state.index(commit),
@@ -188,7 +189,8 @@ impl Handler<'_> {
         let state = self.state();
         let match_index = (success && !self.has(NoMatchIndexField))
             .then(|| state.index(position) + i64::from(self.has(ExclusiveMatchIndex)));
-        // For the same reason, an old request must not confirm a read.
+        // The response to a request from an earlier term must not confirm a read either, so it
+        // echoes round 0, which no read has.
         let round = if request.term == state.term {
             payload.round
         } else {
@@ -215,7 +217,9 @@ impl Handler<'_> {
     fn try_append(&mut self, request: AppendEntries, leader_log: &[Entry]) -> (bool, usize) {
         let state = self.state();
         let prev = state.position(request.prev_log_index);
-        // Skipping a request works only with a leader that then continues from the commit index.
+        // This variant responds with its commit index instead of processing a request that starts
+        // below it. That works only if the leader then continues from that index, which a leader
+        // that always sends its whole log does not do.
         if prev < state.commit && self.has(AcknowledgesCommitIndex) && !self.has(SendsWholeLog) {
             return (true, state.commit);
         }
@@ -274,7 +278,8 @@ impl Handler<'_> {
         if leader_commit <= state.commit || self.has(FollowerNeverCommits) {
             return;
         }
-        let ends_in_current_term = log_end(&state).0 == state.term;
+        let (last_term, _) = log_end(&state);
+        let ends_in_current_term = last_term == state.term;
         self.state_mut().commit = if self.has(CommitsWholeLog) {
             state.log.len()
         } else if self.has(EagerCommit) && ends_in_current_term || self.has(CommitsUpToOwnLength) {

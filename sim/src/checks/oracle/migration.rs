@@ -39,7 +39,8 @@ impl Checks {
 
     /// The index of the newest migration's first step; 0 if there was none.
     pub fn migration_began(&self) -> u64 {
-        self.oracle.migration.1
+        let (_, first_index) = self.oracle.migration;
+        first_index
     }
 
     /// The store after the last migration step up to an index.
@@ -54,7 +55,8 @@ impl Oracle {
     fn copy_changes_from(&mut self, store: &Store) {
         self.last_migration_index = store.applied();
         self.revision = store.revision();
-        if store.last_migration_id() > self.migration.0 {
+        let (known_migration_id, _) = self.migration;
+        if store.last_migration_id() > known_migration_id {
             self.migration = (store.last_migration_id(), self.last_migration_index);
         }
         let mut keys: Vec<Payload> = self.newest.keys().cloned().collect();

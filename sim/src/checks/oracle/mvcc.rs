@@ -38,7 +38,8 @@ impl Checks {
 }
 
 impl Oracle {
-    /// The history starts at the first command that needs it, even if that command is not executed.
+    /// The store keeps past versions of keys only from the first command that needs them, even if
+    /// that command is not executed.
     pub(super) fn start_versions_if_needed(&mut self, command: &Command) {
         if let Command::Transaction(_)
         | Command::Compact { .. }
@@ -112,6 +113,7 @@ impl Oracle {
         let items = self.newest.keys().filter_map(|key| self.item(key));
         let deleted: Vec<KeyValue> = items.filter(|item| is_selected(item)).cloned().collect();
         for item in &deleted {
+            // No value deletes the key, and lease ID 0 means no lease.
             self.change(index, revision, &item.key, None, 0);
         }
         deleted

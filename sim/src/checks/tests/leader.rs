@@ -72,6 +72,7 @@ fn detects_too_many_uncommitted_bytes() {
         None,
         "a single entry may exceed the limit"
     );
+    // Three entries, with their overhead, take between 100 and 1,000 bytes.
     propose(&mut raft, Time(world.now()), 2);
     assert_eq!(failure(&raft, 1_000), None);
     assert_eq!(failure(&raft, 100), Some(check_name(Check::BoundedLog)));

@@ -56,7 +56,8 @@ fn blocking_learner_may_campaign_once() {
         let mut checks = Checks::default();
         checks.on_vote_request(&raft, LogId::new(candidate_last.0, candidate_last.1));
         for _ in 0..allowed_campaigns {
-            // A pre-vote and the election that follows it count as one campaign.
+            // A pre-vote and the election that follows it count as one campaign. The flag says
+            // whether the call is for an election that follows a pre-vote.
             checks.on_campaign(&raft, false);
             checks.on_campaign(&raft, true);
         }
@@ -108,6 +109,7 @@ fn detects_premature_membership_change() {
         assert_eq!(world.violation(), None);
         let raft = world.node(leader as usize - 1).raft().cloned().unwrap();
         let after = world.nodes[leader as usize - 1].summary;
+        // Before the change, the log was one entry shorter.
         let mut before = after;
         before.last.index = Index(after.last.index.0 - 1);
         let mut after = after;
@@ -118,7 +120,11 @@ fn detects_premature_membership_change() {
         checks.violation().map(|violation| violation.check)
     };
     assert_eq!(failure(None, 0), None);
-    assert_eq!(failure(Some(0), 0), Some(check_name(Check::Members)));
+    assert_eq!(
+        failure(Some(0), 0),
+        Some(check_name(Check::Members)),
+        "the previous membership, at index 1, is not committed"
+    );
     assert_eq!(
         failure(Some(1), 0),
         Some(check_name(Check::Members)),

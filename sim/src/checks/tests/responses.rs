@@ -96,6 +96,7 @@ fn detects_false_write_acknowledgement() {
     // The numbers are the request's sequence number and the index completed when it began.
     assert_eq!(acknowledge(id, &response, 2, 2), None);
     let violation_name = Some(check_name(Check::Acknowledged));
+    // The acknowledged entry has the wrong term, and then an index that is not committed.
     assert_eq!(
         acknowledge(LogId::new(2, 3), &response, 2, 2),
         violation_name
@@ -210,6 +211,7 @@ fn detects_wrong_state_machine_response() {
 /// Pitfall X2: a failed operation must never take effect. An unknown outcome allows either.
 #[test]
 fn detects_execution_of_failed_request() {
+    // Requests 1 and 2 of the session have been executed, and request 3 has not.
     let mut checks = checks_after_two_writes();
     checks.on_failed(tag(1));
     assert_eq!(
@@ -223,6 +225,7 @@ fn detects_execution_of_failed_request() {
     checks.on_failed(tag(3));
     assert_eq!(failed_check(&checks), None);
     let response = put(4, Some(item(2)));
+    // Node 1 applies the failed request at index 4. The second 4 is an arbitrary state digest.
     checks.on_apply(1, 4, 4, &request(3).encode(), &response);
     assert_eq!(failed_check(&checks), Some(check_name(Check::Linearizable)));
 }
@@ -258,6 +261,7 @@ fn detects_non_linearizable_reads() {
         violation_name,
         "stale"
     );
+    // x is `first` at applied index 2, and `second` at applied index 3.
     assert_eq!(check_read(None, 3, Some(3)), violation_name, "lost");
     assert_eq!(
         check_read(Some(&second), 2, Some(1)),
@@ -310,6 +314,7 @@ fn detects_non_monotonic_reads() {
         });
         (checks.completed_index(), failed_check(&checks))
     };
+    // The numbers are the applied index and the highest index completed when the read began.
     assert_eq!(read(&second, 3, 0), (3, None));
     assert_eq!(read(&first, 2, 0), (3, None), "the reads were concurrent");
     assert_eq!(read(&first, 2, 3).1, Some(check_name(Check::FreshReads)));
@@ -331,6 +336,7 @@ fn detects_stale_read_index() {
         });
         failed_check(&checks)
     };
+    // The arguments are the read index and the highest index completed when the read began.
     assert_eq!(read(2, Some(2)), None);
     assert_eq!(read(2, Some(3)), Some(check_name(Check::FreshReads)));
     assert_eq!(read(2, None), None, "a stale read promises nothing");
@@ -339,6 +345,7 @@ fn detects_stale_read_index() {
 #[test]
 fn detects_read_released_before_its_entries() {
     let mut checks = Checks::default();
+    // The arguments are the node, the last index emitted for applying, and the read index.
     checks.on_read_released(1, 5, 5);
     assert_eq!(failed_check(&checks), None);
     checks.on_read_released(1, 4, 5);
@@ -438,6 +445,8 @@ fn detects_understated_staleness() {
         failed_check(&checks)
     };
     let violation_name = Some(check_name(Check::FreshReads));
+    // Index 3 completed two seconds ago and index 7 one second ago. A state that lacks either must
+    // claim to be at least that old.
     assert_eq!(check_age(7, Some(0), 0), None);
     assert_eq!(
         check_age(6, Some(1_000_000), 0),
@@ -463,12 +472,14 @@ fn detects_understated_staleness() {
         checks.now += 1_000;
         checks.mark_completed(index);
     }
+    // One index completed per millisecond, up to 4,999. Each of these reads reports its true age.
     for age_ms in 1..1_900 {
         let applied = 4_999 - age_ms;
         let mut checks = checks.clone();
         checks.on_stale_read(1, applied, Some(age_ms * 1_000), 0);
         assert_eq!(checks.violation(), None, "{age_ms}");
     }
+    // The state at index 4,000 is about one second old, but claims 900 ms.
     checks.on_stale_read(1, 4_000, Some(900_000), 0);
     assert_eq!(failed_check(&checks), violation_name);
 }

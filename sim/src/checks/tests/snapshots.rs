@@ -81,6 +81,7 @@ fn detects_missing_or_stale_session() {
     let requests = [Request::from(Command::OpenSession), put(1), put(2)];
     let mut oracle = super::super::oracle::Oracle::default();
     let mut stores = vec![Store::new()];
+    // `stores[n]` is the real store after the first `n` requests.
     for (at, request) in requests.iter().enumerate() {
         let mut next = stores[at].clone();
         let response = next.apply(at as u64 + 1, 0, &request.encode());
@@ -90,7 +91,8 @@ fn detects_missing_or_stale_session() {
     for (index, store) in stores.iter().enumerate() {
         assert_eq!(oracle.differs_from(store, index as u64), None);
     }
-    // The same keys, the same revisions, no session: pitfall S11.
+    // A store with the same keys and revisions still differs if it has lost the session (pitfall
+    // S11).
     let mut sessionless = Store::new();
     for index in 2..=3 {
         let request = Request {
@@ -102,7 +104,7 @@ fn detects_missing_or_stale_session() {
     assert_eq!(sessionless.get(b"k"), stores[3].get(b"k"));
     let difference = oracle.differs_from(&sessionless, 3);
     assert!(difference.is_some_and(|difference| difference.contains("session 1")));
-    // Unchanged, but attributed to another index.
+    // A correct store differs from the oracle's state at any other index.
     for (index, store) in [(2, &stores[3]), (3, &stores[2]), (0, &stores[1])] {
         assert!(oracle.differs_from(store, index).is_some(), "{index}");
     }

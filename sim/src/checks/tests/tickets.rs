@@ -91,6 +91,8 @@ fn detects_duplicate_or_mismatched_resolution() {
 #[test]
 fn detects_wrong_proposal_outcome() {
     let violation_name = Some(check_name(Check::Tickets));
+    // In `failure`, the open ticket is 7, indexes up to 3 are committed, and indexes up to 2 have
+    // been emitted for applying.
     let entry = |index| TicketKind::Entry(LogId::new(1, index));
     let committed = |index| settled_output(7, Outcome::Committed(LogId::new(1, index)));
     assert_eq!(failure(entry(2), &[committed(2)]), None);
@@ -137,18 +139,19 @@ fn detects_leaked_ticket() {
     let (world, leader) = stable_cluster();
     let raft = world.node(leader as usize - 1).raft().unwrap();
     let last = raft.view().last();
-    let next = |term| TicketKind::Entry(LogId::new(term, last.index.0 + 1));
+    let unappended_entry = |term| TicketKind::Entry(LogId::new(term, last.index.0 + 1));
     // Each case opens a ticket that the node's core is not working on.
     let cases = [
         (leader, TicketKind::Read),
         (leader, TicketKind::Entry(last)),
-        (leader, next(last.term.0 - 1)),
+        (leader, unappended_entry(last.term.0 - 1)),
         (leader % 3 + 1, TicketKind::Read),
-        (leader % 3 + 1, next(last.term.0)),
+        (leader % 3 + 1, unappended_entry(last.term.0)),
     ];
     for (node, leaked) in cases {
         let mut world = world.clone();
-        world.checks.on_ticket_opened(node, Ticket(1 << 40), leaked);
+        let unused_ticket = Ticket(1 << 40);
+        world.checks.on_ticket_opened(node, unused_ticket, leaked);
         let found = failing_checks(&mut world, 200_000);
         let seen = found.contains(check_name(Check::Tickets));
         assert!(seen, "S{node}, {leaked:?}: {found:?}");

@@ -137,24 +137,26 @@ fn detects_vote_or_campaign_in_quiet_period() {
         checks.check_quiet_period(raft, now, &before, after);
         failed_check(&checks)
     };
+    let in_transfer = true;
+    let no_transfer = false;
     let just_before_end = Time(quiet_end.0 - 1);
     for after in [after_vote, after_campaign] {
         assert_eq!(
-            failure(just_before_end, false, &after),
+            failure(just_before_end, no_transfer, &after),
             Some(check_name(Check::QuietPeriod))
         );
         assert_eq!(
-            failure(just_before_end, true, &after),
+            failure(just_before_end, in_transfer, &after),
             None,
             "a leadership transfer is exempt"
         );
-        assert_eq!(failure(quiet_end, false, &after), None);
+        assert_eq!(failure(quiet_end, no_transfer, &after), None);
     }
     let after_commit = NodeSummary {
         commit: 1,
         ..before
     };
-    assert_eq!(failure(just_before_end, false, &after_commit), None);
+    assert_eq!(failure(just_before_end, no_transfer, &after_commit), None);
 }
 
 /// Two writes were submitted 400 ms ago, which exceeds the election timeout. Leading on is a

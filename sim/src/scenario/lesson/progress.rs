@@ -81,6 +81,7 @@ impl Lesson {
             let question = later.find(|shown| matches!(shown.note, Note::Question(..)))?;
             question.chosen = Some(*choice);
         }
+        // Replace the replay's branch numbers with the branch IDs of the saved history.
         for fork in &mut lesson.forks {
             fork.branch = branch_of(fork.branch)?;
         }
