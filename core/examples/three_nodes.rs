@@ -205,7 +205,8 @@ fn the_account_survives_the_crash_of_the_leader() {
     main();
 }
 
-/// This would fail if `Node::boot` reused its seed.
+/// A ReadIndex reply from before a restart must not confirm a new read. This would fail if
+/// `Node::boot` reused its seed.
 #[test]
 fn reply_from_before_a_restart_serves_no_read() {
     use raftwerk_core::{Body, ReadPath};
@@ -222,6 +223,7 @@ fn reply_from_before_a_restart_serves_no_read() {
     let is_response = |message: &&Message| matches!(message.body, Body::ReadIndexReply { .. });
     let delayed = cluster.wait_for(|cluster| cluster.network.iter().find(is_response).cloned());
 
+    // The follower crashes, misses a write, restarts and reads again. Then the old reply arrives.
     let disk = cluster.nodes.remove(&follower).unwrap().disk;
     cluster.transact(leader, Ticket(1), 100);
     let restarted = Node::boot(follower, disk, cluster.now);

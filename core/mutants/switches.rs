@@ -52,12 +52,12 @@ impl Drop for Breaking {
     }
 }
 
-/// Whether this rule is broken now.
+/// Whether the mutant that breaks this rule is active on this thread.
 pub(crate) fn breaks(rule: Rule) -> bool {
     BROKEN.get() == Some(rule)
 }
 
-/// Whether any rule is broken now.
+/// Whether any mutant is active on this thread.
 pub(crate) fn breaks_any() -> bool {
     BROKEN.get().is_some()
 }

@@ -56,7 +56,7 @@ pub struct PeerObservation {
     pub matched: Index,
     /// When the member last replied in this term.
     pub heard: Option<Time>,
-    /// Its log is corrupt: it is live, but does not vote until that is restored.
+    /// The member's log is corrupt. It is live, but does not vote until the log is restored.
     pub suspect: bool,
 }
 
@@ -78,9 +78,10 @@ enum Guard {
     Pause,
     /// The live voters are a majority before and after, and can lose as many as before.
     Margin,
-    /// A learner must be steady for [`Policy::stable_after`].
+    /// A learner is promoted only after it has been live and caught up for
+    /// [`Policy::stable_after`].
     Steady,
-    /// A voter must be silent for [`Policy::dead_after`].
+    /// A voter counts as dead only after it has not replied for [`Policy::dead_after`].
     Dead,
     /// Health timers restart after a gap between observations.
     Continuity,
@@ -97,6 +98,7 @@ pub struct Autopilot {
     paused_until: Time,
     health: BTreeMap<NodeId, Health>,
     last: Option<(Time, Decision)>,
+    /// The safety condition that a test has disabled.
     #[cfg(test)]
     broken: Option<Guard>,
 }
@@ -138,13 +140,14 @@ impl Autopilot {
     pub fn look(&mut self, now: Time, observation: &Observation<'_>) -> Option<Decision> {
         self.update_health(now, observation);
 
-        // `free` means that no other change or transfer is running. Only tests disable a guard.
+        // Decide nothing while another change or a transfer is running (not `free`), or soon after
+        // a change. The guards are always enabled, except in tests.
         if (!observation.free && self.is_enabled(Guard::Free))
             || (now < self.paused_until && self.is_enabled(Guard::Pause))
         {
             return None;
         }
-        // The first rule that yields a safe decision wins.
+        // The first rule that yields a safe decision wins. `forget` removes a long-dead learner.
         let rules = [Self::shrink, Self::replace, Self::promote, Self::forget];
         let mut decisions = rules.iter().filter_map(|rule| rule(self, now, observation));
         let decision =
@@ -181,7 +184,8 @@ impl Autopilot {
             let previous = before.get(&peer.node).copied().unwrap_or_default();
             let is_live = peer.is_live(now, &policy);
             let keeps_up = peer.matched.0.saturating_add(policy.slack) >= observation.commit.0;
-            // Silence counts from when it was noticed, not from when it began.
+            // A member is steady while it is live, caught up and not corrupt. Both timers start at
+            // the observation that first saw the condition, not when the condition began.
             let health = Health {
                 steady: (is_live && keeps_up && !peer.suspect)
                     .then(|| previous.steady.unwrap_or(now)),

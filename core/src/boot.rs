@@ -95,7 +95,8 @@ impl Raft {
             }));
         }
         let last = log.last().index;
-        // A log that ends before the snapshot would leave a gap, so the first write deletes it.
+        // If the stored entries end before the snapshot, `restore` has left the log in memory
+        // empty. They would leave a gap on disk, so the first write deletes them.
         let truncate_from = first.filter(|first| log.base().index == last && *first < last);
         // Figure 2, State: `commitIndex` and `lastApplied` start at 0, or at the end of the
         // snapshot.
@@ -177,8 +178,9 @@ impl Raft {
     /// before they are applied. It has no effect on a corrupt log, whose entries may have been
     /// replaced.
     pub fn recall(&mut self, applied: LogId) -> bool {
-        let is_known = applied.index <= self.commit_index
-            || self.log.term_at(applied.index) == Some(applied.term) && self.suspect.is_none();
+        let is_in_intact_log =
+            self.log.term_at(applied.index) == Some(applied.term) && self.suspect.is_none();
+        let is_known = applied.index <= self.commit_index || is_in_intact_log;
         if is_known {
             self.commit_index = self.commit_index.max(applied.index);
             self.leader_commit = self.leader_commit.max(self.commit_index);

@@ -52,7 +52,9 @@ impl Raft {
             let Some(peer) = leading.peers.get(node) else {
                 continue;
             };
-            // At most two iterations: after a new round begins, its goal is ahead of the peer.
+            // A round ends when the peer has the entries that the leader had at its start (`goal`).
+            // The loop runs at most twice: the peer is either behind the next round's goal, or
+            // finishes that round in no time.
             while peer.match_index >= round.goal && !round.done && failed_learner.is_none() {
                 let took = now.since(round.since);
                 if took < timing.election_min {

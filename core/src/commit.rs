@@ -53,6 +53,8 @@ impl Raft {
 
     fn commit_up_to(&mut self, to: Index) {
         let from = self.commit_index;
+        // The leader has no lease while the target of an aborted leadership transfer could still
+        // win an election. This commit may rule that out, which restores the lease.
         let lease_blocked = self.transfer_target_may_win();
         self.commit_index = to;
         self.release_uncommitted(from, to);

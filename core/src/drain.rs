@@ -201,6 +201,7 @@ impl Raft {
     }
 
     /// Reports the proposals, membership changes, transfers and reads that have completed.
+    /// `applying` is the last index that has been delivered to the host in an `Apply`.
     fn drain_responses(&mut self) {
         let applying = self.applying;
         self.settle_committed();

@@ -157,7 +157,11 @@ mod tests {
         assert_eq!((disk.cut, disk.unwritten), (Some(Index(3)), Index(3)));
         let second = disk.issue(HardState::default(), Index(6), Time(0)).unwrap();
         assert!(disk.persisted(first));
-        assert_eq!(disk.index, Index(2), "3 to 5 on disk are the old ones");
+        assert_eq!(
+            disk.index,
+            Index(2),
+            "entries 3 to 5 on disk have been replaced in memory"
+        );
         assert!(disk.persisted(second));
         assert_eq!(disk.index, Index(6));
     }
@@ -182,14 +186,19 @@ mod tests {
             last: LogId::new(2, 7),
             ..SnapshotMeta::default()
         };
-        disk.install(meta.clone(), Index(4));
+        let commit_index = Index(4);
+        disk.install(meta.clone(), commit_index);
         assert_eq!(
             (disk.unwritten, &disk.install),
             (Index(8), &Some(meta.into()))
         );
         let new = disk.issue(HardState::default(), Index(7), Time(0)).unwrap();
         assert!(disk.persisted(old));
-        assert_eq!(disk.index, Index(4), "7 to 9 on disk are the old ones");
+        assert_eq!(
+            disk.index,
+            Index(4),
+            "the old log counts only up to the commit index"
+        );
         assert!(disk.persisted(new));
         assert_eq!((disk.index, &disk.install), (Index(7), &None));
     }

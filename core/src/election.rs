@@ -40,14 +40,16 @@ impl Raft {
         self.cause = Cause::Timer(Timer::Election);
         let waited = self.now.since(self.election.set);
         self.reset_election_timer();
-        // A lease may depend on this node not voting, even for itself (thesis 6.4.1). Only a
-        // manually fired timer can expire this early.
+        // If this node has promised not to vote (`Silent`), postpone the election: a leader's lease
+        // may depend on it not voting, even for itself (thesis 6.4.1). Only a manually fired timer
+        // can expire before the promise ends.
         if let Some(VoteRefusal::Silent { why, left }) = self.active_promise_refusal() {
             self.election.due = self.election.due.max(self.no_vote_period.until);
             return self.trace(|_| Kind::ElectionPutOff { why, left });
         }
 
-        // A learner whose log blocked an election gets only this one attempt.
+        // A learner may campaign if its newer log has made it reject a candidate. Clearing that
+        // flag (`blocks_election`) limits it to one attempt.
         let may_campaign = self.may_campaign();
         self.blocks_election.0 = false;
         if !may_campaign {
@@ -249,8 +251,8 @@ impl Raft {
     pub(crate) fn on_pre_vote(&mut self, to: NodeId, proposed: Term, theirs: LogId) {
         let term = self.hard_state.term;
         let mine = self.log.last();
-        // The first reason to reject applies. `heard` is the time since contact with the leader,
-        // and a suspect node is one with a corrupt log.
+        // Find the first reason to reject the pre-vote. `heard` is the time since contact with the
+        // leader. A suspect node is one with a corrupt log.
         let refusal = if let Some((leader, heard)) = self.live_leader() {
             Some(VoteRefusal::LeaderAlive { leader, heard })
         } else if let Some(promise_refusal) = self.active_promise_refusal() {

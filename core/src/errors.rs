@@ -56,10 +56,13 @@ impl fmt::Display for InvalidLog {
             }
             InvalidLog::CorruptionInFutureTerm { since, term } => write!(
                 f,
-                "damage was found in term {since}, but the stored term is {term}"
+                "corruption was recorded in term {since}, but the stored term is {term}"
             ),
             InvalidLog::InvalidCorruptRange { from } => {
-                write!(f, "no entries can be lost from {from} on")
+                write!(
+                    f,
+                    "the recorded range of corrupt entries, starting at {from}, is invalid"
+                )
             }
         }
     }

@@ -40,7 +40,8 @@ impl Raft {
         to < end
     }
 
-    /// Repeats the oldest eviction on disk if a snapshot now covers it. Returns whether it did.
+    /// Schedules the oldest batch of evicted entries for deletion from disk, if a snapshot now
+    /// covers it. Returns whether it did.
     pub(crate) fn trim_evicted(&mut self) -> bool {
         let covered = self.snapshots.last().index;
         let Some(to) = self.snapshots.evicted.pop_front_if(|to| *to <= covered) else {

@@ -39,7 +39,8 @@ impl Raft {
         let Some(new) = self.merge(entries) else {
             return self.fence(Fence::CommittedCut);
         };
-        // Trimmed entries were committed, so the leader of this term has them (paper 5.4).
+        // The match extends at least to the last compacted entry (the base). Compacted entries were
+        // committed, so the leader of this term has them too (paper 5.4).
         let last = last.max(self.log.base().index);
         self.record_match(last);
         if entry_count > 0 {
@@ -52,8 +53,9 @@ impl Raft {
         }
         let received = last;
         let durable = self.durability.index;
-        // An empty request is a heartbeat (new round), a probe (unacknowledged index) or a commit
-        // notification. The last needs no reply, because the next heartbeat repeats it.
+        // A request without entries needs a reply if it asks about an unacknowledged index. If it
+        // starts a heartbeat round, `note_contact` has already scheduled the reply. If it only
+        // reports a commit, it needs none, because the next heartbeat repeats the commit index.
         let needs_reply = entry_count > 0 || received > self.ack.acknowledged;
 
         // New entries are acknowledged only once they are durable. Anything else is answered now.
@@ -192,13 +194,15 @@ impl Raft {
         for entry in run.iter() {
             self.log.push(entry.clone());
             if is_membership(entry) {
-                self.note_membership(false);
+                let rolled_back = false;
+                self.note_membership(rolled_back);
             }
         }
     }
 
     /// Deletes the entries from `at` on. `mine` and `theirs` are the conflicting terms at that
-    /// index.
+    /// index. None of them may be committed, or already matched ("proved") against the current
+    /// leader's log.
     fn truncate_log(&mut self, at: Index, mine: Term, theirs: Term) {
         assert!(
             at > self.commit_index,
@@ -220,7 +224,8 @@ impl Raft {
             removed,
         });
         if self.membership().map(|membership| membership.id) != before {
-            self.note_membership(true);
+            let rolled_back = true;
+            self.note_membership(rolled_back);
         }
     }
 
@@ -272,7 +277,8 @@ impl Raft {
         let Some(leader) = self.leader.filter(|leader| *leader != self.id()) else {
             return;
         };
-        // Entries that matched an earlier leader may not be in the current leader's log.
+        // `proven` is the last index known to match the current leader's log. Entries that matched
+        // an earlier leader do not count, because the current leader may lack them.
         let is_current = self.leader_match.leader_term == self.hard_state.term;
         let proven = if is_current {
             self.leader_match.index

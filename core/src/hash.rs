@@ -46,6 +46,7 @@ impl Default for StableHasher {
 
 impl Hasher for StableHasher {
     fn finish(&self) -> u64 {
+        // The first steps of MurmurHash3's finalizer, which spread each bit over the result.
         let mut mixed = self.0 ^ (self.0 >> 33);
         mixed = mixed.wrapping_mul(0xff51_afd7_ed55_8ccd);
         mixed ^ (mixed >> 33)
@@ -96,6 +97,7 @@ impl Hasher for StableHasher {
         self.word(n as u64);
     }
     fn write_i128(&mut self, n: i128) {
+        // Skip timestamps and durations, which `hash_timing` marks with this tag.
         if n >> 64 != TIMING_TAG {
             self.write_u128(n as u128);
         }

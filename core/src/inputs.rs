@@ -130,8 +130,9 @@ impl Raft {
         }
         self.continue_compaction();
         // The leader's own write usually completes first and commits nothing, so skip the drain.
-        let is_idle = is_leader && self.commit_index == previous_commit && !self.has_unwritten();
-        self.dirty = was_dirty || !is_idle || self.needs_drain();
+        let nothing_to_report =
+            is_leader && self.commit_index == previous_commit && !self.has_unwritten();
+        self.dirty = was_dirty || !nothing_to_report || self.needs_drain();
         self.assert_drain_not_needed();
     }
 
@@ -157,7 +158,7 @@ impl Raft {
         self.begin_replication_input(now, Cause::Applied(index));
         assert!(
             index <= self.applying,
-            "only what was handed out can be applied"
+            "the host reported an index that no Apply or Install has delivered"
         );
         if index > self.last_applied {
             self.count_applied(index);
@@ -222,7 +223,8 @@ impl Raft {
         let role_deadline = match &self.state {
             State::Leader(leading) => {
                 let check_quorum = self.check_quorum_due().unwrap_or(Time::NEVER);
-                // During a transfer the limit of the transfer applies.
+                // A stalled disk starts a leadership transfer. Once one is running, its own time
+                // limit applies instead.
                 let disk_stall = self
                     .stalled_leader_deadline()
                     .filter(|_| leading.transfer.is_none());
@@ -262,7 +264,8 @@ impl Raft {
         if !on {
             return self.tracer.events.clear();
         }
-        if !std::mem::replace(&mut self.tracer.boot_traced, true) {
+        if !self.tracer.boot_traced {
+            self.tracer.boot_traced = true;
             self.trace_suspicion();
             let HardState { term, vote } = self.hard_state;
             self.trace(|raft| Kind::Booted {

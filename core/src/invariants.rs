@@ -69,6 +69,7 @@ impl Raft {
             &|| format!("disk {}, memory {}", disk.term, self.hard_state.term),
         )?;
         require(
+            // "Proven" is the last index known to match the leader's log.
             self.leader_match.index <= last.index,
             "what is proven is in the log",
             &|| format!("proven {}, last {last}", self.leader_match.index),
@@ -101,7 +102,8 @@ impl Raft {
             "a snapshot holds only what is committed",
             &|| format!("snapshot up to {snapshot}, commit {commit}"),
         )?;
-        // The state machine loads a received snapshot when that is in effect on disk.
+        // The state machine must be told to load a received snapshot only once the snapshot is
+        // durable, and then in the very next drain. `dirty` means that this drain is still to come.
         let installing = self.is_installing();
         let loaded = applying >= snapshot.index;
         require(
@@ -123,11 +125,11 @@ impl Raft {
         let in_memory = self.hard_state;
         let on_disk = disk.hard_state;
         let last = self.log.last();
-        let written = disk.index;
+        let durable = disk.index;
         // State that is not durable must be part of a write in flight.
-        let covered = on_disk == in_memory && written == last.index && !self.is_installing();
-        if !covered && disk.in_flight() == 0 {
-            let detail = format!("{in_memory:?} to {last}, disk {on_disk:?} to {written}");
+        let is_all_durable = on_disk == in_memory && durable == last.index && !self.is_installing();
+        if !is_all_durable && disk.in_flight() == 0 {
+            let detail = format!("{in_memory:?} to {last}, disk {on_disk:?} to {durable}");
             return broken("what the disk lacks is on its way", detail);
         }
         // A vote reply is withheld only while `votedFor` is not durable.
@@ -153,17 +155,17 @@ impl Raft {
         if follows && (ack.reply_due || ack.offer_reply_due) {
             return broken("what needs no disk is answered at once", format!("{ack:?}"));
         }
-        // The last index known to match the current leader's log. A follower must acknowledge the
-        // durable part of that prefix, and nothing beyond the prefix.
+        // `proven` is the last index known to match the current leader's log. A follower must
+        // acknowledge the durable part of that prefix, and nothing beyond the prefix.
         let proven = if self.leader_match.leader_term == in_memory.term {
             self.leader_match.index
         } else {
             Index(0)
         };
         let acknowledged = ack.acknowledged;
-        let due = written.min(proven);
-        if acknowledged > proven || (follows && acknowledged < due) {
-            let detail = format!("acknowledged {acknowledged}, on disk {written}, proven {proven}");
+        let must_acknowledge = durable.min(proven);
+        if acknowledged > proven || (follows && acknowledged < must_acknowledge) {
+            let detail = format!("acknowledged {acknowledged}, on disk {durable}, proven {proven}");
             return broken("what is on disk and proven is acknowledged", detail);
         }
         Ok(())
@@ -265,7 +267,8 @@ impl Raft {
             let detail = format!("commit {}, a majority has {allowed}", self.commit_index);
             return broken("a leader commits what a majority has on disk", detail);
         }
-        // It must also commit every such entry of its term, because no later event would.
+        // A leader must also have committed every entry of its term that a quorum has, because no
+        // later event may trigger that commit.
         let quorum_index = quorum_of(Progress::counted_match_index);
         if self.commit_index < quorum_index
             && self.log.term_at(quorum_index) == Some(self.hard_state.term)

@@ -137,8 +137,10 @@ impl Raft {
             return Time(0);
         };
         let contact = |node: NodeId| match leading.peers.get(&node) {
-            // The peer's last reply. A new leader or membership starts with a full timeout.
+            // Use the peer's last reply, but nothing earlier than the election or the last
+            // membership change, so that each peer gets a full timeout to reply.
             Some(peer) => peer.last_reply_at.unwrap_or_default().max(leading.since).0,
+            // The leader is not among its peers, and is always in contact with itself.
             None => self.now.0,
         };
         Time(quorum::agreed(&membership.members, contact))

@@ -29,7 +29,8 @@ pub(crate) struct NoVotePromise {
     pub why: Silence,
 }
 
-/// The heartbeat rounds and echoes from which a leader computes its lease.
+/// The data from which a leader computes its lease: when each heartbeat round started, and which
+/// round each peer has answered (echoed).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Lease {
     /// The start time of each round, oldest first. To bound memory, a round that closely follows
@@ -42,7 +43,9 @@ pub(crate) struct Lease {
 }
 
 impl Lease {
-    /// The lease of a new leader. A granted vote is the same promise as an echo.
+    /// The lease of a new leader. Granting a vote includes the same promise not to vote as
+    /// answering a heartbeat, so each voter's promise counts from `asked_at`, when the votes were
+    /// requested.
     pub fn new(now: Time, asked_at: Time, votes: &[NodeId]) -> Lease {
         let promise = |voter: &NodeId| (*voter, (Round(0), asked_at));
         Lease {
@@ -78,7 +81,7 @@ impl Lease {
         began(&self.rounds, round)
     }
 
-    /// When each peer's promise began, in microseconds.
+    /// When each peer's promise not to vote began, in microseconds.
     pub fn contacts(&self) -> Vec<(NodeId, u64)> {
         let contact = self.contact.iter();
         contact.map(|(node, (_, start))| (*node, start.0)).collect()
@@ -89,7 +92,8 @@ impl Lease {
         self.rounds.iter().map(|(_, start)| *start)
     }
 
-    /// Records a peer's echo. Its promise counts from the start of the round.
+    /// Records that a peer has answered (echoed) a heartbeat round. Its promise not to vote counts
+    /// from the start of that round.
     pub fn note_echo(&mut self, from: NodeId, round: Round) {
         let (echoed, promise_start) = self.contact.entry(from).or_default();
         if round <= *echoed {
@@ -209,7 +213,8 @@ impl Raft {
         }
     }
 
-    /// Traces the lease after the last TimeoutNow has become harmless.
+    /// Traces that the lease is usable again, now that the target of an aborted leadership transfer
+    /// can no longer win an election.
     pub(crate) fn trace_lease_regained(&mut self) {
         if let Some(until) = self.lease_end().filter(|end| *end > self.now) {
             self.trace(|_| Kind::LeaseTaken { until });
@@ -250,7 +255,7 @@ mod tests {
         timing.drift_ppm = 100_000;
         timing.lease_safety = Span(0);
         // With 10% drift, 500 ms on a fast voter are 454 ms of real time, and 409 ms on a slow
-        // leader.
+        // leader. The formula rounds that down to 400 ms.
         assert_eq!(timing.lease(), Span(400_000));
         timing.drift_ppm = 600_000;
         assert_eq!(timing.lease(), Span(0));
@@ -262,6 +267,8 @@ mod tests {
     fn l6_echoes_count_from_the_round_start() {
         let timing = Config::demo(NodeId(1), ClusterId(1), 1).timing;
         let mut lease = Lease::new(Time(1_000_000), Time(990_000), &[NodeId(2)]);
+        // The leader requested votes at 990 ms, and started round 1 at 1 s. `contact` holds each
+        // peer's last answered round, and the time from which its promise counts.
         assert_eq!(lease.contact[&NodeId(2)], (Round(0), Time(990_000)));
         lease.note_echo(NodeId(2), Round(1));
         assert_eq!(lease.contact[&NodeId(2)].1, Time(1_000_000));
@@ -273,7 +280,10 @@ mod tests {
             lease.begin(Round(round), Time(1_000_000 + round * 1_000), &timing);
         }
         let kept = lease.rounds.len();
-        assert!((40..=50).contains(&kept), "those of one timeout: {kept}");
+        assert!(
+            (40..=50).contains(&kept),
+            "only the rounds of one election timeout are kept, found {kept}"
+        );
         lease.note_echo(NodeId(3), Round(999));
         let began = lease.contact[&NodeId(3)].1;
         assert!(
@@ -292,13 +302,18 @@ mod tests {
     #[test]
     fn round_start_times_are_coalesced_and_expire() {
         let timing = Config::demo(NodeId(1), ClusterId(1), 1).timing;
-        let second = Time(timing.heartbeat.0 / 8);
-        for (late, first) in [(0, Some(Time(0))), (1, None)] {
+        // Rounds that start closer together than this share one start time.
+        let round_2_start = Time(timing.heartbeat.0 / 8);
+        for (micros_late, round_1_start) in [(0, Some(Time(0))), (1, None)] {
             let mut lease = Lease::new(Time(0), Time(0), &[]);
-            lease.begin(Round(2), second, &timing);
-            lease.begin(Round(3), second + timing.election_max + Span(late), &timing);
-            assert_eq!(lease.round_start(Round(2)), Some(second));
-            assert_eq!(lease.round_start(Round(1)), first);
+            lease.begin(Round(2), round_2_start, &timing);
+            lease.begin(
+                Round(3),
+                round_2_start + timing.election_max + Span(micros_late),
+                &timing,
+            );
+            assert_eq!(lease.round_start(Round(2)), Some(round_2_start));
+            assert_eq!(lease.round_start(Round(1)), round_1_start);
         }
     }
 }

@@ -141,9 +141,10 @@ impl Log {
         );
         assert!(
             entry.id.term >= before.term,
-            "terms never fall along the log"
+            "terms must not decrease along the log"
         );
         if let EntryBody::Membership(members) = &entry.body {
+            // A membership that was restored from the snapshot is already in the list.
             let known = self.memberships.last().map_or(Index(0), Membership::index);
             if entry.id.index > known {
                 self.memberships.push(Membership {
@@ -159,7 +160,9 @@ impl Log {
         let last = self.last.index;
         let is_in_log = at > self.base.index && at <= last;
         assert!(is_in_log, "what is cut is in the log");
-        self.last = self.id_at(at.prev()).expect("what comes before is known");
+        self.last = self
+            .id_at(at.prev())
+            .expect("the previous entry is in the log or is its base");
         self.entries.cut(at);
         self.memberships
             .retain(|membership| membership.id.index < at);
@@ -213,11 +216,12 @@ impl Log {
         before
     }
 
-    /// The membership in effect at an index of the log, or where the log starts.
+    /// The membership in effect at `index`, or `None` if `index` is before the last compacted entry
+    /// or after the end of the log.
     pub fn membership_at(&self, index: Index) -> Option<&Membership> {
-        let known = index >= self.base.index && index <= self.last().index;
+        let is_in_range = index >= self.base.index && index <= self.last().index;
         let mut newest_first = self.memberships.iter().rev();
-        newest_first.find(|membership| known && membership.index() <= index)
+        newest_first.find(|membership| is_in_range && membership.index() <= index)
     }
 
     /// The membership in effect: the latest in the log, committed or not (thesis 4.1).
@@ -225,7 +229,7 @@ impl Log {
         self.memberships.last()
     }
 
-    /// The membership that was in effect before that one.
+    /// The membership that was in effect before the latest one.
     pub fn membership_before(&self) -> Option<&Membership> {
         self.memberships.iter().nth_back(1)
     }
@@ -382,6 +386,7 @@ mod tests {
             membership_entry(1, 4, 5),
         ];
         let mut log = Log::restore(None, entries).expect("well formed");
+        // The index of the membership entry that is in effect at `index`.
         let at = |log: &Log, index| {
             log.membership_at(Index(index))
                 .map(|membership| membership.index().0)

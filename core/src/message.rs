@@ -182,7 +182,8 @@ impl Hash for Standing {
     }
 }
 
-/// When a leader was last confirmed, and what its log covered then.
+/// Tells a follower when a majority last confirmed the leader, and which index the follower must
+/// apply to be up to date as of that time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Proof {

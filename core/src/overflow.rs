@@ -102,13 +102,12 @@ fn e18_round_overflow_halts() {
         assert!(fenced(&outputs));
         let refusal = Refusal::Fenced;
         let is_read_failure = |output: &Output| matches!(output, Output::ReadFailed { .. });
-        assert_eq!(
-            outputs
-                .iter()
-                .filter(|output| is_read_failure(output))
-                .count(),
-            usize::from(by_read)
-        );
+        let failed_reads = outputs
+            .iter()
+            .filter(|output| is_read_failure(output))
+            .count();
+        let started_reads = usize::from(by_read);
+        assert_eq!(failed_reads, started_reads);
         assert_eq!(
             raft.propose(Time(0), Ticket(2), Payload::from(&b"x"[..])),
             Err(refusal)

@@ -36,6 +36,7 @@ impl Raft {
         let observation = Observation {
             leader,
             members: &members,
+            // A change may begin only if no other is running and the leader is still a voter.
             free: free && members.is_voter(leader),
             commit,
             peers: observed.collect(),
@@ -48,7 +49,7 @@ impl Raft {
         let started = self.change_members(None, target);
         assert!(
             started.is_ok() || self.fenced.is_some(),
-            "the autopilot asks only for what may be done: {started:?}"
+            "the autopilot's membership change was rejected: {started:?}"
         );
     }
 }

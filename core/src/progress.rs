@@ -54,7 +54,8 @@ pub(crate) struct Progress {
     pub age_token: AgeToken,
     /// When that token first arrived.
     pub age_token_at: Time,
-    /// The confirmation time and token of the last `Proof` sent to the peer.
+    /// The last proof of leadership sent to the peer: when a majority confirmed this leader, and
+    /// the token that the proof echoed.
     pub sent_proof: (Time, AgeToken),
     /// Highest round sent to the peer.
     pub sent_round: Round,
@@ -63,7 +64,8 @@ pub(crate) struct Progress {
     /// The last heartbeat round in which the peer got a `SnapshotOffer`, which carries no commit
     /// index.
     pub offer_round: Round,
-    /// The last index that the peer reported in memory, and the round in which that changed.
+    /// The last index that the peer has reported to have in memory, with the heartbeat round in
+    /// which that index last changed.
     pub reported: (Round, Index),
     /// When the peer last replied in this session.
     pub last_reply_at: Option<Time>,
@@ -142,7 +144,10 @@ impl Progress {
     /// Records a sent request. While pipelining, `nextIndex` advances optimistically.
     #[inline]
     pub fn note_sent(&mut self, last: Index, bytes: u64, round: Round, now: Time) {
-        assert!(last >= self.next_index, "an append with entries moves next");
+        assert!(
+            last >= self.next_index,
+            "a request with entries must reach nextIndex"
+        );
         match self.pace {
             Pace::Probe => self.probe_in_flight = true,
             Pace::Replicate => {
@@ -211,7 +216,8 @@ impl Progress {
         });
     }
 
-    /// The snapshot did not arrive. Probing starts again, but only after the next reply.
+    /// Returns to probing at `first`, the start of the leader's log, after a snapshot could not be
+    /// delivered. The probe is marked as in flight, so none is sent before the peer's next reply.
     pub fn give_up_snapshot(&mut self, first: Index) {
         self.start_probing(first, first);
         self.probe_in_flight = true;
@@ -270,10 +276,17 @@ mod tests {
     #[test]
     fn r11_lower_index_in_a_later_round_is_a_regression() {
         let mut peer = peer();
+        // `note_received` returns true if the peer has lost entries.
         assert!(!peer.note_received(Round(3), Index(9)));
         assert!(!peer.note_received(Round(3), Index(5)));
-        assert!(!peer.note_received(Round(6), Index(9)), "the same again");
+        assert!(
+            !peer.note_received(Round(6), Index(9)),
+            "an unchanged index is not a regression"
+        );
         assert!(peer.note_received(Round(5), Index(5)));
-        assert!(!peer.note_received(Round(7), Index(5)), "that is known");
+        assert!(
+            !peer.note_received(Round(7), Index(5)),
+            "a regression is reported only once"
+        );
     }
 }

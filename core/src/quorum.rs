@@ -24,7 +24,8 @@ pub fn majority(count: usize) -> usize {
     count / 2 + 1
 }
 
-/// Whether the nodes for which `yes` holds are a majority of every half.
+/// Whether the nodes for which `yes` holds are a majority of the voters, and during joint consensus
+/// also of the outgoing voters.
 pub fn reached(members: &Members, mut yes: impl FnMut(NodeId) -> bool) -> bool {
     tally(members, |node| Some(yes(node))) == Tally::Won
 }
@@ -60,7 +61,8 @@ pub fn tally(members: &Members, mut vote: impl FnMut(NodeId) -> Option<bool>) ->
     result
 }
 
-/// The largest value that a majority of every half has reached; zero without voters.
+/// The largest value that a majority of the voters has reached, and during joint consensus also a
+/// majority of the outgoing voters. It is zero without voters.
 ///
 /// Used for the commit index (value: matched index), for heartbeat rounds (value: echoed
 /// round) and for check-quorum (value: time of last contact).
@@ -89,6 +91,7 @@ pub fn agreed(members: &Members, mut value: impl FnMut(NodeId) -> u64) -> u64 {
 /// The largest value that a majority of one set of voters has reached.
 #[inline(never)]
 fn agreed_by(half: &[NodeId], mut value: impl FnMut(NodeId) -> u64) -> u64 {
+    // Avoid an allocation unless there are more than 16 voters.
     let mut on_stack = [0; 16];
     let mut on_heap = Vec::new();
     let values = match on_stack.get_mut(..half.len()) {
@@ -110,6 +113,7 @@ fn agreed_by(half: &[NodeId], mut value: impl FnMut(NodeId) -> u64) -> u64 {
 mod tests {
     use super::*;
 
+    /// The nodes with IDs below `of` whose bit is set in `bits`.
     fn subset(bits: u32, of: u32) -> Vec<NodeId> {
         (0..of)
             .filter(|bit| bits & (1 << bit) != 0)
@@ -117,7 +121,7 @@ mod tests {
             .collect()
     }
 
-    /// Majority by the definition: more than half, counted one by one.
+    /// Whether the bit mask `yes` has more than half of the voter set `half`. An empty set agrees.
     fn is_majority(half: &[NodeId], yes: u32) -> bool {
         let count = half.iter().filter(|node| yes & (1 << node.0) != 0).count();
         half.is_empty() || count * 2 > half.len()

@@ -26,8 +26,9 @@ use std::collections::BTreeMap;
 pub(crate) struct QuorumReads {
     /// Reads that share the next round.
     pub queued: Vec<WaitingRead>,
-    /// Delays the next round after a fallback failed because no leader was known.
-    pause: Time,
+    /// No round starts before this time. It is set when reads had to fall back to ReadIndex, but no
+    /// leader was known.
+    paused_until: Time,
     /// The round that is in flight, if any.
     pub round: Option<QuorumRound>,
     /// Reads whose read index is known and not applied yet.
@@ -44,7 +45,7 @@ pub(crate) struct WaitingRead {
     deadline: Time,
 }
 
-/// One round of `ReadMark` requests, shared by a batch of reads.
+/// One round of requests for the voters' last log indexes (`ReadMark`), shared by a batch of reads.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct QuorumRound {
     pub request: u64,
@@ -61,7 +62,7 @@ pub(crate) struct QuorumRound {
 pub(crate) struct PendingRead {
     read: WaitingRead,
     pub index: Index,
-    /// When to try ReadIndex as well, because the entry at the highest mark may never commit.
+    /// When to try ReadIndex as well, because the entry at `index` may never commit.
     ask_leader: Time,
     /// The request to the leader that covers this read, if there is one.
     leader_request: Option<u64>,
@@ -77,8 +78,9 @@ impl QuorumReads {
         self.awaiting_marks() + self.waiting.len()
     }
 
-    /// The next retry or timeout. A fallback time in the past has been handled, or is waiting for a
-    /// leader.
+    /// The earliest time at which a read times out, a round is started or retried, or a read also
+    /// tries ReadIndex. An `ask_leader` time in the past is skipped: that read has already asked
+    /// the leader, or is waiting for one to be known.
     pub fn due(&self, now: Time) -> Time {
         let round = self.round.iter();
         let in_round = round.clone().flat_map(|round| &round.reads);
@@ -93,7 +95,7 @@ impl QuorumReads {
         let times = reads.map(|read| read.deadline);
         let times = times.chain(round.map(|round| round.retry));
         let times = times.chain(escalations.map(|pending| pending.ask_leader));
-        let times = times.chain(is_paused.then_some(self.pause));
+        let times = times.chain(is_paused.then_some(self.paused_until));
         times.min().unwrap_or(Time::NEVER)
     }
 }
@@ -138,12 +140,12 @@ impl Raft {
     /// ReadIndex steps of a drain, which it may fall back to.
     pub(crate) fn start_quorum_round(&mut self) {
         let reads = &self.quorum_reads;
-        if reads.queued.is_empty() || reads.round.is_some() || self.now < reads.pause {
+        if reads.queued.is_empty() || reads.round.is_some() || self.now < reads.paused_until {
             return;
         }
         let reads = std::mem::take(&mut self.quorum_reads.queued);
         // The round asks the voters of the committed membership (`basis`). If the log has a newer
-        // membership, that may miss a write, so fall back to ReadIndex.
+        // membership, those voters may not have seen every write, so fall back to ReadIndex.
         let basis = self.committed_membership().cloned();
         let newest = self.membership().map(|newest| newest.id);
         let Some(basis) = basis.filter(|basis| self.is_newest(newest, basis.id)) else {
@@ -180,8 +182,9 @@ impl Raft {
         self.tally_marks();
     }
 
-    /// Whether `named` is no newer than `basis`. The term is compared first, because a deposed
-    /// leader's longer log may contain a membership that never committed.
+    /// Whether the membership `basis` is still the newest, given that some node's latest membership
+    /// is `named`. The term is compared first, because a deposed leader's longer log may contain a
+    /// membership that never committed.
     fn is_newest(&self, named: Option<LogId>, basis: LogId) -> bool {
         named.is_none_or(|named| named <= basis)
     }
@@ -278,7 +281,7 @@ impl Raft {
             self.reads.queued.extend(tickets);
         } else {
             self.quorum_reads.queued.extend(reads);
-            self.quorum_reads.pause = self.now + self.two_heartbeats();
+            self.quorum_reads.paused_until = self.now + self.two_heartbeats();
         }
     }
 

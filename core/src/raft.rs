@@ -81,6 +81,7 @@ pub struct Raft {
     pub(crate) settled: VecDeque<(Ticket, Outcome)>,
     /// The values last reported to the host, so that each change is reported once.
     pub(crate) reported_leader: (Term, Option<NodeId>),
+    /// The index of the reported membership, and whether it was reported as committed.
     pub(crate) reported_members: (Index, bool),
     /// This node has been a member, and its removal has not been reported yet.
     pub(crate) was_member: bool,

@@ -20,11 +20,11 @@ use std::collections::VecDeque;
 pub(crate) enum Reader {
     /// A read of this node's own host.
     Local(Ticket),
-    /// A batch of a follower.
+    /// A follower's ReadIndex request, which stands for a batch of its reads.
     Remote { node: NodeId, request: u64 },
 }
 
-/// Reads that share a round.
+/// Reads that one heartbeat round confirms together.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Batch {
     pub round: Round,
@@ -194,7 +194,8 @@ impl Raft {
         let State::Leader(leading) = &mut self.state else {
             return;
         };
-        // A heartbeat in this drain starts a round anyway; otherwise one is open at a time.
+        // Normally only one round for reads is in flight at a time. If heartbeats are about to be
+        // sent anyway, another round costs no extra messages.
         let may_start = leading.reads.open.is_empty() || leading.heartbeat_pending;
         if leading.reads.queued.is_empty() || !may_start {
             return;

@@ -101,6 +101,7 @@ impl Raft {
         if !self.has_committed_in_term(leading) {
             return Err(Refusal::NotReady);
         }
+        // Only one change runs at a time, so the latest membership must be committed and not joint.
         let (joint, index) = self.membership().map_or((false, Index(0)), |current| {
             (current.members.is_joint(), current.index())
         });
@@ -117,8 +118,7 @@ impl Raft {
         target: Members,
     ) -> Result<(), Refusal> {
         let current = self.membership().cloned().unwrap_or_default();
-        let voters = current.members.voters.iter();
-        let is_new = |node: &NodeId| !voters.clone().any(|voter| voter == node);
+        let is_new = |node: &NodeId| !current.members.voters.contains(node);
         let new_voters: Vec<NodeId> = target.voters.iter().copied().filter(is_new).collect();
         self.trace(|_| Kind::ChangeStarted {
             ticket,
@@ -278,7 +278,8 @@ impl Raft {
         };
         let size = entry.size();
         self.log.push(entry);
-        self.note_membership(false);
+        let rolled_back = false;
+        self.note_membership(rolled_back);
         let own_id = self.id();
         let now = self.now;
         if let State::Leader(leading) = &mut self.state {
@@ -322,8 +323,9 @@ impl Raft {
 }
 
 impl LeaderState {
-    /// Starts replicating to new members, and marks removed ones. A returning peer gets a new
-    /// session, so its old replies do not count.
+    /// Starts replicating to new members, and marks removed ones. A peer that is added again gets a
+    /// new replication session (`lane`), so its old replies do not count. `id` is the membership's
+    /// log entry.
     fn update_peers(&mut self, members: &Members, own_id: NodeId, id: LogId) {
         let lane = Lane::first(id.term, id.index);
         for node in members.all().into_iter().filter(|node| *node != own_id) {

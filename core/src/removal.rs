@@ -26,11 +26,13 @@ use crate::time::{Span, Time};
 use crate::trace::Kind;
 use crate::types::{Index, Lane, NodeId, Round, Term};
 
-/// No session with an outsider starts while this many removed peers are being notified.
+/// While this many removed peers are being notified, the leader does not start replicating to
+/// another non-member that requests votes (an outsider).
 const MAX_REMOVED_PEERS: usize = 16;
 
-/// The gap between the lane generations of two outsiders. A session uses one more generation each
-/// time its peer reports corruption.
+/// Each outsider's replication session starts its `Lane::generation` this far above the previous
+/// outsider's. The gap keeps them distinct, although a session increments its generation each time
+/// its peer reports corruption.
 const GENERATIONS_PER_SESSION: u64 = 1 << 32;
 
 /// A peer that was removed and does not know it yet.
@@ -65,7 +67,7 @@ impl Raft {
         let Some(membership) = membership.filter(|membership| membership.index() <= commit) else {
             return;
         };
-        let is_non_member = !membership.members.contains(from);
+        let is_member = membership.members.contains(from);
         let removed = membership.index();
         let (State::Leader(leading), Some(next)) = (&mut self.state, last.index.following()) else {
             return;
@@ -75,7 +77,7 @@ impl Raft {
 
         // A reply from a newer term would depose this leader, so a later leader notifies such a
         // node.
-        if !is_non_member || is_peer || full || theirs > term {
+        if is_member || is_peer || full || theirs > term {
             return;
         }
         // Give the non-member a replication session (a lane) that no earlier session has used.
@@ -127,8 +129,9 @@ impl Raft {
             if removed_peer.commit_sent_in.is_none() && usable_commit >= removed_peer.removal {
                 removed_peer.commit_sent_in = Some(peer.sent_round);
             }
-            // An echo of a later round confirms the notification, because every later message
-            // except a snapshot offer carried that commit index.
+            // The peer knows of its removal once it answers a later heartbeat round, because every
+            // later AppendEntries carries a commit index that covers the removal. Snapshot offers
+            // carry no commit index, so their rounds do not count.
             let notified = removed_peer
                 .commit_sent_in
                 .map(|round| round.max(peer.offer_round));

@@ -110,7 +110,8 @@ impl Raft {
                     .log
                     .id_at(peer.next_index.prev())
                     .expect("next follows something that is in the log");
-                // Probes are rejected until the snapshot is ready, so one entry is enough.
+                // While the leader waits for the host to take a snapshot, the peer will reject the
+                // probe anyway. A limit of one byte keeps the request to a single entry.
                 let is_waiting = self.snapshots.is_needed && peer.pace == Pace::Probe;
 
                 let max_bytes = if is_waiting { 1 } else { limits.append_bytes };
@@ -242,7 +243,8 @@ impl Raft {
         let lost_if_sent_before = self.now - self.config.timing.heartbeat;
         let first = self.log.first();
 
-        // This reply may make an earlier TimeoutNow harmless, which restores the lease.
+        // The leader has no lease while the target of an aborted leadership transfer could still
+        // win an election. This reply may rule that out, which restores the lease.
         let lease_blocked = self.transfer_target_may_win();
         let peer = self.peer(from);
         let pace = peer.pace;
@@ -279,7 +281,7 @@ impl Raft {
         }
         let new_pace = peer.pace;
         let next = peer.next_index;
-        let to = peer.match_index;
+        let new_match = peer.match_index;
         if new_pace != pace {
             self.trace(|_| Kind::ChangedPace {
                 peer: from,
@@ -287,13 +289,16 @@ impl Raft {
                 next,
             });
         }
-        if to > matched {
-            self.trace(|_| Kind::Matched { peer: from, to });
+        if new_match > matched {
+            self.trace(|_| Kind::Matched {
+                peer: from,
+                to: new_match,
+            });
             if lease_blocked {
                 self.trace_lease_regained();
             }
             // Skip the commit rule if faster peers have already committed this index.
-            if to > self.commit_index {
+            if new_match > self.commit_index {
                 self.advance_commit();
             }
         }
@@ -330,7 +335,8 @@ impl Raft {
         }
         let base = self.log.base();
         let limit = hint.index.min(probe.index.prev());
-        // The last matching entry has been compacted.
+        // The logs can match only at or before `limit`. If that part of the leader's log has been
+        // compacted, the peer needs a snapshot.
         if limit < base.index && matched < base.index {
             return self.send_snapshot(from);
         }
@@ -354,7 +360,7 @@ impl Raft {
         leading
             .peers
             .get_mut(&node)
-            .expect("the caller looked it up")
+            .expect("the caller checked that the peer exists")
     }
 }
 

@@ -28,9 +28,11 @@ pub(crate) struct Snapshots {
     pub bytes: u64,
     /// When the next snapshot is due.
     due: SnapshotThreshold,
-    /// An incremental trim in progress: its last index, and the peer for which it stops early.
+    /// A compaction that is spread over several writes: the index at which it ends, and the lagging
+    /// peer, if any, that keeps it from going further.
     trimming: Option<(Index, Option<NodeId>)>,
-    /// The last index of each eviction whose entries are still on disk, oldest first.
+    /// An eviction drops applied entries from memory but leaves them on disk. This is the last
+    /// index of each such batch, oldest first.
     pub evicted: VecDeque<Index>,
     /// A peer lacks evicted entries that `latest` does not cover.
     pub is_needed: bool,
@@ -49,8 +51,8 @@ struct SnapshotThreshold {
     bytes: u64,
 }
 
-/// Hashes trims and evictions only while they are in progress, so that saved runs keep their
-/// hashes.
+/// Hashes compactions and evictions only while they are in progress, because saved simulator runs
+/// contain hashes without these fields.
 impl Hash for Snapshots {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Snapshots {

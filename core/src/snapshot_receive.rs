@@ -167,7 +167,7 @@ impl Raft {
         let term = self.hard_state.term;
         assert!(
             last.index > committed && last.term <= term,
-            "an installed snapshot is ahead of what is committed, and not of the term"
+            "an installed snapshot must end after the commit index, and not in a future term"
         );
         if !matches!(self.state, State::Follower) {
             // Its log is about to be replaced, so votes for the old one do not count.
@@ -191,7 +191,8 @@ impl Raft {
         self.commit_by_snapshot(&meta);
         self.snapshots.replace(meta, &self.config.limits);
         if self.membership().map(|membership| membership.id) != old_membership {
-            self.note_membership(false);
+            let rolled_back = false;
+            self.note_membership(rolled_back);
         }
 
         // Trace that the acknowledgement now waits for the install to become durable.

@@ -23,7 +23,8 @@ impl Raft {
     pub(crate) fn send_snapshot(&mut self, to: NodeId) {
         let first = self.log.first();
         if self.snapshots.last().index < first.prev() {
-            // The entries in between were evicted. Keep probing until there is a newer snapshot.
+            // The entries between the snapshot and the start of the log were evicted from memory,
+            // so this snapshot would leave a gap. Keep probing until there is a newer one.
             self.snapshots.is_needed = true;
             return self.peer(to).give_up_snapshot(first);
         }
@@ -109,7 +110,10 @@ impl Raft {
         let first = self.log.first();
         let peer = self.peer(to);
         let snapshot = peer.snapshot.as_ref();
-        let last = snapshot.expect("the caller looked at it").meta.last;
+        let last = snapshot
+            .expect("the caller checked that a snapshot is being sent")
+            .meta
+            .last;
         peer.give_up_snapshot(first);
         self.trace(|_| Kind::SnapshotUnsent {
             peer: to,
@@ -175,7 +179,8 @@ impl Raft {
         let State::Leader(leading) = &mut self.state else {
             return (to, None);
         };
-        // The lowest index that a peer has reserved, and that peer.
+        // Find the lowest index after which a peer still needs entries (`retain_after`), and that
+        // peer.
         let mut kept = (to, None);
         for (id, peer) in leading.peers.iter_mut() {
             let Some(keep) = peer.retain_after.map(|keep| keep.max(peer.match_index)) else {
@@ -190,7 +195,8 @@ impl Raft {
                 || keep >= to
                 || log.size(keep.next(), to) > max_retained_bytes
             {
-                // Keep the reservation until the transfer ends.
+                // This peer does not limit the compaction. Stop retaining entries for it, unless
+                // its snapshot is still being sent.
                 if peer.pace != Pace::Snapshot {
                     peer.retain_after = None;
                 }

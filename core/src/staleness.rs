@@ -37,7 +37,8 @@ use crate::time::{Span, Time};
 use crate::types::{Index, Lane, NodeId, Round};
 use std::hash::{Hash, Hasher};
 
-/// Once `upto` is applied, so is everything that finished before `since`.
+/// A guarantee from a leader: once the entry at `upto` is applied, the state machine includes every
+/// operation that finished before `since`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Coverage {
     upto: Index,
@@ -46,14 +47,14 @@ struct Coverage {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Staleness {
-    /// The latest token.
+    /// The number that this node puts on its replies, for the leader to echo in its next proof.
     pub token: u64,
     /// When the token was first sent, or `None` once a proof has echoed it.
     sent_at: Option<Time>,
     /// The heartbeat round in which it was first sent.
     sent_in_round: Option<(Lane, Round)>,
-    /// The oldest and the newest coverage that is not applied yet. With only the newest, a node
-    /// that always lags slightly would never reach it.
+    /// The oldest and the newest guarantee whose index is not applied yet. The oldest is kept
+    /// because a node that always lags slightly would never reach the newest.
     next: Option<Coverage>,
     newest: Option<Coverage>,
     /// The applied state includes every operation that finished before this time.
@@ -107,7 +108,8 @@ impl Raft {
         Some(now.since(since))
     }
 
-    /// An index at or above everything that had finished when this leader was last confirmed.
+    /// A log index that covers every operation that had finished when a majority last confirmed
+    /// this leader. A new leader uses its no-op, because its commit index may still be too low.
     fn covers(&self) -> Index {
         match &self.state {
             State::Leader(leading) => self.commit_index.max(leading.noop),
@@ -171,7 +173,8 @@ impl Raft {
         let covers = proof.covers;
         let applied = self.last_applied;
         let state = &mut self.staleness;
-        // Ignore a proof that predates this clock's epoch.
+        // The leader was confirmed no earlier than `proof.before` ahead of the token's send time.
+        // Ignore the proof if that would be before time zero on this node's clock.
         if let Some(sent_at) = state.sent_at.take()
             && proof.before.0 <= sent_at.0
         {
@@ -198,14 +201,16 @@ impl Raft {
 /// When a leader was last confirmed, and what its log covered then.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LeaderProof {
-    /// When a majority last confirmed it; 0: never.
+    /// When a majority last confirmed the leader, or `Time(0)` if none has yet.
     proven: Time,
+    /// An index at or after every operation that had finished by then.
     covers: Index,
 }
 
 impl LeaderProof {
-    /// The proof for a peer, relative to its last token. Empty if the peer has been sent the same
-    /// before.
+    /// Builds the proof of recent leadership (`Standing`) for a peer's next AppendEntries. Its time
+    /// is relative to the arrival of the peer's latest token, so the clocks need not agree. It is
+    /// empty if there is no confirmation yet, or the peer has already been sent this proof.
     pub fn standing_for(self, peer: &mut Progress) -> Standing {
         let is_new = peer.sent_proof != (self.proven, peer.age_token);
         if !is_new || self.proven == Time(0) {

@@ -53,11 +53,11 @@ pub(crate) struct LeaderState {
     pub heartbeat: Deadline,
     /// The next drain sends a heartbeat to every peer that gets no entries.
     pub heartbeat_pending: bool,
-    /// The last index for which a withheld commit was traced.
+    /// The last index that was traced as being on a majority but too old to commit (Figure 8).
     pub withheld: Index,
     /// Reads waiting for a round.
     pub reads: LeaderReads,
-    /// When a majority last confirmed its leadership; 0: never.
+    /// When a majority last confirmed this leader, or `Time(0)` if none has yet.
     pub proven_at: Time,
     /// The voters' promises on which the lease depends.
     pub lease: Lease,

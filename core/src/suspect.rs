@@ -86,7 +86,8 @@ impl Raft {
         let durable = self.durability.index;
         self.suspect = None;
         self.recovery_finished = true;
-        // Tell the leader now, since there may be no other reason to reply.
+        // If this node follows a leader, report the recovery now, since there may be no other
+        // reason to reply.
         self.ack.reply_due |= self.leader_match.leader_term == self.hard_state.term;
         self.trace(|_| Kind::Trusted { reason, durable });
     }
@@ -96,6 +97,7 @@ impl Raft {
     fn reason_to_trust(&self, suspicion: Suspicion) -> Option<TrustReason> {
         let Suspicion { to, since, .. } = suspicion;
         let durable = self.durability.index;
+        // The last index that is both durable and known to match a leader's log.
         let proven = durable.min(self.leader_match.index);
         if let Some(to) = to.filter(|to| *to <= proven) {
             return Some(TrustReason::Covered { to });

@@ -65,7 +65,7 @@ pub enum Cause {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Timer {
-    /// No leader replied for too long (paper 5.2).
+    /// No message from a leader has arrived for an election timeout (paper 5.2).
     Election,
     /// The leader must send a heartbeat (paper 5.2).
     Heartbeat,

@@ -156,7 +156,8 @@ impl Raft {
         }
         let last = self.log.last();
         let commit = self.commit_index;
-        // Do not wait for a disk that hangs: it is the reason for the transfer.
+        // Wait until the leader can apply its whole log, so that its clients get their responses
+        // first. Skip that wait if its own stalled disk is the reason for the transfer.
         let clients_responded =
             why == TransferReason::DiskStalled || self.applicable() >= last.index;
         let State::Leader(leading) = &self.state else {
@@ -211,7 +212,8 @@ impl Raft {
             .get_mut(&transfer.to)
             .filter(|_| transfer.sent)
         {
-            // What is known about the peer stays valid; only the session (lane) is new.
+            // Start a new replication session (lane), so that the target can recognize a delayed
+            // TimeoutNow as stale. Its `matchIndex` stays valid.
             peer.lane.generation += 1;
             peer.start_probing(peer.match_index.next(), first);
         }
@@ -293,7 +295,7 @@ impl Raft {
         let stalled = self
             .stalled_leader_deadline()
             .is_some_and(|due| self.now >= due);
-        // A transfer that took too long may just have ended its leadership.
+        // This node may just have stepped down, because its transfer timed out.
         let leads = matches!(self.state, State::Leader(_));
         if !stalled || !leads || self.transferring().is_some() {
             return;

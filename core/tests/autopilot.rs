@@ -200,7 +200,7 @@ fn new_leader_restarts_health_timers() {
     cluster.run_for(Span::millis(2_500));
     assert!(
         decisions(&cluster, S2).is_empty(),
-        "it has not been silent to S2 for long"
+        "S2 counts S3's silence only from its own election"
     );
     cluster.run_for(Span::millis(20_000));
     assert_eq!(voters(&cluster, S2), [1, 2, 4]);
@@ -209,7 +209,7 @@ fn new_leader_restarts_health_timers() {
         .autopilot()
         .and_then(|autopilot| autopilot.last())
     else {
-        panic!("S2 decided it");
+        panic!("S2's autopilot has made no decision");
     };
     assert!(when.since(elected) >= Policy::demo(3).dead_after);
 }

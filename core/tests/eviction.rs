@@ -27,11 +27,14 @@ fn evicted_entries_stay_on_disk_until_a_snapshot_covers_them() {
     commit_and_evict(&mut cluster);
     commit_and_evict(&mut cluster);
     assert_eq!(
-        (
-            cluster.log_terms(S1).len(),
-            cluster.node(S1).disk.entries.len()
-        ),
-        (2, 22)
+        cluster.log_terms(S1).len(),
+        2,
+        "only two entries stay in memory"
+    );
+    assert_eq!(
+        cluster.node(S1).disk.entries.len(),
+        22,
+        "the disk has the bootstrap entry, the no-op and 20 commands"
     );
     cluster.restart(S2);
     cluster.run_heartbeats(S1);

@@ -85,7 +85,7 @@ fn retries_do_not_disrupt_a_candidate_with_a_slow_disk() {
     let mut cluster = new_cluster(3, |_| {});
     cluster.nodes.remove(&S1);
     cluster.slow_disks.insert(S2);
-    report_leader_stopped(&mut cluster, [2, 3]);
+    report_leader_stopped(&mut cluster, [S2, S3]);
     cluster.run_for(Span::millis(500));
     cluster.complete_writes(S2);
     cluster.deliver_all();
@@ -144,7 +144,7 @@ fn a_hint_waits_until_the_leader_can_reach_a_restarted_voter() {
     cluster.partition(&[S1], &[S2, S3]);
     cluster.restart(S3);
     cluster.feed(S2, [Input::Link(NodeId(3), LINK_UP)]);
-    report_leader_stopped(&mut cluster, [2]);
+    report_leader_stopped(&mut cluster, [S2]);
     cluster.run_for(Span::millis(150));
     assert!(!has_campaigned(&cluster, S2));
     cluster.run_for(Span::millis(10));
@@ -157,11 +157,11 @@ fn a_reconnect_cancels_the_hint() {
     let mut cluster = new_cluster(3, |_| {});
     cluster.partition(&[S1], &[S2, S3]);
     cluster.partition(&[S2], &[S3]);
-    report_leader_stopped(&mut cluster, [2, 3]);
+    report_leader_stopped(&mut cluster, [S2, S3]);
     cluster.run_for(Span::millis(200));
     cluster
         .blocked_links
-        .retain(|(from, to)| *from == 1 || *to == 1);
+        .retain(|(from, to)| *from == S1 || *to == S1);
     cluster.feed(S2, [Input::Link(NodeId(3), LINK_UP)]);
     cluster.feed(S3, [Input::Link(NodeId(2), LINK_UP)]);
     cluster.run_for(Span::millis(200));
@@ -176,7 +176,7 @@ fn a_reconnect_cancels_the_hint() {
 fn a_late_response_to_the_probe_serves_no_read() {
     let is_response = |message: &Message| matches!(message.body, Body::ReadIndexReply { .. });
     let mut cluster = new_cluster(3, |_| {});
-    report_leader_stopped(&mut cluster, [2]);
+    report_leader_stopped(&mut cluster, [S2]);
     while cluster.deliver_if(|message| !is_response(message)) > 0 {}
     let late = cluster.messages.remove(0);
     cluster.read(S2, Ticket(1), ReadPath::Follower).unwrap();
@@ -187,7 +187,7 @@ fn a_late_response_to_the_probe_serves_no_read() {
 #[test]
 fn a_message_from_the_leader_cancels_the_hint() {
     let mut cluster = new_cluster(3, |_| {});
-    report_leader_stopped(&mut cluster, [2, 3]);
+    report_leader_stopped(&mut cluster, [S2, S3]);
     cluster.heartbeat(S1);
     cluster.run_for(Span::millis(200));
     assert!(!has_campaigned(&cluster, S2) && !has_campaigned(&cluster, S3));
@@ -198,7 +198,7 @@ fn a_message_from_the_leader_cancels_the_hint() {
 fn a_voter_without_a_hint_waits_for_the_election_timeout() {
     let mut cluster = new_cluster(3, |_| {});
     cluster.nodes.remove(&S1);
-    report_leader_stopped(&mut cluster, [2]);
+    report_leader_stopped(&mut cluster, [S2]);
     cluster.run_for(Span::millis(995));
     assert_eq!(cluster.view(S2).term(), Term(1));
     cluster.run_for(Span::millis(100));
@@ -210,7 +210,7 @@ fn a_voter_without_a_hint_waits_for_the_election_timeout() {
 fn early_pre_votes_end_at_the_election_timeout() {
     let mut cluster = new_cluster(3, |_| {});
     cluster.nodes.retain(|id, _| *id == 2);
-    report_leader_stopped(&mut cluster, [2]);
+    report_leader_stopped(&mut cluster, [S2]);
     cluster.run_for(Span::millis(2_000));
     assert_eq!(
         cluster.node(S2).raft.deadline(),
@@ -226,13 +226,14 @@ fn a_learner_does_not_campaign() {
     cluster.reconfigure(S1, Ticket(1), &members).unwrap();
     cluster.run_for(Span::millis(200));
     cluster.nodes.remove(&S1);
-    report_leader_stopped(&mut cluster, [2, 3]);
+    report_leader_stopped(&mut cluster, [S2, S3]);
     cluster.run_for(Span::millis(200));
     assert!(!has_campaigned(&cluster, S2) && has_campaigned(&cluster, S3));
 }
 
 #[test]
 fn irrelevant_and_unsafe_hints_are_ignored() {
+    // Tells `node` that `peer` has stopped, and asserts that nothing changes.
     let assert_ignored = |mut cluster: Cluster, node, peer| {
         let deadline = cluster.node(node).raft.deadline();
         cluster.feed(node, [Input::PeerStopped(NodeId(peer))]);
@@ -240,11 +241,19 @@ fn irrelevant_and_unsafe_hints_are_ignored() {
         assert_eq!(cluster.node(node).raft.deadline(), deadline);
     };
     // Fast failover is off with these settings.
-    assert_ignored(new_cluster(3, |switches| switches.lease_reads = true), 2, 1);
-    assert_ignored(new_cluster(3, |switches| switches.pre_vote = false), 2, 1);
-    assert_ignored(new_cluster(3, |switches| switches.stickiness = false), 2, 1);
+    assert_ignored(
+        new_cluster(3, |switches| switches.lease_reads = true),
+        S2,
+        S1,
+    );
+    assert_ignored(new_cluster(3, |switches| switches.pre_vote = false), S2, S1);
+    assert_ignored(
+        new_cluster(3, |switches| switches.stickiness = false),
+        S2,
+        S1,
+    );
     // The hint names a node that is not the leader, or arrives at the leader itself.
-    for (node, peer) in [(2, 3), (2, 9), (1, 2), (1, 1)] {
+    for (node, peer) in [(S2, S3), (S2, S9), (S1, S2), (S1, S1)] {
         assert_ignored(new_cluster(3, |_| {}), node, peer);
     }
 }

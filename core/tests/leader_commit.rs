@@ -38,7 +38,8 @@ fn follower_learns_the_commit_with_the_entries() {
 
 #[test]
 fn follower_applies_only_durable_entries() {
-    let mut cluster = s3_lagging(true);
+    let uncapped = true;
+    let mut cluster = s3_lagging(uncapped);
     cluster.slow_disks.insert(S3);
     resend_to_s3(&mut cluster);
     assert_eq!(cluster.view(S3).commit(), Index(3));
@@ -80,7 +81,8 @@ fn follower_does_not_commit_a_conflicting_entry() {
 /// Heartbeats tell S3 that its removal is committed before it has received that entry.
 #[test]
 fn removed_peer_is_kept_until_it_has_the_entry() {
-    let mut cluster = s3_lagging(true);
+    let uncapped = true;
+    let mut cluster = s3_lagging(uncapped);
     let target = Members::of_voters([S1, S2].map(NodeId));
     cluster
         .reconfigure(S1, Ticket(1), &target)

@@ -97,6 +97,7 @@ proptest! {
         world.heal();
         let nodes = world.cluster.nodes.values();
         for recording in nodes.clone().map(|node| &node.recording).chain(&world.cluster.past_recordings) {
+            // Replay with tracing always on, and then with it on for every third batch of inputs.
             recording.replay(|_| true);
             recording.replay(|drain| drain % 3 == 0);
         }

@@ -32,7 +32,8 @@ fn committed_but_unsynced_on_s3(pre_vote: bool) -> Cluster {
 /// and win with the earlier replies.
 #[test]
 fn e1_request_vote_waits_for_the_disk() {
-    let mut cluster = committed_but_unsynced_on_s3(false);
+    let pre_vote = false;
+    let mut cluster = committed_but_unsynced_on_s3(pre_vote);
     cluster.fire_election_timer(S3);
     assert!(cluster.messages.is_empty(), "no RequestVote is sent yet");
     cluster.restart(S3);
@@ -54,7 +55,8 @@ fn e1_request_vote_waits_for_the_disk() {
 /// committed "x" in that restart.
 #[test]
 fn e4_votes_from_before_a_restart_do_not_count() {
-    let mut cluster = committed_but_unsynced_on_s3(true);
+    let pre_vote = true;
+    let mut cluster = committed_but_unsynced_on_s3(pre_vote);
     cluster.fire_election_timer(S3);
     cluster.deliver_if(|message| matches!(message.body, Body::PreVote { .. }));
     // Collect the replies to S3's first campaign, to deliver them after its restart.
@@ -148,6 +150,7 @@ fn l12_confirmed_read_fails_when_its_index_cannot_commit() {
     }
     assert_eq!(cluster.view(S1).role(), Role::Leader);
     cluster.messages.clear();
+    // Heartbeats confirm the read, but its read index is the no-op, which no follower has.
     cluster
         .read(S1, Ticket(5), ReadPath::Leader)
         .expect("accepted");
@@ -158,6 +161,7 @@ fn l12_confirmed_read_fails_when_its_index_cannot_commit() {
     cluster.messages.clear();
     cluster.partition(&[S1], &[S2, S3]);
     cluster.now = Time(20_000_000);
+    // S2 takes over and replaces S1's no-op.
     cluster.elect(S2);
     cluster.blocked_links.clear();
     cluster.run_for(Span::millis(2_000));

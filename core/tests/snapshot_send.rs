@@ -180,6 +180,7 @@ fn s8_peer_that_lost_acknowledged_entries_gets_no_snapshot() {
         Term(1),
         append_reply(Term(1), Round(99), refused(last, hint)),
     );
+    // The leader keeps probing at the end of its log instead of sending the snapshot.
     assert_eq!(cluster.peer(S1, S2).pace, Pace::Probe);
     assert_eq!(cluster.peer(S1, S2).next, snapshot.last.index.next());
 }
@@ -208,7 +209,8 @@ fn s8_unreachable_peer_gets_no_snapshot() {
     for round in 0..5 {
         cluster.commit_all(S1, &["x", "y"]);
         cluster.snapshot(S1);
-        cluster.feed(S1, [Input::Link(NodeId(3), round % 2 == 0)]);
+        let link_state = if round % 2 == 0 { LINK_UP } else { LINK_DOWN };
+        cluster.feed(S1, [Input::Link(NodeId(3), link_state)]);
         cluster.run_for(Span::millis(300));
     }
     assert_eq!(cluster.leaders(), [S1]);
@@ -221,7 +223,7 @@ fn s8_unreachable_peer_gets_no_snapshot() {
 #[test]
 fn s10_leader_with_an_empty_log_still_sends_a_snapshot() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
-    assert_eq!(cluster.view(S1).tail(9), Vec::new());
+    assert_eq!(cluster.view(S1).tail(usize::MAX), Vec::new());
     cluster.run_heartbeats(S1);
     assert_eq!(cluster.node(S3).installed, [snapshot]);
 }
@@ -230,7 +232,7 @@ fn s10_leader_with_an_empty_log_still_sends_a_snapshot() {
 /// three entries.
 #[test]
 fn s10_retained_entries_avoid_a_snapshot() {
-    for retained in [2, 3] {
+    for (retained, expected_installs) in [(2, 1), (3, 0)] {
         let mut cluster = Cluster::with(3, |config| config.limits.retained_entries = retained);
         cluster.elect(S1);
         cluster.commit_all(S1, &["a"]);
@@ -240,7 +242,7 @@ fn s10_retained_entries_avoid_a_snapshot() {
         cluster.blocked_links.clear();
         cluster.run_heartbeats(S1);
         assert_eq!(cluster.applied_commands(S3), ["a", "b", "c", "d"]);
-        assert_eq!(cluster.node(S3).installed.len(), usize::from(retained == 2));
+        assert_eq!(cluster.node(S3).installed.len(), expected_installs);
     }
 }
 
@@ -323,10 +325,18 @@ fn s10_log_retention_is_bounded() {
     let base = cluster.view(S1).base();
     cluster.commit_all(S1, &["e", "f"]);
     cluster.snapshot(S1);
-    assert_eq!(cluster.view(S1).base(), base, "two entries are kept for it");
+    assert_eq!(
+        cluster.view(S1).base(),
+        base,
+        "two entries are retained for S3"
+    );
     cluster.commit_all(S1, &["g"]);
     let last = cluster.snapshot(S1).last;
-    assert_eq!(cluster.view(S1).base(), last, "three are not");
+    assert_eq!(
+        cluster.view(S1).base(),
+        last,
+        "three entries exceed the limit"
+    );
 }
 
 /// A large snapshot raises the limit on the entries kept for its receiver, which might otherwise
@@ -369,7 +379,8 @@ fn snapshot_is_requested_at_either_limit() {
     assert_eq!(cluster.node(S1).snapshot_requests.len(), 2);
     cluster.commit_all(S1, &["j"]);
     assert_eq!(cluster.node(S1).snapshot_requests.last(), Some(&Index(12)));
-    // An entry's size is its command plus 32 bytes.
+    // The limit is reached at the third entry. Each has 32 bytes of overhead, the membership adds 8
+    // bytes for its one voter, and "x" adds 1.
     let bytes = |config: &mut Config| config.limits.snapshot_bytes = 3 * 32 + 8 + 1;
     let (indexes, _) = snapshot_requests_for(&bytes, &["x"]);
     assert_eq!(indexes, [Index(3)]);
@@ -433,10 +444,10 @@ fn a_snapshot_is_large_above_16_mib() {
 #[test]
 fn nothing_is_retained_for_a_silent_peer() {
     // One microsecond before the peer counts as unreachable, its entries are still retained.
-    for (early, base) in [(1, 3), (0, 4)] {
+    for (micros_early, base) in [(1, 3), (0, 4)] {
         let mut cluster = sending_snapshot();
         cluster.commit_all(S1, &["e"]);
-        cluster.now = cluster.now + config(1).timing.election_max - Span(early);
+        cluster.now = cluster.now + config(1).timing.election_max - Span(micros_early);
         cluster.snapshot(S1);
         assert_eq!(cluster.view(S1).base().index, Index(base));
     }

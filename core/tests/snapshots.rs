@@ -64,9 +64,13 @@ fn s4_boot_from_snapshot_and_log() {
 #[test]
 fn s4_boot_rejects_a_gap_or_conflict() {
     let cases = [
+        // The snapshot ends at index 10 in term 2, and entry 11 is missing.
         vec![noop(2, 12)],
+        // The term decreases after the snapshot.
         vec![noop(1, 11)],
+        // Entry 10 has a different term than in the snapshot.
         vec![noop(2, 9), noop(3, 10)],
+        // The log itself has a gap.
         vec![noop(2, 10), noop(2, 12)],
     ];
     for entries in cases {
@@ -108,7 +112,7 @@ fn s5_fully_compacted_log_keeps_its_last_term() {
     for id in [1, 2, 3] {
         let snapshot = cluster.snapshot(id);
         assert_eq!(cluster.view(id).base(), snapshot.last);
-        assert_eq!(cluster.view(id).tail(9), Vec::new());
+        assert_eq!(cluster.view(id).tail(usize::MAX), Vec::new());
         assert_eq!(cluster.view(id).last(), LogId::new(1, 5));
         assert_eq!(
             cluster.view(id).term_at(Index(4)),
@@ -172,7 +176,7 @@ fn long_log_is_compacted_one_step_per_write() {
     cluster.commit_all(S1, &["x".repeat(500_000).as_str(); 40]);
     cluster.auto_persist = false;
     cluster.snapshot(S1);
-    let trimmed = |cluster: &mut Cluster| {
+    let last_trim_index = |cluster: &mut Cluster| {
         cluster
             .node(S1)
             .writes
@@ -180,9 +184,9 @@ fn long_log_is_compacted_one_step_per_write() {
             .and_then(|write| write.trim_to)
     };
     // One write trims at most 16 MiB, which is 33 of these commands after the first two entries.
-    assert_eq!(trimmed(&mut cluster), Some(Index(35)));
+    assert_eq!(last_trim_index(&mut cluster), Some(Index(35)));
     cluster.complete_write(S1);
-    assert_eq!(trimmed(&mut cluster), Some(Index(42)));
+    assert_eq!(last_trim_index(&mut cluster), Some(Index(42)));
     assert_eq!(cluster.view(S1).first(), Index(43));
 }
 
@@ -259,6 +263,7 @@ fn s2_append_overlapping_the_snapshot_is_accepted() {
         membership: Index(1),
         generation: 0,
     };
+    let entry_terms = [1, 1, 1, 1];
     let append = |entries| Body::Append {
         lane,
         round: Round(9),
@@ -267,7 +272,7 @@ fn s2_append_overlapping_the_snapshot_is_accepted() {
         commit: Index(5),
         standing: Standing::default(),
     };
-    cluster.inject(S1, S2, Term(1), append(entries([1, 1, 1, 1]).into()));
+    cluster.inject(S1, S2, Term(1), append(entries(entry_terms).into()));
     assert_eq!(
         cluster.view(S2).last(),
         LogId::new(1, 5),
@@ -412,10 +417,11 @@ fn boot_rejects_an_empty_snapshot() {
 
 #[test]
 fn boot_keeps_a_log_that_ends_at_the_snapshot() {
-    for (index, cut) in [(4, true), (5, false)] {
+    // The snapshot ends at index 5. A log that ends earlier is deleted by the first write.
+    for (index, is_deleted) in [(4, true), (5, false)] {
         let disk = disk(meta(1, 5), vec![noop(1, index)]);
         let mut raft = Raft::boot(config(1), disk, Time(0)).expect("boots");
-        assert_eq!(matches!(raft.poll(), Some(Output::Write(_))), cut);
+        assert_eq!(matches!(raft.poll(), Some(Output::Write(_))), is_deleted);
     }
 }
 

@@ -145,7 +145,10 @@ fn t4_2_1_last_catch_up_round_is_below_the_election_timeout() {
         cluster.deliver_all();
         let done =
             |kind: &Kind| matches!(kind, Kind::LearnerCaughtUp { round, .. } if *round == rounds);
-        assert!(cluster.has_event(S1, done), "{took}");
+        assert!(
+            cluster.has_event(S1, done),
+            "S4 must catch up in round {rounds} if the first takes {took} microseconds"
+        );
     }
 }
 

@@ -70,7 +70,9 @@ fn t6_2_step_down_reports_the_reachable_voters() {
         } => Some((*heard, *need)),
         _ => None,
     });
-    assert_eq!(heard, [(2, 3)]);
+    let reached = 2;
+    let needed = 3;
+    assert_eq!(heard, [(reached, needed)]);
 }
 
 /// A follower traces that an acknowledgement is waiting for the disk (`HeldForDisk`), and later
@@ -146,6 +148,7 @@ fn p7_install_reports_the_replaced_log() {
     let reason = InstallReason::Ahead {
         end: LogId::new(1, 3),
     };
+    // S3's log had three entries, all of which the install removes.
     assert_eq!(installing, [(snapshot.last, reason, 3)]);
 }
 
@@ -284,5 +287,6 @@ fn a_match_is_traced_only_when_it_grows() {
         Kind::Matched { to, .. } => Some(to.0),
         _ => None,
     });
+    // S2 acknowledges the bootstrap entry and then the no-op. The heartbeats add no events.
     assert_eq!(matched, [1, 2]);
 }

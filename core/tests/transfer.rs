@@ -128,7 +128,7 @@ fn e13_transfer_times_out() {
     cluster.messages.retain(|message| !is_timeout_now(message));
     while cluster.now < limit {
         assert!(
-            cluster.nodes[&1].raft.deadline() <= limit,
+            cluster.node(S1).raft.deadline() <= limit,
             "the limit is a deadline"
         );
         assert_eq!(
@@ -326,6 +326,7 @@ fn default_target_is_the_most_up_to_date_live_voter() {
         cluster.advance_clock(Span::millis(25));
         cluster.deliver_all();
     }
+    // S4 and S5 are equally up to date, and the lower ID wins.
     cluster.transfer(S1, Ticket(9), None).expect("accepted");
     assert_eq!(cluster.view(S1).transfer().map(|t| t.to), Some(NodeId(4)));
     cluster.deliver_all();
@@ -334,6 +335,8 @@ fn default_target_is_the_most_up_to_date_live_voter() {
 
 #[test]
 fn trivial_and_impossible_transfers() {
+    // A follower cannot transfer, a transfer to the leader itself succeeds at once, and a sole
+    // voter has no target.
     let mut cluster = stable_cluster();
     let not_leader = cluster.feed_one(S2, Input::Transfer(Ticket(1), None));
     assert!(matches!(not_leader, Err(Refusal::NotLeader { .. })));
@@ -467,7 +470,7 @@ fn d8_stalled_sole_voter_keeps_leading() {
     cluster.propose(S1, Ticket(1), "a").expect("accepted");
     cluster.run_for(Span::millis(3_000));
     assert_eq!(cluster.view(S1).role(), Role::Leader);
-    assert!(cluster.nodes[&1].raft.deadline() > cluster.now);
+    assert!(cluster.node(S1).raft.deadline() > cluster.now);
     cluster.propose(S1, Ticket(2), "b").expect("accepted");
     assert!(cluster.node(S1).completed.is_empty());
     cluster.auto_persist = true;
@@ -502,7 +505,7 @@ fn d8_a_stalled_leader_whose_transfer_fails_steps_down() {
         cluster.complete_writes(S2);
         cluster.complete_writes(S3);
         assert!(
-            cluster.nodes[&1].raft.deadline() > cluster.now,
+            cluster.node(S1).raft.deadline() > cluster.now,
             "no deadline stays in the past"
         );
         cluster.now = cluster.now + Span::millis(5);

@@ -85,8 +85,8 @@ fn only_a_leader_shows_leader_state() {
         (cluster.now, cluster.now + timing.election_max)
     );
 
-    // `contacts` says when each voter's promise not to vote began, and `sent` when each heartbeat
-    // round started.
+    // A lease relies on the voters' promises not to elect another leader for a while. `contacts`
+    // says when each promise began, and `sent` when each heartbeat round started.
     let ids: Vec<NodeId> = leader.contacts().iter().map(|(node, _)| *node).collect();
     assert_eq!(ids, [1, 2, 3].map(NodeId));
     assert!(
@@ -172,6 +172,7 @@ fn t6_4_view_groups_pending_reads() {
     cluster
         .read(S1, Ticket(3), ReadPath::Leader)
         .expect("accepted");
+    // Two reads that wait for the next round, and so have no read index yet.
     let two_queued = (false, false, None, 2);
     assert_eq!(
         read_groups(&cluster, S1),
@@ -203,6 +204,7 @@ fn r5_view_shows_peers_that_lost_data() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
     cluster.heartbeat(S1);
+    // `broken` lists the peers that have lost data. S2 is about to reject an acknowledged entry.
     assert_eq!(cluster.view(S1).broken(), []);
     cluster.inject(
         S2,
@@ -228,6 +230,7 @@ fn p7_snapshot_meta_needs_an_applied_index() {
     let view = cluster.view(S1);
     assert_eq!((view.id(), view.writing()), (NodeId(1), 0));
     assert_eq!((view.applied(), view.last()), (Index(2), LogId::new(1, 3)));
+    // The log has the bootstrap entry, the no-op and "x". Only the first two are applied.
     let terms = [0, 1, 3, 4].map(|index| view.term_at(Index(index)));
     assert_eq!(terms, [Some(Term(0)), Some(Term(0)), Some(Term(1)), None]);
     let last = |at| raft.snapshot_meta(Index(at)).map(|meta| meta.last);

@@ -99,6 +99,7 @@ fn send_packets(dir: &Path, to: NodeId, packets: Receiver<Packet>) {
     let mut connection = None;
     for packet in packets {
         connection = connection.or_else(|| connect(dir, to).ok());
+        // Send the packet. If that fails, drop the connection, so that the next packet reconnects.
         connection.take_if(|stream| write_line(stream, &packet).is_err());
     }
 }

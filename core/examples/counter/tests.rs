@@ -84,7 +84,8 @@ fn counter_survives_crashes_and_gains_a_member() -> Result<()> {
         cluster.kill(id)?;
         for _ in 0..15 {
             total += 1;
-            assert_eq!(cluster.add(total, 1)?, total);
+            let request_id = total;
+            assert_eq!(cluster.add(request_id, 1)?, total);
         }
         cluster.start(id)?;
         assert_eq!(cluster.read_from(id), total);
@@ -105,7 +106,12 @@ fn counter_survives_crashes_and_gains_a_member() -> Result<()> {
     );
 
     (2..=4).try_for_each(|id| cluster.start(id))?;
-    assert_eq!(cluster.add(1, 1)?, total, "a retried request is ignored");
+    let used_request_id = 1;
+    assert_eq!(
+        cluster.add(used_request_id, 1)?,
+        total,
+        "a retried request is ignored"
+    );
     assert_eq!(cluster.add(total + 1, 100)?, total + 100);
     assert_eq!(cluster.read_from(4), total + 100);
     (2..=4).try_for_each(|id| cluster.kill(id))

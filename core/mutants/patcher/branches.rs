@@ -45,8 +45,12 @@ pub fn apply(file: &str, text: &str, rules: &[Mutant]) -> Result<String, String>
     let mut placed = Vec::new();
     for (rule, edit) in edits(false) {
         let (changed, new) = edit.find(&lines).map_err(|err| failed(rule, err))?;
-        let (span, kind) = enclosing_span(&lines, &changed, &new)
-            .ok_or_else(|| failed(rule, "no statements around it".to_string()))?;
+        let (span, kind) = enclosing_span(&lines, &changed, &new).ok_or_else(|| {
+            failed(
+                rule,
+                "the edit is not inside whole statements or match arms".to_string(),
+            )
+        })?;
         placed.push(PlacedEdit {
             rule,
             changed,
@@ -97,7 +101,8 @@ fn groups<'a>(lines: &[&str], mut placed: Vec<PlacedEdit<'a>>) -> Vec<Vec<Placed
                 None => groups.push(vec![edit]),
             }
         }
-        // A binding must stay in scope, so the branches extend to the end of the block.
+        // A `let` inside a generated `if` would go out of scope too early. So if a group declares a
+        // variable, extend its span to the end of the enclosing block, and then group again.
         let mut grown = false;
         for group in &mut groups {
             let span = group[0].span.clone();
@@ -144,7 +149,8 @@ fn mutated(lines: &[&str], group: &[PlacedEdit], rule: &str) -> String {
     text.join("\n")
 }
 
-/// The mutants of a group, identified by their switches.
+/// The switch of each mutant in a group. A switch is the Rust expression that is true while that
+/// mutant is active.
 fn switches<'a>(group: &[PlacedEdit<'a>]) -> BTreeSet<&'a str> {
     group.iter().map(|edit| edit.rule.switch.as_str()).collect()
 }
@@ -166,6 +172,7 @@ fn branches(lines: &[&str], group: &[PlacedEdit]) -> String {
         Kind::Condition => return conditions(lines, group, &old),
         Kind::Statements => {}
     }
+    // If every version is `let NAME = VALUE;`, emit the `let` once and branch only on the value.
     let name = shared_binding(lines, group);
     let part = |text: &str| match &name {
         Some(_) => split_binding(text).map_or(String::new(), |(_, value)| value.to_string()),
@@ -241,9 +248,10 @@ fn guarded(arms: &str, condition: &str) -> String {
         };
         text += rest;
         text.push('\n');
-        let all = body.get_or_insert_default();
-        *all += rest;
-        if is_balanced(all) && rest.ends_with([',', '}']) {
+        let body_so_far = body.get_or_insert_default();
+        *body_so_far += rest;
+        // The arm ends once its brackets are closed and the line ends with a terminator.
+        if is_balanced(body_so_far) && rest.ends_with([',', '}']) {
             body = None;
         }
     }

@@ -29,21 +29,22 @@ pub fn select_mutant_on_entry(file: &str, text: &str) -> String {
             signature += line;
         }
         if !signature.is_empty() && line.ends_with('{') {
-            let node = if signature.contains("self") {
+            // A method reads `self.config`, and `boot` reads its `config` parameter.
+            let receiver = if signature.contains("self") {
                 "self."
             } else {
                 ""
             };
             let breaking = "let _breaking = crate::mutants::breaking";
             // Writing to a string cannot fail.
-            let _ = writeln!(patched, "        {breaking}(&{node}config);");
+            let _ = writeln!(patched, "        {breaking}(&{receiver}config);");
             signature.clear();
         }
     }
     patched
 }
 
-/// `e5-length` as `E5Length`.
+/// Converts a mutant's name to its enum variant, such as `e5-length` to `E5Length`.
 fn ident(name: &str) -> String {
     let words = name
         .split('-')
@@ -81,7 +82,7 @@ pub fn rule_enum(rules: &[Mutant]) -> String {
     });
     format!(
         "
-/// A rule that a node can break, by the id of its trap.
+/// A Raft rule that a mutant breaks. Most names start with the ID of a pitfall in `TRAPS.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = \"serde\", derive(serde::Serialize, serde::Deserialize))]
 pub enum Rule {{ {kinds} }}
@@ -103,7 +104,7 @@ impl Rule {{
     #[must_use]
     pub const fn section(self) -> &'static str {{ [{sections}][self as usize] }}
 
-    /// What happens without it, in one sentence.
+    /// One sentence on how a node behaves without the rule.
     #[must_use]
     pub const fn what(self) -> &'static str {{ [{behaviors}][self as usize] }}
 

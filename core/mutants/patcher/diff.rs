@@ -25,10 +25,11 @@ pub struct Edit {
 pub fn read(text: &str, switch: fn(&str) -> String) -> Result<Vec<Mutant>, String> {
     let mut rules: Vec<Mutant> = Vec::new();
     for line in text.lines().filter(|line| !line.is_empty()) {
+        // A mutant starts with `# NAME (SECTION): BEHAVIOR`, in which the section is optional.
         if let Some(title) = line.strip_prefix("# ") {
             let (name, behavior) = title
                 .split_once(": ")
-                .ok_or(format!("no sentence: {line}"))?;
+                .ok_or(format!("the title has no description: {line}"))?;
             let (name, section) = name.split_once(" (").unwrap_or((name, ")"));
             rules.push(Mutant {
                 name: name.to_string(),

@@ -27,7 +27,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-/// The order determines the `Rule` discriminants, which links store. Add new mutants at the end.
+/// The core's diff files. Their order determines the `Rule` discriminants, which are stored in the
+/// simulator's shared links, so add new mutants at the end.
 const FILES: [&str; 8] = [
     "build",
     "elections",
@@ -65,6 +66,7 @@ pub fn patch_crate(package: &Path, out: &Path) -> Result<(), String> {
     let mut root = patch_modules(package, out, &mutants, MARK)?;
     let directory = package.file_name().unwrap_or_default().display();
     let mut patches = String::new();
+    // The edits named `always` are unconditional, so they are not listed as a mutant.
     for mutant in mutants.iter().filter(|mutant| mutant.name != "always") {
         let mut diff = String::new();
         for Edit { file, lines } in &mutant.edits {

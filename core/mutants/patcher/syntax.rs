@@ -23,7 +23,8 @@ pub fn is_code(line: &&&str) -> bool {
 
 /// Whether the line opens a block of statements, not a `match`, a value or an `impl`.
 fn opens_statements(line: &str) -> bool {
-    const FIRST: [&str; 11] = [
+    // How such a line can start. `)` and `{` end a multi-line signature or condition.
+    const OPENERS: [&str; 11] = [
         "if ",
         "} else",
         "while ",
@@ -37,7 +38,7 @@ fn opens_statements(line: &str) -> bool {
         "{",
     ];
     let line = line.trim();
-    let opens = FIRST.iter().any(|first| line.starts_with(first)) || line.contains(" = if ");
+    let opens = OPENERS.iter().any(|opener| line.starts_with(opener)) || line.contains(" = if ");
     line.ends_with('{')
         && (opens
             || ["=> {", "| {", "else {"]
@@ -45,8 +46,8 @@ fn opens_statements(line: &str) -> bool {
                 .any(|end| line.ends_with(end)))
 }
 
-/// Whether a statement or an arm at this indentation ends before a line, or its block begins or
-/// ends there.
+/// Whether the position just before line `at` is a boundary between statements or match arms at
+/// indentation `level`. The start and the end of their block count as boundaries.
 fn is_boundary(lines: &[&str], at: usize, level: usize) -> bool {
     let before = lines[..at].iter().rev().find(is_code);
     let (Some(before), Some(after)) = (before, lines[at..].iter().find(is_code)) else {
@@ -82,6 +83,7 @@ pub fn enclosing_span(
     changed: &Range<usize>,
     new: &[&str],
 ) -> Option<(Range<usize>, Kind)> {
+    // If only the condition of an `if` changes, that one line is the span.
     if let ([old], [new]) = (&lines[changed.clone()], new)
         && condition(old).is_some()
         && condition(new).is_some()
@@ -102,6 +104,7 @@ pub fn enclosing_span(
         };
         let mut inside = lines[start..end].iter().filter(is_code);
         let mut above = lines[..start].iter().rev().filter(is_code);
+        // The line that opens the enclosing block tells whether it holds arms or statements.
         let opener = above.find(|line| indent(line) < level).copied()?;
         let arms = opener.contains("match ") && opener.ends_with('{');
         let text = [&lines[start..changed.start], new, &lines[changed.end..end]].concat();

@@ -37,14 +37,14 @@ pub enum Reason {
         silent: Span,
         /// The learner.
         spare: NodeId,
-        /// For how long it has been steady.
+        /// For how long the learner has been live and caught up.
         steady: Span,
     },
     /// There are fewer voters than wanted: this learner becomes one.
     Promote {
         /// The learner.
         learner: NodeId,
-        /// For how long it has been steady.
+        /// For how long the learner has been live and caught up.
         steady: Span,
         /// The current number of voters.
         voters: u64,

@@ -55,7 +55,11 @@ impl Fixture {
             if !self.silent.contains(&node.0) {
                 self.heard.insert(node.0, self.now);
             }
-            let lag = u64::from(self.behind.contains(&node.0)) * 1_000;
+            let lag = if self.behind.contains(&node.0) {
+                1_000
+            } else {
+                0
+            };
             peers.push(PeerObservation {
                 node,
                 matched: Index(5_000 - lag),
@@ -246,7 +250,7 @@ fn long_dead_learner_is_removed() {
     let mut fixture = Fixture::new(demo(), members(&[1, 2, 3], &[4]));
     fixture.silent.insert(4);
     assert_eq!(fixture.run(Span(demo().forget_after.0 - 1)), None);
-    let (_, decision) = fixture.run(ONE_MINUTE).expect("an hour is over");
+    let (_, decision) = fixture.run(ONE_MINUTE).expect("`forget_after` has elapsed");
     assert_eq!(decision.target, members(&[1, 2, 3], &[]));
     assert!(matches!(
         decision.reason,
@@ -309,7 +313,9 @@ fn decisions_wait_for_the_pause() {
     fixture.members = many;
     for _ in 0..3 {
         // The test does not apply the decision, so it is repeated.
-        let (took, _) = fixture.run(ONE_MINUTE).expect("two are too many");
+        let (took, _) = fixture
+            .run(ONE_MINUTE)
+            .expect("five voters exceed the target of three");
         assert_eq!(took, demo().pause);
     }
 }

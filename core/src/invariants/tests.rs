@@ -177,16 +177,16 @@ fn detects_inconsistent_peer_progress() {
         "what is sent next is in the log"
     );
     let name = "next stays above match, match inside the log";
-    let again = change(|peer| {
+    let next_equals_match = change(|peer| {
         peer.next_index = Index(1);
         peer.match_index = Index(1);
     });
-    assert_eq!(violation_after(leading(), again), name);
-    let beyond = change(|peer| {
+    assert_eq!(violation_after(leading(), next_equals_match), name);
+    let match_beyond_log = change(|peer| {
         peer.next_index = Index(9);
         peer.match_index = Index(8);
     });
-    assert_eq!(violation_after(leading(), beyond), name);
+    assert_eq!(violation_after(leading(), match_beyond_log), name);
     let bytes = change(|peer| peer.in_flight_bytes = 1);
     assert_eq!(
         violation_after(leading(), bytes),
@@ -209,8 +209,8 @@ fn detects_wrong_election_timer() {
     for raft in [voter_of_three(), campaigning(), following()] {
         assert_eq!(violation_after(raft, late), name);
     }
-    let over = |raft: &mut Raft| raft.election.due = raft.election.set;
-    assert_eq!(violation_after(following(), over), name);
+    let zero_timeout = |raft: &mut Raft| raft.election.due = raft.election.set;
+    assert_eq!(violation_after(following(), zero_timeout), name);
     let running = |raft: &mut Raft| raft.reset_election_timer();
     assert_eq!(
         violation_after(leading(), running),
@@ -221,15 +221,15 @@ fn detects_wrong_election_timer() {
 /// State that is not durable must be part of a write in flight.
 #[test]
 fn detects_missing_write() {
-    let lost = |raft: &mut Raft| {
+    let forget_pending_writes = |raft: &mut Raft| {
         let disk = &raft.durability;
-        let term = disk.hard_state;
+        let hard_state = disk.hard_state;
         let index = disk.index;
-        raft.durability = crate::durability::Durability::new(term, index, None);
+        raft.durability = crate::durability::Durability::new(hard_state, index, None);
     };
     for raft in [campaigning(), following()] {
         assert_eq!(
-            violation_after(raft, lost),
+            violation_after(raft, forget_pending_writes),
             "what the disk lacks is on its way"
         );
     }
@@ -276,9 +276,9 @@ fn detects_early_or_late_acknowledgement() {
     assert_eq!(violation_after(following(), late), name);
     let early = |raft: &mut Raft| raft.ack.acknowledged = Index(3);
     assert_eq!(violation_after(following(), early), name);
-    let owed = |raft: &mut Raft| raft.ack.reply_due = true;
+    let unsent_reply = |raft: &mut Raft| raft.ack.reply_due = true;
     assert_eq!(
-        violation_after(following(), owed),
+        violation_after(following(), unsent_reply),
         "what needs no disk is answered at once"
     );
 }

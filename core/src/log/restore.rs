@@ -47,11 +47,13 @@ impl Log {
         {
             return Ok(log);
         }
-        // The first retained entry becomes the base, and so is not stored in the log itself.
-        let kept = first.filter(|first| first.index <= last.index);
-        log.base = kept.unwrap_or(last);
+        // If the stored entries overlap the snapshot, the first one becomes the log's base (the
+        // entry just before its start). Only the base's ID is kept, so that entry is skipped.
+        let first_retained = first.filter(|first| first.index <= last.index);
+        log.base = first_retained.unwrap_or(last);
         log.last = log.base;
-        log.extend(entries.into_iter().skip(usize::from(kept.is_some())))?;
+        let skipped = usize::from(first_retained.is_some());
+        log.extend(entries.into_iter().skip(skipped))?;
         log.check_start(snapshot)?;
         Ok(log)
     }
@@ -93,8 +95,8 @@ impl Log {
                 EntryBody::Membership(members) => Some(&**members),
                 _ => None,
             };
-            // An entry must precede the snapshot's membership, be that membership, or be a later
-            // entry that is not a membership.
+            // The snapshot's membership must be the last membership among these entries. So each
+            // entry either precedes it, is that very entry, or is a later entry of another kind.
             let before = entry.id.index < membership.id.index;
             let is_same_membership =
                 entry.id == membership.id && members == Some(&membership.members);
@@ -189,14 +191,20 @@ mod tests {
             ];
             Log::restore(Some(meta), entries)
         };
+        // `membership_entry` takes a term, an index and a number of voters. The snapshot records
+        // three voters, at first from index 1 and then from index 3.
         assert!(restore(&meta, membership_entry(2, 3, 4)).is_err());
         meta.membership.id = LogId::new(2, 3);
         assert!(
             restore(&meta, membership_entry(2, 3, 4)).is_err(),
-            "other members"
+            "the entry has different members"
         );
-        assert!(restore(&meta, noop(2, 3)).is_err(), "no membership at all");
-        let log = restore(&meta, membership_entry(2, 3, 3)).expect("the same");
+        assert!(
+            restore(&meta, noop(2, 3)).is_err(),
+            "the entry is not a membership"
+        );
+        let log =
+            restore(&meta, membership_entry(2, 3, 3)).expect("the entry matches the snapshot");
         assert_eq!(log.membership().map(Membership::index), Some(Index(6)));
         assert_eq!(log.membership_at(Index(5)), Some(&meta.membership));
     }

@@ -106,12 +106,12 @@ impl Runs {
     /// How many sealed runs end before an index.
     #[cold]
     fn runs_before(&self, index: Index) -> usize {
-        // Usually the caller asks for one of the newest.
+        // The index is usually in one of the newest runs, so try those before a binary search.
         let runs = self.sealed.len();
         for at in (runs.saturating_sub(4)..runs).rev() {
             let run = &self.sealed[at];
             if run.first <= index {
-                return at + usize::from(run.last < index);
+                return if run.last < index { at + 1 } else { at };
             }
         }
         self.sealed.partition_point(|run| run.last < index)
@@ -156,14 +156,14 @@ impl Runs {
         } else {
             self.runs_before(to)
         };
-        // An index past the sealed runs refers to the open entries.
-        let inside = |at: usize| match self.sealed.get(at) {
+        // A position after the last sealed run stands for `open`, the entries not yet in a run.
+        let slice_of_run = |at: usize| match self.sealed.get(at) {
             Some(run) => slice_between(&run.entries, from, to),
             None => slice_between(&self.open, from, to),
         };
-        let last = if start < end { inside(end) } else { &[] };
+        let last = if start < end { slice_of_run(end) } else { &[] };
         Range {
-            first: inside(start).iter(),
+            first: slice_of_run(start).iter(),
             between: self.sealed[(start + 1).min(end)..end].iter(),
             last: last.iter(),
         }
@@ -250,6 +250,7 @@ impl Runs {
     pub fn cut(&mut self, at: Index) {
         self.seal();
         let run_index = self.runs_before(at);
+        // The run that contains `at` is replaced by a copy of its entries before `at`.
         let kept = self.sealed.get(run_index);
         let kept = kept.map(|run| slice_between(&run.entries, Index(0), at.prev()).into());
         self.sealed.truncate(run_index);
@@ -261,6 +262,8 @@ impl Runs {
         self.seal();
         let run_index = self.runs_before(to.next());
         self.sealed.drain(..run_index);
+        // If `to` is inside the first remaining run, replace that run by a copy of its later
+        // entries.
         let kept = self.sealed.first();
         let kept = kept.map(|run| slice_between(&run.entries, to.next(), Index::LAST).into());
         if let (Some(run), Some(kept)) = (self.sealed.first_mut(), kept.and_then(Run::new))
@@ -329,9 +332,16 @@ mod tests {
         assert!(runs != original && hash(&runs) != hash(&original));
     }
 
+    // The operations of `behaves_like_a_vector`.
+    const PUSH: u8 = 0;
+    const APPEND: u8 = 1;
+    const TRUNCATE: u8 = 2;
+    const COMPACT: u8 = 3;
+    const SHARE: u8 = 4;
+
     proptest! {
-        /// Compares `Runs` with a plain vector under random pushes (0), appends (1), truncations
-        /// (2), compactions (3) and shares (4).
+        /// Compares `Runs` with a plain vector under random steps. Each step is an operation and a
+        /// number of entries.
         #[test]
         fn behaves_like_a_vector(steps in proptest::collection::vec((0..5u8, 1..6u64), 0..40)) {
             let mut runs = Runs::default();
@@ -341,27 +351,27 @@ mod tests {
                 let last = base + model.len() as u64;
                 let length = model.len() as u64;
                 match step {
-                    0 => {
+                    PUSH => {
                         runs.push(noop(last + 1));
                         model.push(noop(last + 1));
                     }
-                    1 => {
+                    APPEND => {
                         let run: Entries = (last + 1..=last + count).map(noop).collect();
                         runs.append(run.clone());
                         model.extend_from_slice(&run);
                     }
-                    2 if length > 0 => {
+                    TRUNCATE if length > 0 => {
                         let at = last - (count - 1).min(length - 1);
                         runs.cut(Index(at));
                         model.truncate((at - base - 1) as usize);
                     }
-                    3 if length > 0 => {
+                    COMPACT if length > 0 => {
                         let to = base + count.min(length);
                         runs.trim(Index(to));
                         model.drain(..(to - base) as usize);
                         base = to;
                     }
-                    4 if length > 0 => {
+                    SHARE if length > 0 => {
                         let from = base + count.min(length);
                         let shared = runs.share(Index(from), Index(last));
                         prop_assert_eq!(&shared[..], &model[(from - base - 1) as usize..]);

@@ -31,7 +31,7 @@ pub enum Kind {
         /// The reason.
         reason: FollowerReason,
     },
-    /// No leader replied in time.
+    /// The election timeout elapsed without a message from a leader.
     ElectionTimedOut {
         /// How long it waited.
         waited: Span,
@@ -124,7 +124,7 @@ pub enum Kind {
         leader: NodeId,
         /// `prevLogTerm` and `prevLogIndex`, which matched.
         prev: LogId,
-        /// The last of those entries.
+        /// The last index that is now known to match the leader's log.
         last: Index,
         /// How many entries were not in the log yet.
         new: usize,
@@ -199,7 +199,7 @@ pub enum Kind {
         /// The message that depends on the write.
         what: Held,
     },
-    /// A withheld message was released.
+    /// A message that was waiting for a disk write has been sent.
     Released {
         /// The message that depends on the write.
         what: Held,
@@ -257,7 +257,7 @@ pub enum Kind {
     },
     /// Reads fall back to the leader.
     ReadFellBack {
-        /// The count.
+        /// The number of reads.
         reads: usize,
         /// The reason.
         why: FallBack,
@@ -401,7 +401,7 @@ pub enum Kind {
     Trimmed {
         /// The last of those entries.
         base: LogId,
-        /// The count.
+        /// The number of entries dropped.
         removed: u64,
         /// The peer for which entries were retained, because it is catching up from a snapshot.
         kept_for: Option<NodeId>,
@@ -410,7 +410,7 @@ pub enum Kind {
     SnapshotDue {
         /// The snapshot should include this index.
         at_least: Index,
-        /// Entries applied since the last one.
+        /// The number of entries applied since the last snapshot.
         entries: u64,
         /// Their bytes.
         bytes: u64,
@@ -421,7 +421,7 @@ pub enum Kind {
         peer: NodeId,
         /// The snapshot's last entry.
         last: LogId,
-        /// First index still in the leader's log: the peer lacks the one before.
+        /// The first index still in the leader's log. The peer lacks the entry before it.
         first: Index,
     },
     /// The leader gives up sending a snapshot.

@@ -44,7 +44,7 @@ pub enum FollowerReason {
     },
     /// The leader is no longer a voter, and no other node could take over.
     Removed,
-    /// A snapshot replaces the log with which it asked for votes.
+    /// The node was campaigning, and a received snapshot is replacing its log.
     InstallsSnapshot,
 }
 
@@ -52,7 +52,7 @@ pub enum FollowerReason {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum ElectionReason {
-    /// The timeout, with pre-vote off.
+    /// The election timeout elapsed, and pre-vote is disabled.
     Timeout,
     /// The pre-vote succeeded.
     PreVoteWon,
@@ -90,7 +90,7 @@ pub enum Step {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum VoteRefusal {
-    /// A leader replied less than an election timeout ago (thesis 4.2.3).
+    /// This node heard from a leader less than an election timeout ago (thesis 4.2.3).
     LeaderAlive {
         /// The leader.
         leader: NodeId,
@@ -190,12 +190,12 @@ pub enum IgnoreReason {
 pub enum TrustReason {
     /// The log matches a leader's up to the last index that may have been acknowledged.
     Covered {
-        /// That index.
+        /// The last index that may have been acknowledged before the corruption.
         to: Index,
     },
     /// The log has an entry of a term that began after the corruption was found.
     NewerTerm {
-        /// The term on disk then.
+        /// The stored term when the corruption was found.
         since: Term,
     },
 }
@@ -204,11 +204,11 @@ pub enum TrustReason {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum ReadProof {
-    /// A majority echoed this round to the leader.
+    /// A majority answered this heartbeat round.
     Round(Round),
-    /// No other node can lead before this (thesis 6.4.1).
+    /// The leader holds a lease, during which no other node can lead (thesis 6.4.1).
     Lease {
-        /// Its end, by the leader's clock.
+        /// When the lease expires, by the leader's clock.
         until: Time,
     },
     /// A quorum reported its last indexes.
@@ -226,9 +226,10 @@ pub enum ReadProof {
 pub enum FallBack {
     /// There is no lease, or it is over.
     NoLease,
-    /// A membership newer than the one known to be committed exists, or none is known to be.
+    /// Some node has a membership newer than the reader's committed one, or the reader does not
+    /// know of any committed membership.
     NewerMembership {
-        /// The node that has it in its log; perhaps this one.
+        /// The node whose log has the newer membership, which may be the reader.
         named_by: NodeId,
         /// Its entry.
         membership: Option<LogId>,
@@ -312,7 +313,7 @@ pub enum SendEnd {
 pub enum CommitReason {
     /// An entry of the leader's current term is durable on a majority.
     Quorum {
-        /// Every voter with its durable match.
+        /// Each voter with its `matchIndex`.
         matched: Vec<(NodeId, Index)>,
     },
     /// This leader sent it as `leaderCommit`.

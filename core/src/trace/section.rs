@@ -169,7 +169,7 @@ impl Kind {
             | Kind::InstallingSnapshot { .. }
             | Kind::SnapshotInstalled { .. }
 
-            // Recovery from log corruption.
+            // `FoundRot` to `PeerTrusted` are the steps of recovery from log corruption.
             | Kind::FoundRot { .. }
             | Kind::ElectionForgone { .. }
             | Kind::Trusted { .. }

@@ -58,7 +58,8 @@ impl<'a> View<'a> {
         }
         held
     }
-    /// This node's quorum read round, if one is in flight.
+    /// The round in which this node is collecting the voters' last log indexes (marks) for quorum
+    /// reads, if one is in flight.
     #[must_use]
     pub fn marking(self) -> Option<QuorumReadRound<'a>> {
         let round = self.0.quorum_reads.round.as_ref()?;

@@ -55,7 +55,8 @@ fn s9_an_install_waits_for_the_running_apply() {
     assert_eq!(cluster.view(S3).commit().0, next.index.0);
     assert_eq!(cluster.view(S3).applying(), applying);
 
-    // The first report allows the install, and the second says that the snapshot is loaded.
+    // The state machine first reports its pending entries as applied, which lets the install start.
+    // Its second report says that the snapshot is loaded.
     cluster.finish_apply(S3);
     assert_eq!(cluster.node(S3).installed, std::slice::from_ref(&snapshot));
     assert_eq!(cluster.view(S3).applied(), applying, "loading takes time");

@@ -24,7 +24,7 @@ fn s1_conflicting_log_is_replaced() {
     assert_eq!(
         snapshot.last,
         LogId::new(2, 6),
-        "S1 has an entry of term 1 there, and more"
+        "S1 has a conflicting entry of term 1 at this index"
     );
     cluster.blocked_links.clear();
     cluster.run_heartbeats(S2);
@@ -160,16 +160,21 @@ fn s6_snapshot_membership_replaces_the_logs() {
         id: LogId::new(term, index),
         body: EntryBody::Membership(Members::of_voters((1..=voters).map(NodeId)).into()),
     };
-    let append = |term, prev, entries, round| Body::Append {
+    let append = |term, prev, entries, round: Round| Body::Append {
         lane: first_session(term),
-        round: Round(round),
+        round,
         prev,
         entries,
         commit: Index(0),
         standing: Standing::default(),
     };
     // A short-lived leader appends a membership that never commits.
-    let uncommitted = append(2, LogId::new(1, 3), [membership_entry(2, 4, 5)].into(), 1);
+    let uncommitted = append(
+        2,
+        LogId::new(1, 3),
+        [membership_entry(2, 4, 5)].into(),
+        Round(1),
+    );
     cluster.inject(S2, S3, Term(2), uncommitted);
     assert_eq!(
         cluster.view(S3).membership().map(Membership::index),
@@ -189,7 +194,7 @@ fn s6_snapshot_membership_replaces_the_logs() {
         S2,
         S3,
         Term(2),
-        append(2, after, [membership_entry(2, index, 4)].into(), 2),
+        append(2, after, [membership_entry(2, index, 4)].into(), Round(2)),
     );
     assert_eq!(
         cluster.view(S3).membership().map(Membership::index),
@@ -199,13 +204,13 @@ fn s6_snapshot_membership_replaces_the_logs() {
         id: LogId::new(3, index),
         body: EntryBody::Noop,
     };
-    cluster.inject(S1, S3, Term(3), append(3, after, [entry].into(), 1));
+    cluster.inject(S1, S3, Term(3), append(3, after, [entry].into(), Round(1)));
     assert_eq!(cluster.view(S3).membership(), Some(&snapshot.membership));
     cluster.restart(S3);
     assert_eq!(cluster.view(S3).membership(), Some(&snapshot.membership));
 }
 
-/// A leader has all committed entries.
+/// A leader discards a received snapshot, because it already has all committed entries.
 #[test]
 fn leader_discards_a_snapshot() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();

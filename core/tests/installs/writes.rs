@@ -112,7 +112,7 @@ fn s3_writes_around_an_install_stay_in_order() {
     assert_eq!(
         replies(&cluster, S3),
         [snapshot.last.index],
-        "not yet the entry after it"
+        "the entry after the snapshot is not durable yet"
     );
     cluster.complete_write(S3);
     assert_eq!(replies(&cluster, S3).last(), Some(&entry.id.index));
@@ -218,6 +218,7 @@ fn earlier_write_does_not_acknowledge_the_snapshot() {
     );
     let state = cluster.node(S1).applied.clone();
     cluster.receive_snapshot(S3, Term(1), &snapshot, &state);
+    // The first write stores the appended entry, and only the second installs the snapshot.
     cluster.complete_write(S3);
     assert_eq!(replies(&cluster, S3), []);
     cluster.complete_write(S3);

@@ -27,11 +27,11 @@ impl Cluster {
     /// Delivers everything until nothing is in flight.
     pub fn deliver_all(&mut self) {
         for _ in 0..1_000 {
-            let streams = self.auto_deliver_snapshots && !self.snapshot_transfers.is_empty();
-            if streams {
-                self.end_stream(true);
+            let has_transfer = self.auto_deliver_snapshots && !self.snapshot_transfers.is_empty();
+            if has_transfer {
+                self.deliver_snapshot();
             }
-            if self.deliver_if(|_| true) == 0 && self.messages.is_empty() && !streams {
+            if self.deliver_if(|_| true) == 0 && self.messages.is_empty() && !has_transfer {
                 return;
             }
         }

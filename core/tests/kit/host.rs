@@ -103,8 +103,11 @@ pub fn assert_output_order(outputs: &[Output]) {
     };
     assert!(outputs.is_sorted_by_key(rank), "out of order: {outputs:?}");
     // The ranks of `Write`, `Install` and `Apply`.
-    for once in [0, 3, 4] {
-        let count = outputs.iter().filter(|output| rank(output) == once).count();
+    for unique_rank in [0, 3, 4] {
+        let count = outputs
+            .iter()
+            .filter(|output| rank(output) == unique_rank)
+            .count();
         assert!(count <= 1, "repeated in one drain: {outputs:?}");
     }
 }

@@ -157,7 +157,7 @@ pub fn installing_on_s3() -> (Cluster, SnapshotMeta) {
     cluster.auto_deliver_snapshots = false;
     cluster.run_heartbeats(S1);
     cluster.auto_persist = false;
-    cluster.end_stream(true);
+    cluster.deliver_snapshot();
     (cluster, snapshot)
 }
 
@@ -180,7 +180,8 @@ impl Node {
             meta.last.index > self.last_applied,
             "the state machine never goes back"
         );
-        self.applied = self.files[&meta.last].1.clone();
+        let (_, state) = &self.files[&meta.last];
+        self.applied = state.clone();
         assert_eq!(hash(&self.applied), meta.hash);
         self.last_applied = meta.last.index;
         self.installed.push(meta);

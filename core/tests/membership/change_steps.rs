@@ -123,7 +123,7 @@ fn t4_2_1_promotion_waits_for_a_fast_round() {
     for _ in 0..5 {
         busy_with_a_slow_s4(&mut cluster);
     }
-    let (node, round, _) = cluster.view(S1).change().expect("in progress").rounds[0];
+    let (node, round, _goal_index) = cluster.view(S1).change().expect("in progress").rounds[0];
     assert_eq!(node, NodeId(4));
     assert!(round > 1, "round {round}: the first took too long");
     assert_eq!(
@@ -156,7 +156,8 @@ fn call_off_cancels_a_pending_promotion() {
         Err(Refusal::ChangePending),
         "the first change still waits for S4"
     );
-    // `call_off` cancels a change only if it is waiting for that node.
+    // `call_off` cancels a change only if it is waiting for that node. Its ticket only labels the
+    // trace, so it can be used again below.
     cluster.call_off(S1, Ticket(3), S2);
     assert!(
         cluster.view(S1).change().is_some(),
@@ -414,6 +415,7 @@ fn e3_learner_votes_do_not_count() {
 /// the next leader may still commit the change.
 #[test]
 fn deposed_leader_traces_only_certain_aborts() {
+    // Adding S4 starts with a catch-up, whereas removing S3 changes the voters at once.
     for (target, aborted) in [
         (voters(&[S1, S2, S3, S4]), true),
         (voters(&[S1, S2]), false),

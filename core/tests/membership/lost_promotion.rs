@@ -67,7 +67,7 @@ fn learner_campaigns_once_without_its_own_vote() {
     cluster.partition(&[S2], &[S1, S4]);
     cluster.now = cluster.now + Span::millis(1_000);
     // S1's requests show S4 that it blocks the election. Only S4's first timeout starts a campaign.
-    for id in [1, 1, 4, 4] {
+    for id in [S1, S1, S4, S4] {
         cluster.fire_election_timer(id);
         cluster.deliver_all();
     }
@@ -97,6 +97,7 @@ fn stale_candidate_does_not_trigger_a_learner_campaign() {
         .expect("accepted");
     cluster.run_for(Span::millis(120));
     cluster.fire_election_timer(S4);
+    // S2's log ends before the entry that demoted S4.
     cluster.inject(S2, S4, Term(1), pre_vote(Term(2), LogId::new(1, 2)));
     cluster.fire_election_timer(S4);
     assert_eq!(campaigns(&cluster, S4), 0);
@@ -106,6 +107,7 @@ fn stale_candidate_does_not_trigger_a_learner_campaign() {
 fn a_learner_that_grants_a_pre_vote_does_not_campaign() {
     let mut cluster = blocked_election(&voters(&[S1, S2, S3, S4]), |_| {});
     cluster.fire_election_timer(S4);
+    // This candidate's log is newer than the learner's, so the learner grants the pre-vote.
     cluster.inject(S1, S4, Term(3), pre_vote(Term(4), LogId::new(3, 9)));
     cluster.fire_election_timer(S4);
     assert_eq!(campaigns(&cluster, S4), 0);

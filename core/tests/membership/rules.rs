@@ -44,7 +44,7 @@ fn overlapping_changes(change: impl Fn(&mut Config)) -> (Cluster, Result<(), Ref
         cluster.heartbeat(S2);
         cluster.deliver_all();
     }
-    // S1 is back, with S4 and S5.
+    // S1 restarts and campaigns with S4 and S5, which are a majority of its five voters.
     cluster.restart(S1);
     cluster.blocked_links.clear();
     cluster.partition(&[S2, S3], &[S1, S4, S5]);

@@ -75,6 +75,7 @@ fn figure_2_follower_campaigns_exactly_at_the_timeout() {
 fn figure_2_leader_sends_initial_and_idle_heartbeats() {
     let mut cluster = Cluster::new(3);
     cluster.elect_without_replicating(S1);
+    // Each peer gets an AppendEntries with one entry.
     let initial_appends = [(NodeId(2), 1), (NodeId(3), 1)];
     assert_eq!(
         appends(&cluster, S1),
@@ -86,6 +87,7 @@ fn figure_2_leader_sends_initial_and_idle_heartbeats() {
         assert_eq!(appends(&cluster, S1), []);
         cluster.now = cluster.node(S1).raft.deadline();
         cluster.feed(S1, [Input::Expire]);
+        // Each peer gets an AppendEntries with no entries, which is a heartbeat.
         assert_eq!(appends(&cluster, S1), [(NodeId(2), 0), (NodeId(3), 0)]);
         cluster.deliver_all();
     }

@@ -27,6 +27,7 @@ fn listed_tests_exist_and_are_complete() {
     let table =
         fs::read_to_string(core().join("tests/paper/FIGURE-2.md")).expect("the file exists");
     let rows = table.lines().filter(|line| line.starts_with("| "));
+    // The table lists test names in backticks, so every second part of a row is a name.
     let listed: BTreeSet<&str> = rows
         .flat_map(|row| row.split('`').skip(1).step_by(2))
         .collect();

@@ -42,8 +42,11 @@ fn p5_3_figure_7_all_logs_converge() {
     ];
     let mut logs = vec![leader];
     logs.extend(followers);
-    let mut cluster = with_logs(&logs, 7);
+    let current_term = 7;
+    let mut cluster = with_logs(&logs, current_term);
     cluster.elect(S1);
+    // Each log ends up as the bootstrap entry (term 0), the leader's entries and its no-op (term
+    // 8).
     let mut expected_terms = vec![0];
     expected_terms.extend(leader);
     expected_terms.push(8);
@@ -83,7 +86,10 @@ fn p5_3_backtracking_takes_one_probe_per_term() {
         .events
         .iter()
         .filter(|event| matches!(event.kind, Kind::Backtracked { .. }));
-    assert!(probes.count() <= 3, "terms 2, 3 and the last one");
+    assert!(
+        probes.count() <= 3,
+        "at most one probe for each of the follower's three terms"
+    );
 }
 
 /// An entry from an earlier term is not committed by counting replicas, as in Figure 8 (paper

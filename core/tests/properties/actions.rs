@@ -38,12 +38,13 @@ pub enum Stimulus {
 pub enum Action {
     /// Feeds a node several inputs before one drain.
     Feed(u64, Vec<Stimulus>),
-    /// Feeds the leader with the highest ID, or else the lowest. A deposed leader may still be
-    /// running.
+    /// Feeds a leader. There can be several, because a deposed one may still be running: `true`
+    /// selects the one with the highest ID, and `false` the lowest.
     FeedLeader(bool, Vec<Stimulus>),
-    /// Delivers any message, and optionally leaves a duplicate in flight.
+    /// Delivers a message, selected modulo the number in flight. With `true`, a duplicate stays in
+    /// flight.
     Deliver(usize, bool),
-    /// Cuts off a node, or else the leader.
+    /// Partitions this node from all others. `None` selects the leader.
     Isolate(Option<u64>),
     /// Delivers all messages in flight, and completes all writes and applies.
     Flush,
@@ -57,14 +58,14 @@ pub enum Action {
     Cut(u64, u64),
     Heal,
     Restart(u64),
-    /// Restarts a node with a corrupt log, if a healthy majority remains.
+    /// Restarts a node with its log corrupt from the given position, if a healthy majority remains.
     Corrupt(u64, usize),
     /// Fails a node's next write, if a healthy majority remains.
     FailDisk(u64),
     /// Finishes the node's snapshot, or starts one that the core requested. With `true`, it starts
     /// one only if a peer needs it.
     Snapshot(u64, bool),
-    /// Ends any snapshot transfer, with success or failure.
+    /// Ends a snapshot transfer, selected modulo their number. With `true`, the snapshot arrives.
     EndStream(usize, bool),
 }
 
@@ -168,10 +169,11 @@ fn request() -> impl Strategy<Value = Stimulus> {
 
 /// One random action. The weights favor inputs and message delivery over faults.
 pub fn action() -> impl Strategy<Value = Action> {
+    const HIGHEST_ID: bool = true;
     let stimuli = prop::collection::vec(stimulus(), 1..6);
     prop_oneof![
         30 => (1..=5u64, stimuli).prop_map(|(node, stimuli)| Action::Feed(node, stimuli)),
-        7 => prop::collection::vec(request(), 1..5).prop_map(|requests| Action::FeedLeader(true, requests)),
+        7 => prop::collection::vec(request(), 1..5).prop_map(|requests| Action::FeedLeader(HIGHEST_ID, requests)),
         12 => Just(Action::Flush),
         8 => (1..120u64).prop_map(Action::AdvanceTime),
         1 => (1..1_000u64).prop_map(Action::AdvanceTimeOnly),

@@ -35,6 +35,7 @@ pub fn schedule() -> impl Strategy<Value = Vec<Action>> {
     let feed = |input| node().prop_map(move |id| Action::Feed(id, vec![input]));
     let message = (any::<usize>(), prop::bool::weighted(0.1));
     let request = prop_oneof![
+        // The argument is the length of the command's padding.
         8 => Just(Stimulus::Propose(0)),
         2 => Just(Stimulus::Read(ReadPath::Leader)),
         3 => prop::option::of(node()).prop_map(Stimulus::Transfer),
@@ -152,6 +153,9 @@ fn schedules_cover_all_membership_events() {
     }
     for name in required_events {
         let count = counts.get(name).copied().unwrap_or_default();
-        assert!(count >= 10, "{name}: {count} of {counts:?}");
+        assert!(
+            count >= 10,
+            "{name} occurred only {count} times: {counts:?}"
+        );
     }
 }

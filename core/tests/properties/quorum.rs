@@ -22,7 +22,8 @@ fn joint(voters: u32, outgoing: u32) -> Members {
     }
 }
 
-/// More than half, by the definition; an empty half agrees.
+/// Whether `yes` contains a majority of `half`, which is the old or the new voter set of a joint
+/// membership. Both are bit masks. An empty voter set always agrees.
 fn more_than_half(half: u32, yes: u32) -> bool {
     half == 0 || 2 * (half & yes).count_ones() > half.count_ones()
 }

@@ -37,19 +37,32 @@ fn setup(rng: &mut Rng, evicts: bool) -> Setup {
 fn action(rng: &mut Rng, world: &World, node: u64, evicts: bool) -> Action {
     let pick = rng.below(12) as usize;
     match rng.below(1_000) {
-        0..520 => Action::Deliver(pick, rng.below(20) == 0),
+        0..520 => {
+            let leaves_duplicate = rng.below(20) == 0;
+            Action::Deliver(pick, leaves_duplicate)
+        }
         520..540 => Action::Lose(pick),
         540..740 => Action::Feed(node, vec![Stimulus::Disk]),
         740..840 => Action::Feed(node, vec![Stimulus::Apply]),
         840..870 => Action::AdvanceTime(rng.below(30)),
-        870..940 => Action::FeedLeader(rng.below(2) == 0, vec![Stimulus::Propose(0)]),
-        940..970 => Action::Snapshot(node, evicts && rng.below(10) > 0),
-        970..990 => Action::EndStream(pick, rng.below(4) > 0),
+        870..940 => {
+            let highest_id = rng.below(2) == 0;
+            Action::FeedLeader(highest_id, vec![Stimulus::Propose(0)])
+        }
+        940..970 => {
+            let postpones = evicts && rng.below(10) > 0;
+            Action::Snapshot(node, postpones)
+        }
+        970..990 => {
+            let arrives = rng.below(4) > 0;
+            Action::EndStream(pick, arrives)
+        }
         990..993 => Action::Restart(node),
         993..996 if rng.below(2) == 0 => Action::Isolate(Some(node)),
         993..996 => Action::Cut(node, 1 + pick as u64),
         996..998 => {
-            // Promotes or demotes the node. All nodes stay members.
+            // Promote or demote the node by flipping its bit in the set of voters. `u8::MAX` makes
+            // every other node a learner.
             let voters = world.cluster.members(node).voters;
             let voters: u8 = voters.iter().map(|id| 1 << (id.0 - 1)).sum();
             let change = Stimulus::Reconfigure(voters ^ (1 << (node - 1)), u8::MAX);

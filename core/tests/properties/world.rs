@@ -28,9 +28,12 @@ pub struct World {
 impl World {
     pub fn new(setup: Setup) -> World {
         let first = Members::of_voters((1..=setup.size).map(NodeId));
-        let disks = (1..=setup.size + setup.joiners).map(|id| match id <= setup.size {
-            true => (id, Durable::bootstrap(&first)),
-            false => (id, Durable::default()),
+        let disks = (1..=setup.size + setup.joiners).map(|id| {
+            if id <= setup.size {
+                (id, Durable::bootstrap(&first))
+            } else {
+                (id, Durable::default())
+            }
         });
         let mut cluster = Cluster::on(disks, |config| {
             config.switches.pre_vote = setup.pre_vote;
@@ -43,7 +46,8 @@ impl World {
                 config.switches.snapshots = true;
                 config.limits.retained_entries = snapshots.retained_entries;
                 config.limits.snapshot_entries = snapshots.interval;
-                // Limits the log that is retained for a peer during a snapshot transfer.
+                // Limits the log that is retained for a peer during a snapshot transfer. The
+                // smallest command counts as 40 bytes.
                 config.limits.snapshot_bytes = 40 * snapshots.interval;
                 config.limits.writes_in_flight = snapshots.writes_in_flight;
                 config.seed ^= snapshots.seed;
@@ -96,6 +100,7 @@ impl World {
                 }
             }
             Action::Isolate(id) => {
+                // Isolate the given node, or else a leader, or else S1.
                 let id = id.or(self.cluster.leaders().pop()).map_or(1, node);
                 let others: Vec<u64> = (1..=size).filter(|other| *other != id).collect();
                 self.cluster.partition(&[id], &others);
@@ -157,10 +162,20 @@ impl World {
     fn input(&mut self, id: u64, stimulus: Stimulus) -> Option<Input> {
         match stimulus {
             Stimulus::Receive(pick) => {
-                Some(Input::Receive(self.take_message_for(id, pick, false)?))
+                let leaves_duplicate = false;
+                Some(Input::Receive(self.take_message_for(
+                    id,
+                    pick,
+                    leaves_duplicate,
+                )?))
             }
             Stimulus::ReceiveDuplicate(pick) => {
-                Some(Input::Receive(self.take_message_for(id, pick, true)?))
+                let leaves_duplicate = true;
+                Some(Input::Receive(self.take_message_for(
+                    id,
+                    pick,
+                    leaves_duplicate,
+                )?))
             }
             Stimulus::Propose(length) => Some(self.proposal(length)),
             Stimulus::Read(path) => Some(Input::Read(self.ticket(), path)),
@@ -345,9 +360,10 @@ impl World {
             }
         }
         // Run long enough for the promotion of an unreachable node to time out.
-        let limits = config(1).limits.catch_up_rounds;
-        let longest = 2 * limits * config(1).timing.election_max.0;
-        for _ in 0..longest.max(5_000_000).div_ceil(100_000) {
+        let rounds = config(1).limits.catch_up_rounds;
+        let promotion_timeout = rounds * config(1).timing.election_max.0;
+        let duration_micros = (2 * promotion_timeout).max(Span::millis(5_000).0);
+        for _ in 0..duration_micros.div_ceil(Span::millis(100).0) {
             self.cluster.run_for(Span::millis(100));
             for id in self.cluster.leaders() {
                 if self.cluster.view(id).needs_snapshot() {

@@ -27,7 +27,7 @@ fn r5_suspect_peer_gets_its_lost_entries_again() {
     assert_eq!(
         cluster.view(S1).commit(),
         Index(5),
-        "S1 alone has it on disk now"
+        "the entry stays committed although S2 has lost it"
     );
     let promised = Index(5);
     let peer = NodeId(2);
@@ -250,6 +250,7 @@ fn e16_transfer_fails_if_only_a_suspect_peer_is_reachable() {
 fn repeated_acknowledgement_does_not_hide_data_loss() {
     let mut cluster = cluster_with_two_commits(3);
     cluster.run_heartbeats(S1);
+    // S2 has repeated its acknowledgement in each heartbeat round, most recently in `round`.
     let round = cluster.peer(S1, S2).echoed.0;
     cluster.inject(
         S2,

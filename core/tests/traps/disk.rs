@@ -31,7 +31,7 @@ fn d1_an_acknowledgement_waits_for_the_disk() {
     );
     assert!(
         !acknowledges(&cluster),
-        "an echo of a round claims only what is on disk"
+        "a heartbeat reply acknowledges only durable entries"
     );
     cluster.complete_write(S2);
     assert!(acknowledges(&cluster));

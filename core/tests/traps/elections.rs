@@ -12,55 +12,55 @@ use std::collections::BTreeSet;
 fn e8_only_the_leader_or_a_granted_vote_resets_the_timer() {
     let mismatched = heartbeat(Term(5), Round(9), LogId::new(1, 99), Index(0));
     let keeps_timer = [
-        (3, 0, vote(LogId::new(9, 9)), "a request of an older term"),
+        (S3, 0, vote(LogId::new(9, 9)), "a request of an older term"),
         (
-            3,
+            S3,
             0,
             heartbeat(Term(0), Round(9), LogId::new(0, 1), Index(0)),
             "a leader of an older term",
         ),
         (
-            3,
+            S3,
             1,
             vote(LogId::new(9, 9)),
             "a vote rejected: already voted",
         ),
         (
-            3,
+            S3,
             1,
             pre_vote(Term(2), LogId::new(9, 9)),
             "a pre-vote rejected: a leader is alive",
         ),
         (
-            3,
+            S3,
             1,
             pre_vote(Term(2), LogId::new(0, 0)),
             "a pre-vote rejected: log behind",
         ),
         (
-            3,
+            S3,
             1,
             pre_vote(Term(2), LogId::new(9, 9)),
             "a granted pre-vote: it promises nothing",
         ),
         (
-            3,
+            S3,
             5,
             vote(LogId::new(0, 0)),
             "a vote of a newer term rejected: log behind",
         ),
-        (3, 5, Body::ReadIndex { request: 1 }, "a ReadIndex request"),
+        (S3, 5, Body::ReadIndex { request: 1 }, "a ReadIndex request"),
     ];
 
     // These two messages must reset the timer.
     let resets = [
         (
-            2,
+            S2,
             5,
             mismatched,
             "the leader's append, even when it is rejected",
         ),
-        (3, 6, vote(LogId::new(9, 9)), "a granted vote"),
+        (S3, 6, vote(LogId::new(9, 9)), "a granted vote"),
     ];
     let mut cluster = Cluster::new(3);
     cluster.elect(S2);
@@ -364,8 +364,8 @@ fn e18_absurd_indexes_are_harmless() {
         let mut cluster = Cluster::new(3);
         cluster.elect(S1);
         // Replies go to the leader, and requests to a follower.
-        let to = if body.is_reply() { 1 } else { 3 };
-        cluster.inject(if to == 1 { 2 } else { 1 }, to, Term(1), body.clone());
+        let (from, to) = if body.is_reply() { (S2, S1) } else { (S1, S3) };
+        cluster.inject(from, to, Term(1), body.clone());
         assert_eq!(cluster.log_terms(to), [0, 1], "{body:?}");
         assert_eq!(cluster.view(S1).commit(), Index(2), "{body:?}");
         cluster

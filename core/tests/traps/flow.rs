@@ -31,7 +31,7 @@ fn r8_oversized_entry_is_still_sent() {
     let large = "x".repeat(8_192);
     cluster
         .propose(S1, Ticket(1), &large)
-        .expect("one may be larger than the limit of all");
+        .expect("a single command may exceed `uncommitted_bytes`");
     cluster.deliver_all();
     for ticket in 2..=5 {
         cluster.propose(S1, Ticket(ticket), "x").expect("accepted");
@@ -261,7 +261,7 @@ fn rejections_report_their_cause() {
     assert_eq!(
         accepted_proposals.count(),
         4_096 / 122,
-        "commands of 122 bytes"
+        "each entry counts as 90 + 32 bytes"
     );
     assert_eq!(
         cluster.propose(S1, Ticket(5_000), full),
@@ -292,7 +292,8 @@ fn proposals_before_one_drain_are_batched() {
     assert_eq!(batch_sizes(&cluster, S2), [496, 4]);
 }
 
-/// Replies would add messages but no information. The next heartbeat replaces a lost notification.
+/// A follower does not reply to a message that only reports a new commit index. If that message is
+/// lost, the next heartbeat repeats the index.
 #[test]
 fn commit_notification_needs_no_reply() {
     let mut cluster = Cluster::new(3);
@@ -412,11 +413,11 @@ fn impossible_acknowledgement_is_ignored() {
 fn reordered_request_is_lost_only_after_a_heartbeat() {
     // S2 echoes a later round without the entry. The leader falls back to probing only once the
     // request is more than one heartbeat interval old.
-    for (late, pace) in [(0, Pace::Replicate), (1, Pace::Probe)] {
+    for (micros_late, pace) in [(0, Pace::Replicate), (1, Pace::Probe)] {
         let mut cluster = replicating();
         cluster.propose(S1, Ticket(1), "x").expect("accepted");
         cluster.heartbeat(S1);
-        cluster.now = cluster.now + config(1).timing.heartbeat + Span(late);
+        cluster.now = cluster.now + config(1).timing.heartbeat + Span(micros_late);
         cluster.inject(
             S2,
             S1,

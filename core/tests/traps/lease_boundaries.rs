@@ -24,7 +24,7 @@ fn fail_transfer(cluster: &mut Cluster, to: u64) {
 /// microseconds before that lease would expire.
 #[test]
 fn slow_votes_grant_no_lease() {
-    for (early, count) in [(1, 1), (0, 0)] {
+    for (early, expected_events) in [(1, 1), (0, 0)] {
         let mut cluster = Cluster::with(3, |config| {
             leases(config);
             config.switches.pre_vote = false;
@@ -35,32 +35,33 @@ fn slow_votes_grant_no_lease() {
         cluster.inject(S2, S1, Term(1), vote_reply(true));
         assert_eq!(
             (cluster.leaders(), leases_taken(&cluster)),
-            (vec![1], count)
+            (vec![S1], expected_events)
         );
     }
 }
 
 #[test]
 fn slow_heartbeat_replies_grant_no_lease() {
-    // The replies arrive `early` microseconds before the lease from their round would expire.
-    for (early, count) in [(1, 2), (0, 1)] {
+    // The replies arrive `early` microseconds before the lease from their round would expire. The
+    // election has already traced one lease, so only timely replies make it two.
+    for (early, expected_events) in [(1, 2), (0, 1)] {
         let mut cluster = cluster_with_commit(3);
         cluster.advance_clock(timing().heartbeat);
         cluster.now = cluster.now + timing().lease() - Span(early);
         cluster.deliver_all();
-        assert_eq!(leases_taken(&cluster), count);
+        assert_eq!(leases_taken(&cluster), expected_events);
     }
 }
 
 #[test]
 fn lease_is_extended_only_before_it_expires() {
     // A heartbeat just before the expiry extends the lease. At the expiry, a new lease is taken.
-    for (early, count) in [(1, 1), (0, 2)] {
+    for (early, expected_events) in [(1, 1), (0, 2)] {
         let mut cluster = cluster_with_commit(3);
         cluster.now = cluster.view(S1).lease().expect("a lease") - Span(early);
         cluster.heartbeat(S1);
         cluster.deliver_all();
-        assert_eq!(leases_taken(&cluster), count);
+        assert_eq!(leases_taken(&cluster), expected_events);
     }
 }
 
@@ -68,12 +69,12 @@ fn lease_is_extended_only_before_it_expires() {
 /// the expiry.
 #[test]
 fn expired_lease_is_not_surrendered() {
-    for (early, count) in [(1, 1), (0, 0)] {
+    for (early, expected_events) in [(1, 1), (0, 0)] {
         let mut cluster = cluster_with_commit(3);
         cluster.now = cluster.view(S1).lease().expect("a lease") - Span(early);
         cluster.transfer(S1, Ticket(2), Some(S2)).expect("accepted");
         let surrendered = |kind: &Kind| matches!(kind, Kind::LeaseSurrendered { .. });
-        assert_eq!(cluster.count_events(S1, surrendered), count);
+        assert_eq!(cluster.count_events(S1, surrendered), expected_events);
     }
 }
 
@@ -86,6 +87,7 @@ fn expired_lease_is_not_regained_after_a_transfer() {
         cluster.propose(S1, Ticket(9), "y").expect("accepted");
         cluster.now = cluster.now + timing().lease() - Span(early);
         cluster.deliver_all();
+        // The first lease came from the election.
         assert_eq!(leases_taken(&cluster) > 1, regained);
     }
 }

@@ -205,7 +205,7 @@ fn l6_two_leaders_never_have_leases_at_once() {
         cluster.run_for(Span::millis(5));
         let owners: Vec<u64> = (1..=5).filter(|id| has_lease(&cluster, *id)).collect();
         assert!(owners.len() <= 1, "{owners:?} at {:?}", cluster.now);
-        led_by_others |= owners.iter().any(|id| *id > 2);
+        led_by_others |= owners.iter().any(|id| [S3, S4, S5].contains(id));
         steps_without_lease += usize::from(owners.is_empty());
     }
     assert!(steps_without_lease > 0 && led_by_others);
@@ -224,7 +224,10 @@ fn l7_lease_ends_before_timeout_now() {
     cluster
         .read(S1, Ticket(2), ReadPath::Lease)
         .expect("accepted");
-    assert!(cluster.node(S1).reads.is_empty(), "it needs a round");
+    assert!(
+        cluster.node(S1).reads.is_empty(),
+        "without a lease, the read waits for a heartbeat round"
+    );
     cluster.deliver_all();
     assert_eq!(cluster.leaders(), [S3]);
     assert_eq!(
@@ -323,7 +326,7 @@ fn l7_later_commit_makes_timeout_now_harmless() {
         assert_eq!(
             cluster.count_events(S1, is_lease_taken),
             2,
-            "and that is traced"
+            "the regained lease is traced"
         );
         // The delayed TimeoutNow arrives while S4 still follows S1.
         cluster.blocked_links.clear();
@@ -445,7 +448,11 @@ fn l9_promise_prevents_campaigning() {
         (Role::Follower, 0)
     );
     assert!(cluster.has_event(S2, |kind| matches!(kind, Kind::ElectionPutOff { .. })));
-    let due = cluster.view(S2).election().expect("in progress").due;
+    let due = cluster
+        .view(S2)
+        .election()
+        .expect("a follower has an election timer")
+        .due;
     assert!(due >= heard + timing().election_min);
     cluster.partition(&[S1], &[S2, S3]);
     cluster.now = heard + timing().election_min;
@@ -494,6 +501,7 @@ fn m4_a_lease_needs_both_halves() {
     cluster.now = MUCH_LATER;
     cluster.elect_without_replicating(S1);
     cluster.partition(&[S2, S3], &[S1, S4, S5]);
+    // Let the lease from the election expire, but stay below the election timeout (150 ms).
     cluster.now = cluster.now + Span::millis(145);
     cluster.deliver_all();
     cluster.heartbeat(S1);
@@ -506,6 +514,7 @@ fn m4_a_lease_needs_both_halves() {
     assert!(has_lease(&cluster, S1));
 }
 
+/// A voter that has promised not to vote for others still repeats its vote for the same candidate.
 #[test]
 fn repeated_vote_is_granted_during_the_promise() {
     let mut cluster = Cluster::with(3, leases);

@@ -493,7 +493,10 @@ fn r18_write_of_replaced_entries_acknowledges_nothing() {
     assert_eq!(cluster.node(S1).writes[1].cut_from, Some(Index(2)));
     cluster.complete_write(S1);
     assert_eq!(cluster.view(S1).durable(), Index(1));
-    assert!(!acknowledged(&cluster), "2 and 3 on disk are the old ones");
+    assert!(
+        !acknowledged(&cluster),
+        "the disk still has the replaced entries 2 and 3"
+    );
     cluster.complete_write(S1);
     assert_eq!(cluster.view(S1).durable(), Index(2));
     assert!(acknowledged(&cluster));
@@ -570,7 +573,10 @@ fn r21_a_leader_only_appends_to_its_log() {
         );
         let leads = cluster.view(S1).role() == Role::Leader;
         let is_from_leader = ["Append", "SnapshotOffer"].contains(&body.name());
-        assert_eq!(leads, !is_from_leader, "only a second leader ends it");
+        assert_eq!(
+            leads, !is_from_leader,
+            "only a message from a second leader ends S1's leadership"
+        );
     }
 }
 

@@ -51,12 +51,12 @@ fn e10a_node_in_an_older_term_grants_pre_votes() {
 /// A leader is elected if only one node uses pre-vote, as during a rolling upgrade (pitfall E10b).
 #[test]
 fn e10b_mixed_pre_vote_settings_elect_a_leader() {
-    for with in [1, 2] {
+    for upgraded in [S1, S2] {
         let mut cluster = split_log_and_term(|config| {
-            config.switches.pre_vote = config.id == NodeId(with);
+            config.switches.pre_vote = config.id == NodeId(upgraded);
         });
         cluster.run_for(Span::millis(3_000));
-        assert_eq!(cluster.leaders(), [S1], "pre-vote on at S{with}");
+        assert_eq!(cluster.leaders(), [S1], "pre-vote on at S{upgraded}");
     }
 }
 
@@ -174,7 +174,8 @@ fn pre_vote_predicts_the_real_vote() {
     let mut cluster = Cluster::new(3);
     cluster.inject(S2, S1, Term(5), vote(LogId::new(0, 1)));
     // S1 has voted for S2 in term 5. Each pre-vote gets the result that a real vote would.
-    for (from, proposed, granted) in [(2, 4, false), (2, 5, true), (3, 5, false), (3, 6, true)] {
+    for (from, proposed, granted) in [(S2, 4, false), (S2, 5, true), (S3, 5, false), (S3, 6, true)]
+    {
         cluster.messages.clear();
         cluster.inject(
             from,

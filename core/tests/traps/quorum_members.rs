@@ -17,12 +17,13 @@ fn l13_uncommitted_membership_is_not_used() {
     let mut cluster = Cluster::of(&members, |_| {});
     cluster.elect(S1);
     cluster.run_for(Span::millis(100));
+    // The membership in which one learner is promoted and the other stays a learner.
     let target = |voter: u64, learner: u64| Members {
         learners: vec![NodeId(learner)],
         ..Members::of_voters([1, 2, 3, 4, voter].map(NodeId))
     };
     cluster
-        .reconfigure(S1, Ticket(90), &target(5, 6))
+        .reconfigure(S1, Ticket(90), &target(S5, S6))
         .expect("accepted");
     cluster.partition(&[S1, S5], &[S2, S3, S4, S6]);
     cluster.deliver_all();
@@ -38,7 +39,7 @@ fn l13_uncommitted_membership_is_not_used() {
     cluster.partition(&[S2], &[S3, S4, S6]);
     cluster.partition(&[S1, S5], &[S3, S4, S6]);
     cluster
-        .reconfigure(S3, Ticket(91), &target(6, 5))
+        .reconfigure(S3, Ticket(91), &target(S6, S5))
         .expect("accepted");
     cluster.deliver_all();
     cluster.propose(S3, Ticket(92), "x").expect("accepted");

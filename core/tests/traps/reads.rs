@@ -144,7 +144,7 @@ fn l5_leader_read_waits_for_apply() {
     assert_eq!(
         cluster.view(S1).reads().len(),
         1,
-        "confirmed, and waiting for 3"
+        "the read is confirmed, and waits for index 3"
     );
     assert_eq!(cluster.view(S1).reads()[0].index, Some(Index(3)));
     assert!(cluster.node(S1).reads.is_empty());
@@ -319,7 +319,8 @@ fn l3_future_round_does_not_confirm_a_read() {
         .read(S1, Ticket(9), ReadPath::Leader)
         .expect("accepted");
 
-    // The read started the round after the last one that S2 answered.
+    // `sent` is the heartbeat round that the read started. Both followers claim to answer the round
+    // after it, and the leader must not record that.
     let sent = cluster.peer(S1, S2).echoed.0 + 1;
     for node in [2, 3] {
         cluster.inject(
@@ -393,7 +394,8 @@ fn overloaded_leader_rejects_follower_reads() {
     let mut cluster = Cluster::with(3, |config| config.limits.open_reads = 1);
     cluster.elect(S1);
     let refusal = |body: &Body| matches!(body, Body::ReadIndexReply { index: None, .. });
-    for (from, refused) in [(2, false), (3, true)] {
+    // S2's request takes the only slot, so S3's is rejected.
+    for (from, refused) in [(S2, false), (S3, true)] {
         cluster.inject(from, S1, Term(1), Body::ReadIndex { request: 5 });
         assert_eq!(cluster.is_in_flight(S1, from, refusal), refused);
     }

@@ -42,9 +42,9 @@ fn r19_entry_is_never_durable_before_its_term() {
     // it.
     let mut disks = vec![cluster.node(S1).disk.clone()];
     let steps = [
-        (3, 6, vote(LogId::new(5, 9))),
+        (S3, 6, vote(LogId::new(5, 9))),
         (
-            3,
+            S3,
             6,
             append(
                 Term(6),
@@ -55,7 +55,7 @@ fn r19_entry_is_never_durable_before_its_term() {
             ),
         ),
         (
-            2,
+            S2,
             7,
             append(
                 Term(7),
@@ -65,11 +65,12 @@ fn r19_entry_is_never_durable_before_its_term() {
                 Index(0),
             ),
         ),
-        (3, 8, vote(LogId::new(8, 9))),
+        (S3, 8, vote(LogId::new(8, 9))),
     ];
     for (from, term, body) in steps {
         cluster.now = cluster.now + Span::millis(1_000);
         cluster.inject(from, S1, Term(term), body);
+        // At most two writes are in flight, so complete one to make room for the next.
         if cluster.node(S1).writes.len() == 2 {
             cluster.complete_write(S1);
             disks.push(cluster.node(S1).disk.clone());

@@ -133,17 +133,15 @@ fn l14_delayed_messages_do_not_reduce_the_age() {
     let mut cluster = running_cluster();
     cluster.heartbeat(S1);
     for _ in 0..3 {
-        let late = std::mem::take(&mut cluster.messages);
+        // The messages in flight arrive 700 ms late.
         cluster.now = cluster.now + Span::millis(700);
-        cluster.messages = late;
         cluster.deliver_if(|_| true);
     }
     let mut sent = cluster.now;
     cluster.heartbeat(S1);
     for _ in 0..4 {
-        let late = std::mem::take(&mut cluster.messages);
+        // The messages in flight arrive 700 ms late.
         cluster.now = cluster.now + Span::millis(700);
-        cluster.messages = late;
         let age_before = age(&cluster, S2).expect("present");
         cluster.deliver_if(|_| true);
         let age_after = age(&cluster, S2).expect("present");
@@ -184,16 +182,17 @@ fn l14_proof_for_an_old_token_is_ignored() {
             });
         token.expect("every round is answered")
     };
-    let heard = send_heartbeat(&mut cluster, 100, None);
+    let first_token = send_heartbeat(&mut cluster, 100, None);
+    // This proof says that the leader was confirmed when that token arrived.
     let proof = Proof {
-        heard,
+        heard: first_token,
         before: Span(0),
         covers: prev.index,
     };
     cluster.now = cluster.now + Span::millis(500);
     assert_ne!(
         send_heartbeat(&mut cluster, 101, Some(proof)),
-        heard,
+        first_token,
         "the token changes"
     );
     cluster.now = cluster.now + Span::millis(500);
@@ -238,6 +237,7 @@ fn a_leader_sends_each_proof_once() {
     let mut cluster = running_cluster();
     let proves =
         |body: &Body| matches!(body, Body::Append { standing, .. } if standing.0.is_some());
+    // The first heartbeat carries the proof. It gets no reply, so the second has nothing new.
     for sent in [true, false] {
         cluster.heartbeat(S1);
         assert_eq!(cluster.is_in_flight(S1, S2, proves), sent);

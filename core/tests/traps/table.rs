@@ -23,6 +23,7 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
+/// Parses the table in `TRAPS.md`, which lists each known Raft pitfall and the tests that cover it.
 fn rows() -> Vec<Row> {
     let table =
         fs::read_to_string(root().join("core/tests/traps/TRAPS.md")).expect("the file exists");
@@ -41,6 +42,7 @@ fn rows() -> Vec<Row> {
     rows.map(row).collect()
 }
 
+/// Adds every Rust file below `directory` to `found`.
 fn sources(directory: &Path, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(directory).expect("the directory exists") {
         let path = entry.expect("readable").path();
@@ -80,6 +82,7 @@ fn tests_of(directories: &[&str]) -> BTreeSet<String> {
 
 /// The pitfall that a test is named after, such as `E10a` for `e10a_...`.
 fn id_in_name(test: &str) -> Option<String> {
+    // An ID is a category letter, a number and an optional lowercase suffix.
     let (first, _) = test.split_once('_')?;
     let letter = first
         .chars()
@@ -179,7 +182,7 @@ fn tests_named_after_an_id_are_listed() {
         .collect();
     assert!(
         pitfall_tests.len() > 80,
-        "they are found: {}",
+        "too few pitfall tests were found: {}",
         pitfall_tests.len()
     );
     for (id, test) in pitfall_tests {

@@ -105,6 +105,7 @@ fn run_model(
             Action::CatchUp(node) => drop(fixture.behind.remove(node)),
             Action::Busy => busy = true,
             Action::Ready => busy = false,
+            // The leader is paused, so the model restarts every node's health timers.
             Action::Freeze(_) => actual.values_mut().for_each(ActualHealth::reset),
             Action::Wait(_) => {}
         }
@@ -182,6 +183,7 @@ fn check_decision(
     )?;
     let is_live = |node: &NodeId| {
         let heard = fixture.heard.get(&node.0);
+        // S1 is the leader, so it is always live.
         *node == NodeId(1) || heard.is_some_and(|heard| now.since(*heard) <= policy.contact)
     };
     for voters in [&before.voters, &after.voters] {
@@ -201,7 +203,7 @@ fn check_decision(
         .count();
     require(
         added <= 1 && removed <= 1,
-        "more than one voter comes or goes",
+        "more than one voter is added or removed",
     )?;
     require(*before != *after, "nothing changes")?;
     // The stated reason must be true of the model, not only of the autopilot's observations.
@@ -223,11 +225,14 @@ fn check_decision(
             ..
         } => {
             require(silent_for.is_none() || dead(voter), "the voter is not dead")?;
-            require(before.voters.len() as u64 > policy.target, "not too many")?;
+            require(
+                before.voters.len() as u64 > policy.target,
+                "the voters do not exceed the target",
+            )?;
         }
         Reason::Forget { learner, .. } => {
             let long = span(health_of(learner).silent) >= policy.forget_after;
-            require(long, "the learner is not lost")?;
+            require(long, "the learner has not been silent for long enough")?;
         }
     }
     Ok(())
@@ -314,6 +319,10 @@ fn without_a_guard_the_property_fails() {
             }
         }
         let caught = found.iter().any(|failure| failure.contains(expected));
-        assert!(caught, "no check misses {guard:?}: {:?}", found.first());
+        assert!(
+            caught,
+            "disabling {guard:?} went undetected: {:?}",
+            found.first()
+        );
     }
 }
