@@ -67,7 +67,12 @@ pub async fn inject(
     let leader = cluster.leader_of(&nodes).await;
     shuffle(&mut nodes, random);
     // Faults hit the first nodes of the list, so the leader goes first or last.
-    nodes.sort_by_key(|id| (*id == leader) != hits_leader);
+    nodes.retain(|id| *id != leader);
+    if hits_leader {
+        nodes.insert(0, leader);
+    } else {
+        nodes.push(leader);
+    }
     println!("{fault:?} from the front of {nodes:?}; node {leader} leads");
     apply_and_repair(cluster, workload, random, fault, &nodes, has_ranges).await;
     workload.wait_for_writes(WRITES).await;

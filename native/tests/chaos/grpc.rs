@@ -91,6 +91,7 @@ pub async fn send(client: &Client, key: u64, action: Action) -> Result<Reply, Ou
 /// Delivers all changes from a revision on, until the watch ends.
 pub async fn watch(client: &Client, from: u64, deliver: impl Fn(Change)) -> Option<()> {
     let (mut requests, mut responses) = client.try_grpc("etcdserverpb.Watch/Watch").await.ok()?;
+    // In etcd, a zero byte as both the key and the range end selects all keys.
     let request = watch_request("\0", "\0", from as i64);
     requests.send(&request.encode_to_vec()).await;
     loop {

@@ -159,6 +159,7 @@ fn assert_enough(operations: &[(Api, Operation)]) {
             )
         });
         println!("{api:?}: {counts:?}");
+        // The last kind, unknown outcomes, needs to occur only once.
         let [responses @ .., (_, unknown)] = counts;
         let is_enough = unknown > 0 && responses.iter().all(|(_, count)| *count >= MIN_RESPONSES);
         assert!(

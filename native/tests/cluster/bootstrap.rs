@@ -92,8 +92,8 @@ async fn wiped_majority_does_not_bootstrap_again() {
     for id in [2, 3] {
         wipe(&mut cluster, id).await;
     }
-    // Node 1 remembers their previous disks ("node 1 met it"), so they stay out, also after a
-    // restart.
+    // Node 1 remembers the IDs of their previous data directories, which the error words as "node 1
+    // met it". So the wiped nodes stay excluded, also after a restart.
     for _ in 0..2 {
         for id in [2, 3] {
             cluster.start(id);
@@ -257,11 +257,9 @@ async fn bootstrap_waits_for_all_initial_members() {
     let [connected, _, never_connected] = &node_status.members[..] else {
         panic!("{node_status:?}");
     };
-    assert_eq!(
-        (node_status.level, never_connected.level),
-        (connected.level, 0),
-        "{node_status:?}"
-    );
+    let unknown_level = 0;
+    assert_eq!(node_status.level, connected.level, "{node_status:?}");
+    assert_eq!(never_connected.level, unknown_level, "{node_status:?}");
     let last_error = never_connected.last_error.as_deref().unwrap_or_default();
     assert!(last_error.starts_with("never connected"), "{last_error}");
     assert_pre_votes_ignored(&cluster, [1, 2]).await;

@@ -78,6 +78,8 @@ async fn a_forwarded_request_is_not_forwarded_again() {
     let cluster = Cluster::started(3).await;
     let leader = cluster.leader().await;
     let follower = leader % 3 + 1;
+    // This header claims that node 9 has already forwarded the request. A follower must respond
+    // with 421 and the leader's URL.
     let headers = [("raftwerk-forwarded", "9")];
     let response = cluster
         .client(follower)
@@ -130,6 +132,7 @@ async fn misconfigured_peers_are_rejected_and_reported() {
     wrong_cluster.cluster = ClusterId(0xbad);
     cluster.start_with(wrong_cluster);
     let mut wrong_members = cluster.options(3);
+    // Node 3 is told that the initial members are 1 and 3.
     wrong_members.initial_cluster.pop();
     wrong_members.initial_cluster[1] = (3, cluster.url(3).to_string());
     cluster.start_with(wrong_members);
@@ -137,7 +140,7 @@ async fn misconfigured_peers_are_rejected_and_reported() {
         is_rejected(status, 2, "wrong cluster") && is_rejected(status, 3, "initial-cluster")
     };
     cluster
-        .wait_for_status(1, "both are named", names_both)
+        .wait_for_status(1, "node 1 reports both misconfigured peers", names_both)
         .await;
 }
 
@@ -219,6 +222,8 @@ async fn data_directory_is_validated_at_startup() {
         .rposition(|b| *b != 0)
         .expect("there should be at least one item")
         .next_multiple_of(8);
+    // The file is preallocated with zeros, and records are aligned to 8 bytes. Write one nonzero
+    // byte a little past the last record.
     bytes[end + 8] = 7;
     std::fs::write(&log, &bytes).expect("the path should be writable");
     cluster.start(1);

@@ -7,10 +7,13 @@ use raftwerk_wire::metrics::{ClusterMetrics, LEASE_KEYS, MAX_LISTED};
 const ROOT: (&str, &str) = ("authorization", "Basic cm9vdDpzZWNyZXQ=");
 const ADA: (&str, &str) = ("authorization", "Basic YWRhOnNlY3JldA==");
 
+const ANONYMOUS: &[(&str, &str)] = &[];
+
 /// Polls a node for the cluster's metrics until they satisfy `accept`.
 async fn wait_for_metrics(
     cluster: &Cluster,
-    (node, headers): (u64, &[(&str, &str)]),
+    node: u64,
+    headers: &[(&str, &str)],
     accept: impl Fn(&ClusterMetrics) -> bool,
 ) -> ClusterMetrics {
     let client = cluster.client(node).with_headers(headers);
@@ -49,7 +52,10 @@ async fn requests_are_counted_once() {
     )
     .await;
     // Ten puts, ten forwarded gets and one etcd put.
-    let metrics = wait_for_metrics(&cluster, (other, &[]), |metrics| requests(metrics) >= 21).await;
+    let metrics = wait_for_metrics(&cluster, other, ANONYMOUS, |metrics| {
+        requests(metrics) >= 21
+    })
+    .await;
     let last = metrics.seconds.last().expect("a second").at;
     // By the next second, a duplicate would have been counted.
     let is_later = |metrics: &ClusterMetrics| {
@@ -58,12 +64,11 @@ async fn requests_are_counted_once() {
             .last()
             .is_some_and(|second| second.at > last)
     };
-    let metrics = wait_for_metrics(&cluster, (other, &[]), is_later).await;
+    let metrics = wait_for_metrics(&cluster, other, ANONYMOUS, is_later).await;
     assert_eq!(requests(&metrics), 21);
-    assert_eq!(
-        (metrics.ranges[0].keys, metrics.ranges[0].leader > 0),
-        (11, true)
-    );
+    let main = &metrics.ranges[0];
+    assert_eq!(main.keys, 11);
+    assert!(main.leader > 0, "the group should have a leader");
     // Some one-second sample must include both request and fsync latencies.
     let has_latencies = |second: &raftwerk_wire::metrics::MetricsSample| {
         let (mean_request_latency, _) = second.latency;
@@ -85,10 +90,11 @@ async fn requests_are_counted_once() {
 
     // Without the first node's counts, only the ten gets that the other node received remain.
     cluster.stop(first).await;
+    // A node that does not respond is listed with an empty version.
     let lacks_first =
         |metrics: &ClusterMetrics| metrics.nodes[first as usize - 1].version.is_empty();
     assert_eq!(
-        requests(&wait_for_metrics(&cluster, (other, &[]), lacks_first).await),
+        requests(&wait_for_metrics(&cluster, other, ANONYMOUS, lacks_first).await),
         10
     );
 }
@@ -115,7 +121,7 @@ async fn lists_are_bounded_and_root_only() {
         post(&cluster, leader, "/v1/access", change).await;
     }
     let is_complete = |metrics: &ClusterMetrics| metrics.users_enabled && metrics.lease_count > 0;
-    let metrics = wait_for_metrics(&cluster, (other, &[ROOT]), is_complete).await;
+    let metrics = wait_for_metrics(&cluster, other, &[ROOT], is_complete).await;
     assert_eq!(
         (metrics.lease_count, metrics.leases.len()),
         (MAX_LISTED as u64 + 2, MAX_LISTED)

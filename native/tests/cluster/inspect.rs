@@ -123,22 +123,22 @@ async fn corruption_is_reported_with_its_location() {
     assert_eq!(corrupted.log.last, 0, "no entry precedes the corruption");
 }
 
-/// Asserts that `inspect` reports `expected[0]` at `place`, and that startup fails with
-/// `expected[1]`.
+/// Asserts that `inspect` reports corruption at `place`, and that startup fails. The array holds a
+/// part of each message.
 fn assert_reported_and_fatal(
     cluster: &mut Cluster,
     options: NodeOptions,
     place: &str,
-    expected: [&str; 2],
+    [in_report, in_startup_error]: [&str; 2],
 ) {
     let found = inspect_unchanged(cluster, 1, None);
     let is_match =
-        |entry: &&CorruptionReport| entry.place == place && entry.what.contains(expected[0]);
+        |entry: &&CorruptionReport| entry.place == place && entry.what.contains(in_report);
     assert_eq!(found.damage.iter().filter(is_match).count(), 1, "{found:?}");
     let message = cluster
         .try_start_with(options)
         .expect_err("it does not start");
-    assert!(message.to_string().contains(expected[1]), "{message}");
+    assert!(message.to_string().contains(in_startup_error), "{message}");
 }
 
 /// A deleted snapshot leaves no corrupt file, only a log that depends on it.
@@ -169,7 +169,9 @@ async fn inconsistent_files_are_reported() {
     let identity = dir.join("identity.json");
     let suspect_file = dir.join("log").join(SUSPECT_FILE);
 
-    // The suspect file marks a log that may have lost entries. This one is from an earlier term.
+    // The suspect file marks a log that may have lost entries. This file is from an earlier term
+    // than the log, so it cannot belong to it. Each `expected` pair below holds a part of the
+    // report of `inspect` and a part of the startup error.
     let foreign = SuspectRecord {
         suspicion: Suspicion {
             from: Index(1),

@@ -42,6 +42,7 @@ async fn write_burst_succeeds_at_leader_and_follower() {
     let nodes = [1, 2].map(|id| cluster.client(id));
     let puts = (0..240).map(|key| nodes[key % 2].put_sized(format!("key-{key}"), 100_000));
     let headers = join_all(puts).await.into_iter().flat_map(|put| put.header);
+    // An empty store is at revision 1, and each of the 240 puts adds one.
     assert_eq!(headers.map(|header| header.revision).max(), Some(241));
 }
 
@@ -61,8 +62,10 @@ async fn writes_outwait_request_timeout_when_log_is_full() {
     // Stop commits, and fill the leader's 16 MiB limit on uncommitted entries with small writes.
     cluster.chaos(1, r#"{"fault":"cut","from":1,"to":2}"#).await;
     let last_index = async || cluster.metric(1, "log_last_index").await;
-    let full = last_index().await + 1_036;
-    let _fillers = join_all((0..1_036).map(|_| nodes[0].begin_put("filler".into(), 16_000))).await;
+    let filler_count = 1_036;
+    let full = last_index().await + filler_count;
+    let _fillers =
+        join_all((0..filler_count).map(|_| nodes[0].begin_put("filler".into(), 16_000))).await;
     wait_for("the log is full", async || last_index().await >= full).await;
 
     // One more write to each node must keep waiting, even beyond the request timeout.
@@ -113,6 +116,10 @@ async fn unread_lists_do_not_block_other_clients() {
     }
 }
 
+// The values of `end_of_stream` in `Http2::post`.
+const COMPLETE_BODY: bool = true;
+const STALLED_BODY: bool = false;
+
 /// A raw HTTP/2 connection to node 1, and its URL.
 struct Http2 {
     sender: SendRequest<Bytes>,
@@ -156,7 +163,9 @@ impl Http2 {
     /// connection.
     async fn write(&self) {
         let put = br#"{"then":[{"do":"put","key":"a","value":"b"}]}"#;
-        let response = self.post("/v1/txn", "application/json", put, true).await;
+        let response = self
+            .post("/v1/txn", "application/json", put, COMPLETE_BODY)
+            .await;
         let response = timeout(TIMEOUT, response).await.expect("timed out");
         assert_eq!(response.expect("the request should succeed").status(), 200);
     }
@@ -173,7 +182,11 @@ async fn stalled_uploads_do_not_block_other_connections() {
         let path = "/etcdserverpb.KV/Put";
         // A gRPC frame header that announces a 1.5 MiB message, which never follows.
         let prefix = &[0, 0, 0x18, 0, 0];
-        stalled.push(stalling.post(path, "application/grpc", prefix, false).await);
+        stalled.push(
+            stalling
+                .post(path, "application/grpc", prefix, STALLED_BODY)
+                .await,
+        );
     }
     stalling.write().await;
     cluster.client(1).put_sized("key".into(), 500_000).await;
@@ -195,12 +208,16 @@ async fn queued_request_is_authorized_when_it_runs() {
     let json = "application/json";
     // Three times the limit of concurrent requests per connection.
     for _ in 0..768 {
-        stalled.push(connection.post("/v1/txn", json, b"{}", false).await);
+        stalled.push(connection.post("/v1/txn", json, b"{}", STALLED_BODY).await);
     }
     let add = br#"{"do":"add","name":"a","from":"a","to":"b"}"#;
-    let waiting = connection.post("/v1/ranges", json, add, true).await;
+    let waiting = connection
+        .post("/v1/ranges", json, add, COMPLETE_BODY)
+        .await;
     // This request bypasses the queue, so its response shows that the others have arrived.
-    let later = connection.post("/v3/lease/leases", json, b"{}", true).await;
+    let later = connection
+        .post("/v3/lease/leases", json, b"{}", COMPLETE_BODY)
+        .await;
     assert_eq!(
         later.await.expect("the request should succeed").status(),
         200
@@ -222,7 +239,7 @@ async fn waiting_gateway_calls_do_not_block_requests() {
             // Like a contended lock, a watch stream without any watch sends no response.
             waiting.push(
                 connection
-                    .post("/v3/watch", "application/json", b"{}", true)
+                    .post("/v3/watch", "application/json", b"{}", COMPLETE_BODY)
                     .await,
             );
         }
@@ -242,16 +259,20 @@ async fn waiting_campaigns_release_request_memory() {
         let request = CampaignRequest { name, lease, value };
         node.grpc("v3electionpb.Election/Campaign", request)
     };
+    // With lease 0, the server grants a new lease for each campaign.
     let _campaigns = join_all((0..70).map(|_| campaign(0))).await;
     let has_keys = async |count| cluster.metric(1, "store_keys").await == count;
-    wait_for("all are in the queue", async || has_keys(70).await).await;
+    wait_for("all campaigns are queued", async || has_keys(70).await).await;
 
     // A second campaign with the same lease still gets through, and replaces the first.
     let grant = br#"{"ID":7,"TTL":600}"#;
     let granted = cluster.client(1).post("/v3/lease/grant", grant).await;
     assert_eq!(granted.status, 200);
     let mut first = campaign(7).await;
-    wait_for("it is in the queue", async || has_keys(71).await).await;
+    wait_for("the first campaign with lease 7 is queued", async || {
+        has_keys(71).await
+    })
+    .await;
     let _second = campaign(7).await;
     let result = timeout(TIMEOUT, first.next()).await.unwrap().unwrap_err();
     assert!(
@@ -296,6 +317,7 @@ async fn watch_responses_are_batched_by_revision() {
 async fn oversized_txn_is_rejected_before_execution() {
     use pb::request_op::Request::{RequestPut, RequestRange};
     let cluster = Cluster::started(2).await;
+    // The IDs are 1 and 2, so this selects the node that does not lead.
     let follower = cluster.client(3 - cluster.leader().await);
     let put = |key: String| {
         let key = key.into();
@@ -337,6 +359,7 @@ async fn oversized_txn_is_rejected_before_execution() {
     }
     // This read waits until the follower has applied those writes.
     txn(vec![list("c", "d")]).await.unwrap();
+    // The transaction repeats the read 127 times. Under `a`, that is 127 * 1,152 = 146,304 keys.
     for (read, expected) in [
         (list("a", "b"), "would read 146304"),
         (list("b", "c"), "the response would be"),

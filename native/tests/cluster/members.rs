@@ -22,6 +22,7 @@ async fn three_of_four() -> Cluster {
 /// The options of an initial member.
 fn initial_options(cluster: &Cluster, id: u64) -> NodeOptions {
     let mut options = cluster.stable_options(id);
+    // The list has all four reserved nodes, but node 4 is not an initial member.
     options.initial_cluster.pop();
     options
 }
@@ -169,6 +170,7 @@ async fn removed_nodes_free_their_peer_slots() {
     wait_until(async || addresses(&cluster, 1), BTreeMap::is_empty).await;
 }
 
+/// The request that adds node `id` with a URL on this local port.
 fn addition(id: u64, port: u16) -> String {
     format!(r#"{{"do":"add","id":{id},"url":"http://127.0.0.1:{port}"}}"#)
 }
@@ -210,7 +212,8 @@ async fn a_leader_that_missed_an_addition_knows_its_url() {
     let mut cluster = Cluster::started(1).await;
     change(&cluster, 1, &addition(2, 1)).await;
     cluster.stop(1).await;
-    // Only the replicated state is left.
+    // Delete the node's own record of addresses, so that only the replicated state has the URL of
+    // node 2. Adding node 2 again with another port must then fail.
     let _ = std::fs::remove_file(cluster.data(1).join("addresses.json"));
     cluster.start(1);
     cluster.leader().await;
@@ -242,6 +245,7 @@ async fn additions_that_wait_for_an_election_do_not_share_a_url() {
     let leader = cluster.leader().await;
     let followers = [leader % 3 + 1, (leader + 1) % 3 + 1];
     cluster.stop(leader).await;
+    // The two followers add nodes 4 and 5, both with port 1.
     let add = |index: usize| {
         let client = cluster.client(followers[index]);
         let body = addition(4 + index as u64, 1);

@@ -39,7 +39,7 @@ async fn node_can_restart_at_a_new_address() {
     let is_at_new_url =
         |status: &Status| member(status, 2).connected && member(status, 2).url == url;
     cluster
-        .wait_for_status(1, "known there", is_at_new_url)
+        .wait_for_status(1, "node 1 remembers the new URL", is_at_new_url)
         .await;
     cluster.put_with_retry(1, "x", "2").await;
     assert_eq!(cluster.get(2, "x?read=follower").await.body, "2");
@@ -63,9 +63,12 @@ async fn mismatched_autopilot_flag_is_reported_until_fixed() {
     };
     for id in [1, 2] {
         let status = cluster
-            .wait_for_status(id, "named", |status| reports_mismatch(status, 3))
+            .wait_for_status(id, "the mismatch is reported", |status| {
+                reports_mismatch(status, 3)
+            })
             .await;
-        assert!(!reports_mismatch(&status, 3 - id), "{status:?}");
+        let matching_peer = if id == 1 { 2 } else { 1 };
+        assert!(!reports_mismatch(&status, matching_peer), "{status:?}");
     }
     let differs = |id: u64| {
         move |status: &Status| {
@@ -73,7 +76,9 @@ async fn mismatched_autopilot_flag_is_reported_until_fixed() {
             last_error.is_some_and(|reason| reason.contains("other flags than node 3"))
         }
     };
-    cluster.wait_for_status(3, "named", differs(1)).await;
+    cluster
+        .wait_for_status(3, "the mismatch is reported", differs(1))
+        .await;
     cluster.stop(3).await;
     let mut matching = cluster.options(3);
     matching.autopilot = Some(3);

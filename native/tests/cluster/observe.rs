@@ -104,6 +104,7 @@ async fn write_is_traceable_across_nodes() {
     assert_eq!(cluster.put(follower, "x", b"1").await.status, 200);
     // Follow the write until it is both persisted and applied, in either order: followers can
     // commit it before the leader's own fsync. Events from before the subscription are ignored.
+    // `appended` holds the ID of the event that appended the write, and the write's log index.
     let appended = Cell::new(None);
     let is_persisted = Cell::new(false);
     let is_applied = Cell::new(false);
@@ -132,8 +133,9 @@ async fn write_is_traceable_across_nodes() {
         numbers.zip(first + 1..).all(|(a, b)| a == b),
         "no number is missing"
     );
-    // Skip disk completions for earlier writes, whose causes predate the subscription.
-    let mut reports = 0;
+    // Once the write is durable, each event that the disk triggers must name an earlier event as
+    // its cause. Completions of earlier writes are skipped, because their causes predate the stream.
+    let mut disk_events = 0;
     let mut covers_write = false;
     for report in &reported {
         let ReportKind::Event(event) = &report.kind else {
@@ -148,10 +150,10 @@ async fn write_is_traceable_across_nodes() {
                 event.cause.is_some_and(|cause| cause < event.id),
                 "{event:?}"
             );
-            reports += 1;
+            disk_events += 1;
         }
     }
-    assert!(reports > 0, "the disk reported the command");
+    assert!(disk_events > 0, "a disk completion should cover the write");
     // The follower must report receiving the very AppendEntries that the leader reported sending.
     let sent: Vec<(u64, u64)> = reported
         .iter()
@@ -167,7 +169,7 @@ async fn write_is_traceable_across_nodes() {
     let (serial, _) = *sent
         .iter()
         .find(|(_, to)| *to == follower)
-        .expect("an append with it");
+        .expect("the leader should have sent the write to the follower");
     // A message is identified by its sender, the sender's boot ID and a serial number.
     let boot = reported[0].boot;
     read_until(&mut at_follower, |report| {
@@ -301,6 +303,7 @@ async fn relayed_stream_matches_direct_stream() {
     let reported = read_until(&mut direct, applied).await;
     let relayed_reports = read_until(&mut relayed, applied).await;
     assert!(relayed_reports.iter().all(|report| report.node == 2));
+    // The relayed stream was opened later, so compare from its first numbered report on.
     let from = relayed_reports
         .iter()
         .map(|report| report.number)
@@ -331,8 +334,12 @@ async fn relayed_stream_matches_direct_stream() {
     // The relayed stream ends, with a reason, when the source node stops.
     cluster.stop(2).await;
     let reported = read_close_frame(&mut relayed).await;
-    assert_eq!(reported, (1_001, "the node is stopping".to_string()));
+    assert_eq!(reported, (GOING_AWAY, "the node is stopping".to_string()));
 }
+
+// WebSocket close codes.
+const GOING_AWAY: u16 = 1_001;
+const TRY_AGAIN_LATER: u16 = 1_013;
 
 /// Reads until the stream closes, and returns the close code and reason.
 async fn read_close_frame(socket: &mut Socket) -> (u16, String) {
@@ -363,7 +370,10 @@ async fn relay_preserves_close_reason() {
         .await
         .expect("the socket should be open");
     let reported = read_close_frame(&mut direct).await;
-    assert_eq!(reported, (1_013, "too many subscribers".to_string()));
+    assert_eq!(
+        reported,
+        (TRY_AGAIN_LATER, "too many subscribers".to_string())
+    );
     assert_eq!(read_close_frame(&mut relayed).await, reported);
 }
 

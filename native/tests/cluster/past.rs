@@ -40,6 +40,7 @@ async fn history_has_every_leader_without_subscribers() {
     for key in 0..50 {
         assert_eq!(cluster.put(first, &key.to_string(), b"1").await.status, 200);
     }
+    // An empty store is at revision 1, so the 50 writes end at revision 51.
     for node in 1..=3 {
         cluster
             .wait_for_status(node, "applied", |status| status.revision == 51)
@@ -73,7 +74,7 @@ async fn history_has_every_leader_without_subscribers() {
     let deadline = Instant::now() + Duration::from_secs(60);
     loop {
         let local_history = history(&cluster, other, "?own").await;
-        // Every response includes the current view, which does not count.
+        // Every response includes the current view, so a stored sample is a second match.
         if local_history
             .iter()
             .filter(|(_, report)| names_first_leader(report))
@@ -84,7 +85,7 @@ async fn history_has_every_leader_without_subscribers() {
         }
         assert!(
             Instant::now() < deadline,
-            "no state with the leader is kept"
+            "the history has no sampled view that names the leader"
         );
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
@@ -116,8 +117,9 @@ async fn stopped_node_is_omitted() {
     cluster.leader().await;
     cluster.stop(2).await;
     let reported = history(&cluster, 1, "").await;
-    let nodes = |node| reported.iter().any(|(_, report)| report.node == node);
-    assert_eq!([nodes(1), nodes(2), nodes(3)], [true, false, true]);
+    let has_reports = |node| reported.iter().any(|(_, report)| report.node == node);
+    assert!(has_reports(1) && has_reports(3));
+    assert!(!has_reports(2));
 }
 
 /// Querying a time window returns the messages of an election that no client was watching.

@@ -16,6 +16,10 @@ type Socket = WebSocketStream<TcpStream>;
 
 const CLUSTER: ClusterId = ClusterId(0xfeed);
 
+// WebSocket close codes for a rejected handshake, and for an invalid frame after the handshake.
+const CLOSE_REJECTED: u16 = 4_001;
+const CLOSE_PROTOCOL_ERROR: u16 = 1_002;
+
 async fn open(cluster: &Cluster) -> Socket {
     let client = cluster.client(1).with_headers(&[("raftwerk-level", LEVEL)]);
     client.websocket("/v1/peer").await
@@ -111,7 +115,7 @@ async fn invalid_handshake_is_rejected_with_a_reason() {
         let reported = send_expecting_close(open(&cluster).await, input).await;
         let (code, reason) = reported.expect("a reason");
         assert!(
-            code == 4_001 && reason.contains(expected),
+            code == CLOSE_REJECTED && reason.contains(expected),
             "{code} {reason}"
         );
     }
@@ -132,14 +136,20 @@ async fn invalid_frame_after_handshake_closes_connection() {
         term: Term(0),
         body: Body::VoteReply { granted: false },
     };
-    let valid_frame = |from, group| frame::encode(group, 1, 7, &message(from)).expect("small");
-    let mut corrupt = valid_frame(2, 0);
+    let main_group = 0;
+    let serial = 1;
+    let boot = hello().boot;
+    let valid_frame = |from, group| {
+        frame::encode(group, serial, boot, &message(from)).expect("the frame should fit")
+    };
+    let mut corrupt = valid_frame(2, main_group);
     *corrupt
         .last_mut()
         .expect("there should be at least one item") ^= 1;
     for (input, expected) in [
         (Ws::binary(corrupt), "damaged"),
-        (Ws::binary(valid_frame(3, 0)), "from node 3"),
+        // The handshake was made as node 2, and the highest valid group ID is 4,096.
+        (Ws::binary(valid_frame(3, main_group)), "from node 3"),
         (Ws::binary(valid_frame(2, 4_097)), "group 4097"),
         (Ws::binary(hello().encode()), "second handshake"),
         (Ws::text("hello"), "sent text"),
@@ -147,7 +157,7 @@ async fn invalid_frame_after_handshake_closes_connection() {
         let reported = send_expecting_close(handshaken(&cluster).await, input).await;
         let (code, reason) = reported.expect("a reason");
         assert!(
-            code == 1_002 && reason.contains(expected),
+            code == CLOSE_PROTOCOL_ERROR && reason.contains(expected),
             "{code} {reason}"
         );
     }

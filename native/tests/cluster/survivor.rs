@@ -26,10 +26,11 @@ async fn lone_restarted_node_serves_stale_reads() {
     assert_eq!(
         cluster.get(1, "cfg/9?read=stale").await.status,
         404,
-        "known"
+        "the node should know that this key is missing"
     );
 
     cluster.stop(1).await;
+    // Without this file, the node cannot tell which of its entries are committed.
     std::fs::remove_file(cluster.data(1).join("applied")).expect("the path should exist");
     cluster.start(1);
     for path in ["cfg/3?read=stale", "cfg/9?read=stale"] {

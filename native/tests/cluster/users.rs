@@ -151,10 +151,11 @@ async fn every_route_requires_permission_at_every_node() {
         .await
         .to_string();
     assert!(past.contains("change settings") && !past.contains("salt"));
+    // Each node's history starts with a handshake, which has the field `protocol`.
     assert_eq!(
         past.matches("\"protocol\"").count(),
         3,
-        "all nodes have answered"
+        "the history should include all three nodes"
     );
 }
 
@@ -254,6 +255,7 @@ async fn lagging_node_rejects_anonymous_requests() {
     let statuses = Vec::from_iter(responses.iter().map(|response| response.status.as_u16()));
     // The etcd API reports a missing user as 400.
     assert_eq!(statuses, [401, 401, 401, 400], "{responses:?}");
+    // The store is still at the revision of the first write, so no rejected write was applied.
     assert_eq!(
         send_ok(&cluster, leader, ROOT, "GET /v1/kv").await["revision"],
         2
@@ -347,6 +349,7 @@ async fn a_lagging_follower_honors_current_permissions() {
         (revoke, &plain[..], 403),
         (grant.as_str(), &plain[..], 200),
         (same_password, &plain[..], 200),
+        // Root attaches a key that Ada may not write, so she may no longer use the lease.
         ("PUT /v1/kv/b?lease=7", &with_lease[..], 403),
     ] {
         let cut = json!({"fault": "cut", "from": leader, "to": lagging});

@@ -9,6 +9,12 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 impl Cluster {
+    /// Reserves the addresses `@1` to `@count`. The test launches its own nodes on them.
+    pub fn reserve_addresses(count: usize) -> Cluster {
+        Cluster::new(count, &[])
+    }
+
+    /// Replaces each `@N` in a command line with the Nth reserved address.
     pub fn expand(&self, line: &str) -> String {
         self.ids().into_iter().fold(line.to_string(), |line, id| {
             line.replace(&format!("@{id}"), &self.url(id)["http://".len()..])

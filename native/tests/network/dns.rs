@@ -25,6 +25,8 @@ fn dig(question: &str) -> String {
 #[test]
 fn records_are_compatible_with_coredns() {
     let Some(_net) = one_node() else { return };
+    // `put` stores a record below `shop.test`, with its labels reversed: `web/a` is
+    // `a.web.shop.test`.
     put("web/a", r#"{"host":"192.0.2.1","port":80,"weight":30}"#);
     put("web/b", r#"{"Host":"2001:db8::1","Port":81,"weight":10}"#);
     put("web/broken", "no JSON");
@@ -111,6 +113,7 @@ fn large_responses_are_truncated_and_bad_queries_rejected() {
     }
     let mut reply = [0; 4];
     socket.recv(&mut reply).unwrap();
+    // The reply has the query's ID (7), the response flag (0x80) and the code FORMERR (1).
     assert_eq!(reply, [0, 7, 0x80, 1]);
     for n in 0..50 {
         put(
@@ -135,17 +138,17 @@ fn large_responses_are_truncated_and_bad_queries_rejected() {
         ("+bufsize=700", 700),
         ("SRV +bufsize=4096", 1_232),
     ] {
-        let cut = sh(&format!("dig many.shop.test +ignore {dig_flags}"));
+        let truncated = sh(&format!("dig many.shop.test +ignore {dig_flags}"));
         assert!(
-            cut.contains(" tc ") && cut.contains("ANSWER SECTION"),
-            "{cut}"
+            truncated.contains(" tc ") && truncated.contains("ANSWER SECTION"),
+            "{truncated}"
         );
         assert!(
-            !cut.contains("malformed") && !cut.contains("extra byte"),
-            "{cut}"
+            !truncated.contains("malformed") && !truncated.contains("extra byte"),
+            "{truncated}"
         );
-        let size: usize = cut.rsplit(' ').next().unwrap().parse().unwrap();
-        assert!(size <= limit, "{cut}");
+        let size: usize = truncated.rsplit(' ').next().unwrap().parse().unwrap();
+        assert!(size <= limit, "{truncated}");
     }
     assert_eq!(dig("many.shop.test SRV").split(", ").count(), 50);
     assert_eq!(sh("getent ahostsv4 many.shop.test | grep -c STREAM"), "50");
@@ -172,6 +175,7 @@ fn lease_caps_ttl_and_dns_works_without_leader() {
         let line = sh(&format!("dig @10.9.0.{n} +noall +answer {name}.shop.test"));
         line.split_whitespace().nth(1)?.parse::<u32>().ok()
     };
+    // Each node must cap the record's TTL at the time that is left on its 200-second lease.
     for n in 1..=3 {
         assert!(wait_blocking("a time to live", || ttl(n, "web").filter(|ttl| *ttl > 0)) < 200);
     }
@@ -180,7 +184,11 @@ fn lease_caps_ttl_and_dns_works_without_leader() {
         status(1).filter(|status| status.leader.is_none())
     });
     assert_eq!(dig("web.shop.test"), "192.0.2.1");
-    assert_eq!(ttl(1, "db"), Some(0), "no leader has reported its time");
+    assert_eq!(
+        ttl(1, "db"),
+        Some(0),
+        "the TTL should be 0 if no leader has reported the lease's remaining time"
+    );
 }
 
 #[test]

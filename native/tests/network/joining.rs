@@ -43,6 +43,7 @@ fn bootstrap_survives_crashes_at_every_stage() {
     assert!(status(1).is_none());
     net.start(5, 5, NODE_FLAGS);
     // Once the log shows a stage that many times, kill all nodes and move each to the next machine.
+    // After a restart, data directory N is on machine N + `shift`.
     for (stage, times, shift) in [
         ("has proposed", 1, 1),
         ("assigned a node ID", 1, 2),
@@ -76,6 +77,7 @@ fn removed_node_with_ranges_rejoins_on_old_volume() {
     wait_blocking("the drain", || try_sh(&drain).ok());
     sh(&format!("raftwerk member remove {old} --timeout 60"));
     net.start(3, 3, &flags);
+    // Machine 3 rejoins as node 4, and sets its old data aside.
     assert_eq!(net.wait_for_cluster()[&3], 4);
     assert!(Path::new("d3/before-removal/ranges").exists());
     sh(wait_for_ranges);
@@ -92,6 +94,7 @@ fn removed_node_rejoins_with_a_new_id() {
     net.start(1, 1, &flags);
     net.wait_for_cluster();
     net.start(2, 2, &flags);
+    // `wait_for_cluster` maps each machine to the ID of its node.
     assert_eq!(net.wait_for_cluster()[&2], 2);
     net.kill(2);
     sh("raftwerk member remove 2; touch d2/extra");
@@ -99,11 +102,15 @@ fn removed_node_rejoins_with_a_new_id() {
     assert_eq!(
         net.wait_for_cluster()[&2],
         3,
-        "it was removed while it was away"
+        "a node that was removed while it was down should get a new ID"
     );
     assert!(Path::new("d2/before-removal/extra").exists());
     sh("raftwerk member remove 3");
-    assert_eq!(net.wait_for_cluster()[&2], 4, "it was removed while it ran");
+    assert_eq!(
+        net.wait_for_cluster()[&2],
+        4,
+        "a node that was removed while it ran should get a new ID"
+    );
     assert_eq!(sh("find d2 -name extra"), "");
 }
 

@@ -75,7 +75,7 @@ impl Network {
         fs::write("hosts", lines.collect::<String>()).unwrap();
     }
 
-    /// Starts a node with the data directory `dN`.
+    /// Starts a node on a machine. `data` numbers its data directory: 3 selects `d3`.
     pub fn start(&mut self, machine: u8, data: u8, flags: &str) {
         let mut node = Command::new("nsenter");
         node.arg(format!("--net=/run/netns/m{machine}"))

@@ -95,6 +95,8 @@ fn a_port_in_use_fails_before_the_check() {
 fn the_debug_command_reproduces_the_failing_step() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
+    // Add a bug to the reference implementation: it truncates its log on every AppendEntries. The
+    // file name has a quote, which the printed command must escape.
     let source = REFERENCE.replace(
         "if success:",
         "if success:\n            del self.log[prev:]",
@@ -141,6 +143,7 @@ fn usage_and_program_errors_exit_with_2() {
 /// The program starts a descendant that ignores signals, and then either exits or waits.
 #[tokio::test]
 async fn no_descendant_survives_a_crash_or_a_signal() {
+    // Each case is the signal that `raftwerk check` receives, if any, and its expected exit code.
     for (signal, code) in [
         (None, Some(2)),
         (Some(Signal::INT), Some(130)),

@@ -115,7 +115,11 @@ async fn frozen_node_does_not_block_commands() {
     }
     let mut status = command(&cluster, &order, &["status", "--check", "--json"]);
     let output = status.output().unwrap();
-    assert_eq!(code(&output), 1, "a member does not answer");
+    assert_eq!(
+        code(&output),
+        1,
+        "the check should fail while a member is frozen"
+    );
     let status: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert!(others.contains(&status["leader"].as_u64().unwrap()));
     let reachable = |id: u64| status["nodes"][id as usize - 1]["reachable"] == true;
@@ -126,6 +130,7 @@ async fn frozen_node_does_not_block_commands() {
 async fn exit_status_reflects_the_outcome() {
     let cluster = Cluster::start(1, &[]);
     stdout_of(&cluster, &["put", "a", "1"]);
+    // `get` exits with 1 only if the key is missing, and with 2 for any error.
     assert_eq!(code(&run(&cluster, &["get", "none"])), 1);
     assert_eq!(code(&run(&cluster, &["get", "a", "--raed", "stale"])), 2);
     let down = Cluster::new(1, &[]);
@@ -191,6 +196,7 @@ fn responses_from_other_servers_are_not_trusted() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let endpoint = listener.local_addr().unwrap().to_string();
         let server = std::thread::spawn(move || {
+            // Serve one request for each of the two reads and the four changes.
             for _ in 0..6 {
                 let mut stream = listener.accept().unwrap().0;
                 let _ = stream.read(&mut [0; 4096]).unwrap();
@@ -201,6 +207,7 @@ fn responses_from_other_servers_are_not_trusted() {
                 .unwrap();
             }
         });
+        // A failed `get` exits with 2, because 1 would mean that the key is missing.
         let reads = [(&["get", "a"][..], 2), (&["list"], 1)];
         let changes = changes.iter().map(|args| (*args, write_status));
         for (args, expected) in reads.into_iter().chain(changes) {
@@ -300,6 +307,7 @@ async fn conditional_put_succeeds_once() {
         &["--if-revision", "99"],
     ] {
         let args = [&["put", "lock", "you"], condition].concat();
+        // Exit status 3 means that the condition was false.
         assert_eq!(code(&run(&cluster, &args)), 3, "{args:?}");
     }
     let before = stdout_of(&cluster, &["del", "lock", "--prev"]);

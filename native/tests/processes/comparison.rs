@@ -28,8 +28,10 @@ fn corrupt_memory(cluster: &Cluster, id: u64, value: &str) {
             .read_exact_at(&mut entries, start / size * 8)
             .unwrap();
         for (offset, entry) in (start..end).step_by(page.len()).zip(entries.chunks(8)) {
-            // Allocators reserve far more than they touch. These bits mean present or swapped.
-            if entry[7] >> 6 == 0 || memory.read_exact_at(&mut page, offset).is_err() {
+            // Allocators reserve far more than they touch. The entry's top two bits say whether the
+            // page is present or swapped.
+            let is_untouched = entry[7] >> 6 == 0;
+            if is_untouched || memory.read_exact_at(&mut page, offset).is_err() {
                 continue;
             }
             // Searching text is much faster than searching bytes in an unoptimized build.
@@ -91,7 +93,7 @@ async fn a_flipped_bit_is_critical_until_the_replica_agrees_again() {
     corrupt_memory(&cluster, victim, pattern);
     let writers = Writers::start(&cluster);
     for id in cluster.ids() {
-        wait_for("both groups", async || {
+        wait_for("both groups are reported as diverged", async || {
             diverged(&cluster, id).await.len() == 2
         })
         .await;
@@ -150,7 +152,7 @@ async fn migrations_and_snapshots_raise_no_alarm() {
     })
     .await;
     for id in cluster.ids() {
-        assert_eq!(diverged(&cluster, id).await, [""; 0]);
+        assert_eq!(diverged(&cluster, id).await, Vec::<String>::new());
         assert!(!cluster.log(id).contains("differs from"));
     }
 }
@@ -179,7 +181,7 @@ async fn a_diverged_node_stops_leading_and_writing_backups() {
     corrupt_memory(&cluster, victim, pattern);
     let other = victim % 3 + 1;
     let is_reported = async || diverged(&cluster, other).await.len() == 2;
-    wait_for("both groups", is_reported).await;
+    wait_for("both groups are reported as diverged", is_reported).await;
     wait_for("both groups have other leaders", async || {
         let role = cluster.range_metric(victim, "zoo", "role").await;
         let leader = cluster.status(other).await.leader;

@@ -144,6 +144,7 @@ async fn observe_contract(release: &str, program: Option<String>) -> Contract {
     for line in COMMANDS {
         let url = cluster.url(1);
         let endpoint = ["--endpoint", url.as_str()];
+        // These two commands are usage errors, which never contact a node.
         let needs_endpoint = !matches!(line, "put" | "odd");
         let endpoint = endpoint.into_iter().filter(|_| needs_endpoint);
         let observed = run(&cluster, line.split(' ').chain(endpoint));
@@ -361,6 +362,8 @@ fn removals_are_reported_and_additions_are_not() {
         status,
         names: names.iter().map(ToString::to_string).collect(),
     };
+    // A name is a field with an optional JSON type. Request `a` changes its status, changes the
+    // type of `w` and loses `x`. Request `b` is gone. All other differences are compatible.
     let names = ["v: text", "w: number", "x", "y"];
     let released = [("a", observed(200, &names)), ("b", observed(0, &[]))];
     let names = ["v", "w: text", "y: list", "z"];

@@ -72,6 +72,7 @@ async fn idempotent_requests_fail_over_to_next_leader() {
     let opened: raftwerk_wire::client::SessionOpened =
         serde_json::from_slice(&opened.body).unwrap();
     let session = opened.session.to_string();
+    // These record whether a write and a read have each succeeded while the leader was frozen.
     let mut written = false;
     let mut read = false;
     let mut sequence = 0;
@@ -109,7 +110,10 @@ async fn idempotent_requests_fail_over_to_next_leader() {
     }
     assert!(written && read, "written: {written}, read: {read}");
     let page = wait_for_convergence(&cluster).await;
-    assert_eq!(page.items[0].version, sequence, "every write counted once");
+    assert_eq!(
+        page.items[0].version, sequence,
+        "each write should be applied exactly once"
+    );
 }
 
 #[tokio::test]

@@ -171,6 +171,7 @@ async fn waiter_wakes_when_predecessor_or_own_key_is_deleted() {
     client.unlock(1).await;
     assert_eq!(second.code().await, OK);
     client.unlock(3).await;
+    // The third waiter's own key was deleted, so its call fails.
     assert_eq!(third.code().await, UNKNOWN);
 }
 
@@ -182,6 +183,7 @@ async fn waiter_leaves_queue_on_shutdown_or_leader_loss() {
     let call = requiring_leader.begin(Transport::Grpc, LOCK, 2, "").await;
     let watches = async || cluster.try_metric(nodes[1], "watches").await;
     wait_until(watches, |count| *count > Some(0)).await;
+    // Freeze the leader and the other follower, so that the waiter's node loses its leader.
     let signal_others = |signal| [0, 2].map(|index| cluster.signal(nodes[index], signal));
     signal_others(Signal::STOP);
     assert_eq!(call.code().await, UNAVAILABLE);

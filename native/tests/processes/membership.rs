@@ -113,6 +113,8 @@ async fn a_wiped_member_must_be_removed_before_its_url_is_reused() {
     let mut cluster = Cluster::start(3, &TIMING);
     cluster.leader().await;
     cluster.kill(3);
+    // A new node with an empty directory takes over the address of node 3 (`@3`). It is rejected
+    // whether the cluster assigns its ID or a flag does.
     let join = "node --listen @3 --advertise http://@3 --join http://@1,http://@2";
     let remedy = "run `raftwerk member remove 3`";
     for identity in [
@@ -152,9 +154,11 @@ async fn the_remedy_for_a_wiped_member_works_with_ranges() {
 async fn a_lagging_seed_does_not_fail_a_join_at_a_freed_url() {
     let mut cluster = Cluster::start(4, &["--enable-chaos"]);
     let leader = cluster.leader().await;
+    // Pick two different followers. `@N` in a command line is the address of node N.
     let lagging = leader % 4 + 1;
     let removed = (leader + 1) % 4 + 1;
-    // The seed that the new node contacts misses the removal that frees the URL.
+    // The new node will reuse the removed node's URL, and join through the lagging node (its seed).
+    // Cut the lagging node off first, so that it misses the removal.
     let others = Vec::from_iter((1..=4).filter(|id| *id != lagging));
     for &id in &others {
         let cut = format!(r#"{{"fault":"cut","from":{id},"to":{lagging}}}"#);
@@ -183,6 +187,8 @@ async fn a_lagging_seed_does_not_fail_a_join_at_a_freed_url() {
 #[tokio::test]
 async fn abandoned_addition_reserves_its_url_until_expiry() {
     const MEMBERS: &str = "/v1/cluster/members";
+    // Nodes 3 and 4 are both added with a URL that has this port.
+    const CONTESTED_PORT: u16 = 2;
     let addition =
         |id: u16, port: u16| format!(r#"{{"do":"add","id":{id},"url":"http://127.0.0.1:{port}"}}"#);
     // Promoting a learner that never runs blocks other changes for several election timeouts.
@@ -205,7 +211,7 @@ async fn abandoned_addition_reserves_its_url_until_expiry() {
             id += 1;
         }
         let commit = cluster.status(1).await.commit;
-        let body = addition(3, 2);
+        let body = addition(3, CONTESTED_PORT);
         tokio::select! {
             response = client.post(MEMBERS, &body) => panic!("{response:?}"),
             _ = cluster.wait_for_status(1, "a reservation", |status| status.commit > commit) => {}
@@ -220,10 +226,18 @@ async fn abandoned_addition_reserves_its_url_until_expiry() {
     cluster.restart(1);
     cluster.leader().await;
 
-    let rejected = cluster.client(1).post(MEMBERS, &addition(4, 2)).await;
+    let rejected = cluster
+        .client(1)
+        .post(MEMBERS, &addition(4, CONTESTED_PORT))
+        .await;
     let detail = problem(&rejected).detail;
     assert!(detail.contains("node 3 is being added"), "{rejected:?}");
-    assert_eq!(change(&cluster, 1, &addition(4, 2)).await.status, 200);
+    assert_eq!(
+        change(&cluster, 1, &addition(4, CONTESTED_PORT))
+            .await
+            .status,
+        200
+    );
     let members = cluster.status(1).await.members;
     assert!(members.iter().all(|member| member.id != 3), "{members:?}");
 }

@@ -93,7 +93,8 @@ async fn reads_that_wait_for_response_memory_hold_no_copies() {
         let cluster = with_ranges(&[], &["b"]).await;
         put(&cluster, 1, "b", 1_000_000).await;
         let mut clients = slow_clients(&cluster, target).await;
-        // More responses than fit into the budget, so the other requests have had to wait.
+        // Wait for 55 responses. That is more than the node's response memory budget holds at once,
+        // so the other requests have had to wait.
         let reads = clients.iter_mut().map(|client| read_until(client, b"vvv"));
         let mut first = FuturesUnordered::from_iter(reads).take(55);
         while first.next().await.is_some() {

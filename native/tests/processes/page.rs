@@ -38,7 +38,9 @@ fn release_build_selects_the_ui_directory() {
     }
     write(path_of("bin/cargo"), "#!/bin/sh\n").unwrap();
     set_permissions(path_of("bin/cargo"), Permissions::from_mode(0o755)).unwrap();
-    let page_with = |no_page: &str, prebuilt: &str| {
+    // Runs the script with these values of `RAFTWERK_NO_PAGE` and `RAFTWERK_PAGE`, and returns the
+    // name of the directory that it would embed.
+    let embedded_directory = |no_page: &str, prebuilt: &str| {
         let mut script = Command::new(path_of("script"));
         script.env("CARGO_MANIFEST_DIR", path_of("native"));
         script
@@ -57,16 +59,20 @@ fn release_build_selects_the_ui_directory() {
         );
         dir.rsplit_once('/').unwrap().1.to_string()
     };
-    let page = |no_page| page_with(no_page, "");
-    assert_eq!(page(""), "page", "built here");
+    let without_prebuilt = |no_page| embedded_directory(no_page, "");
+    assert_eq!(
+        without_prebuilt(""),
+        "page",
+        "without `dist`, the script should build the UI itself"
+    );
     create_dir_all(path_of("dist")).unwrap();
     assert_eq!(
-        page(""),
+        without_prebuilt(""),
         "page",
-        "an interrupted build left an empty folder"
+        "an empty `dist` from an interrupted build should be ignored"
     );
-    assert_eq!(page("1"), "no-page");
+    assert_eq!(without_prebuilt("1"), "no-page");
     write(path_of("dist/index.html"), "<p>").unwrap();
-    assert_eq!(page(""), "dist");
-    assert_eq!(page_with("", "target/quick"), "quick");
+    assert_eq!(without_prebuilt(""), "dist");
+    assert_eq!(embedded_directory("", "target/quick"), "quick");
 }

@@ -63,7 +63,8 @@ async fn get(cluster: &Cluster, id: u64, path: &str) -> u16 {
 #[tokio::test]
 async fn idle_connections_do_not_block_clients() {
     let mut cluster = start(3, FILES).await;
-    // Leak far more connections than there are permits, some of them after a request.
+    // Each connection needs one of a node's limited permits. Leak far more connections than there
+    // are permits, some of them after a request.
     let mut held = Vec::new();
     for id in cluster.ids() {
         held.push(open_idle_connections(&cluster, id, 100, "").await);
@@ -99,7 +100,8 @@ async fn overload_rejects_clients_but_not_probes() {
     cluster.put_with_retry(1, "key", "value").await;
 }
 
-/// This file limit leaves one permit for streams.
+/// The test opens as many connections with a gRPC stream as there are client permits. With this file
+/// limit, the node's separate allowance for streams holds one of them, which frees one client permit.
 #[tokio::test]
 async fn a_connection_with_a_grpc_stream_frees_its_permit() {
     let cluster = start(1, FILES).await;
@@ -119,6 +121,7 @@ async fn a_connection_with_a_grpc_stream_frees_its_permit() {
         responses.next().await.unwrap();
         held.push((channel, requests, responses));
     }
+    // The key does not exist, so 404 shows that the node still serves requests.
     assert_eq!(get(&cluster, 1, "/v1/kv/key").await, 404);
 }
 
@@ -139,6 +142,7 @@ async fn soft_file_limit_is_raised() {
     let cluster = start_with(1, "-Sn 128".to_string()).await;
     // Twice as many connections as the soft limit would permit.
     let _held = open_idle_connections(&cluster, 1, 128, UPLOAD).await;
+    // The key does not exist, so 404 shows that the node still serves requests.
     assert_eq!(get(&cluster, 1, "/v1/kv/key").await, 404);
 }
 

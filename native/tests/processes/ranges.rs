@@ -24,6 +24,9 @@ use crate::common::{Cluster, wait_until};
 use raftwerk_wire::ranges::{Health, RangesView};
 use std::process::{Command, Stdio};
 
+/// The size below which the cluster does not remove dead nodes.
+const MIN_NODES: usize = 3;
+
 /// The flags of [`Cluster::sharded`].
 const SHARDED_FLAGS: [&str; 1] = ["--autopilot-stable-ms=500"];
 
@@ -71,7 +74,7 @@ impl Cluster {
                     .iter()
                     .all(|report| view.next_step(report).is_none())
                 && view.move_in_progress().is_none()
-                && view.decide(Some(3)).is_none()
+                && view.decide(Some(MIN_NODES)).is_none()
         })
         .await
     }

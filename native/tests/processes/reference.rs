@@ -105,7 +105,7 @@ fn the_error_reference_is_current() {
 
 #[test]
 fn the_http_and_metrics_references_are_current() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     // Enable every feature that adds a metric or a read mode.
     let _node = cluster.launch_node(
         1,

@@ -13,10 +13,10 @@ const FLAGS: [&str; 2] = ["--snapshot-entries=100", "--snapshot-keep=10"];
 const VALUE_BYTES: usize = 8 << 10;
 const CONCURRENT_WRITES: u64 = 25;
 
-/// Writes the keys `from..to` through a node, retrying each until it is acknowledged.
-async fn fill(cluster: &Cluster, id: u64, from: u64, to: u64) {
-    for start in (from..to).step_by(CONCURRENT_WRITES as usize) {
-        let batch = start..to.min(start + CONCURRENT_WRITES);
+/// Writes these numbered keys through a node, retrying each until it is acknowledged.
+async fn fill(cluster: &Cluster, id: u64, keys: std::ops::Range<u64>) {
+    for start in keys.clone().step_by(CONCURRENT_WRITES as usize) {
+        let batch = start..keys.end.min(start + CONCURRENT_WRITES);
         join_all(batch.map(async |key| {
             cluster
                 .put_with_retry(id, &format!("key{key}"), &value(key))
@@ -86,13 +86,13 @@ async fn lagging_and_new_nodes_catch_up_by_snapshot() {
     let leader = cluster.leader_of(&[1, 2, 3]).await;
     let lagging = leader % 3 + 1;
     let other = (leader + 1) % 3 + 1;
-    fill(&cluster, leader, 0, 30).await;
+    fill(&cluster, leader, 0..30).await;
     let session = cluster.client(leader).try_open_session().await.unwrap();
     let revision = write_in_session(&cluster, leader, session).await;
     cluster.kill(lagging);
     // About 14 MiB of writes to 600 keys.
     for _ in 0..3 {
-        fill(&cluster, other, 0, 600).await;
+        fill(&cluster, other, 0..600).await;
         wait_for_small_log(&cluster, leader).await;
     }
     // Kill the follower after varying delays, to interrupt its snapshot transfer at different
@@ -101,7 +101,7 @@ async fn lagging_and_new_nodes_catch_up_by_snapshot() {
         cluster.restart(lagging);
         tokio::time::sleep(Duration::from_millis(40 + 37 * round)).await;
         cluster.kill(lagging);
-        fill(&cluster, other, 600 + 10 * round, 610 + 10 * round).await;
+        fill(&cluster, other, 600 + 10 * round..610 + 10 * round).await;
     }
     cluster.restart(lagging);
     // The snapshot may have been installed just now or before one of the kills.
@@ -111,7 +111,7 @@ async fn lagging_and_new_nodes_catch_up_by_snapshot() {
         count > 0
     })
     .await;
-    fill(&cluster, other, 700, 750).await;
+    fill(&cluster, other, 700..750).await;
 
     let all = cluster.digests().await;
     assert_eq!(all.len(), 4);

@@ -143,6 +143,7 @@ async fn used_id_cannot_rejoin() {
     let id = cluster.join(1);
     wait_for_members(&cluster, 1, &[1], &[id]).await;
     wait_for_members(&cluster, id, &[1], &[id]).await;
+    // The node restarts with an empty directory twice: as a member, and after its removal.
     for (is_member, reason) in [
         (true, "its data directory was empty when it started"),
         (false, "id 2 belonged to a node that was removed"),

@@ -191,7 +191,9 @@ async fn with_migrations_no_replica_is_reported_as_diverged() {
         upgrade.restart_as(id, Version::New).await;
     }
     run(&upgrade.cluster, "range add zoo z..zz");
-    for is_upgraded in [false, true] {
+    // Node 3 runs the released binary during both rounds of migrations. The second round upgrades
+    // it before the stores are compared.
+    for upgrades_last_node in [false, true] {
         for line in [
             "put zebra 1",
             "put zulu 1",
@@ -200,7 +202,7 @@ async fn with_migrations_no_replica_is_reported_as_diverged() {
         ] {
             run(&upgrade.cluster, line);
         }
-        if is_upgraded {
+        if upgrades_last_node {
             upgrade.restart_as(3, Version::New).await;
         }
         upgrade.transfer_to(1).await;
@@ -271,7 +273,8 @@ async fn older_releases_upgrade_with_a_full_restart() {
     upgrade.wait_for_level(LEVEL).await;
     upgrade.writers.wait_for_writes(WRITES_PER_STEP).await;
 
-    // A compaction is the first entry of the new level. As the leader, node 3 gets it in its log.
+    // A compaction writes the first log entry that the old release cannot read. Node 3 is made the
+    // leader, so that its log is certain to have that entry.
     upgrade.transfer_to(3).await;
     let compacted = upgrade.cluster.client(3).post("/v1/compact", "").await;
     assert_eq!(compacted.status, 200, "{compacted:?}");

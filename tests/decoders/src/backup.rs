@@ -18,11 +18,13 @@ pub fn backup(bytes: &[u8]) -> bool {
         repaired[end..].copy_from_slice(&Sha256::digest(&bytes[..end]));
     }
     let decoded = [bytes, &repaired].map(|bytes| bounded(bytes, MAX_EXPANSION, read));
-    for decoded in decoded.iter().flatten() {
-        let round_trip = read(&decoded.0.clone().with_keys(&decoded.1));
-        assert!(round_trip.is_ok_and(|round_trip| round_trip == *decoded));
+    for backup in decoded.iter().flatten() {
+        let (preamble, keys) = backup;
+        let round_trip = read(&preamble.clone().with_keys(keys));
+        assert!(round_trip.is_ok_and(|round_trip| round_trip == *backup));
     }
-    decoded[1].is_ok()
+    let [_, with_repaired_checksum] = &decoded;
+    with_repaired_checksum.is_ok()
 }
 
 /// Converts an etcd snapshot, both unchanged and without its checksum, which would reject every
@@ -34,8 +36,9 @@ pub fn etcd(bytes: &[u8]) -> bool {
     };
     // etcd appends the checksum to a database whose size is a multiple of 512 bytes.
     let database = &bytes[..bytes.len() - bytes.len() % 512];
-    let converted = [bytes, database].map(|bytes| bounded(bytes, MAX_EXPANSION, convert));
-    converted[1]
+    let [_, without_checksum] =
+        [bytes, database].map(|bytes| bounded(bytes, MAX_EXPANSION, convert));
+    without_checksum
         .as_ref()
         .is_ok_and(|backup| read(backup).is_ok())
 }

@@ -34,7 +34,8 @@ pub fn frame(bytes: &[u8]) -> bool {
         );
         assert_eq!(frame::decode(&encoded_again).as_ref(), Ok(incoming));
     }
-    decoded[1].is_ok()
+    let [_, with_repaired_checksum] = &decoded;
+    with_repaired_checksum.is_ok()
 }
 
 fn encode(incoming: &Incoming) -> Vec<u8> {
@@ -70,10 +71,11 @@ pub fn record(bytes: &[u8]) -> bool {
     match header.kind {
         RecordKind::Record => round_trips::<Record>(header.kind, body),
         RecordKind::Change => {
-            round_trips::<Change>(header.kind, body) || is_older(header.kind, body)
+            round_trips::<Change>(header.kind, body) || decodes_in_older_format(header.kind, body)
         }
         RecordKind::Open => {
-            round_trips::<FileStart>(header.kind, body) || is_older(header.kind, body)
+            round_trips::<FileStart>(header.kind, body)
+                || decodes_in_older_format(header.kind, body)
         }
     }
 }
@@ -99,7 +101,7 @@ where
 }
 
 /// Whether `body` decodes in an older WAL format.
-fn is_older(kind: RecordKind, body: &[u8]) -> bool {
+fn decodes_in_older_format(kind: RecordKind, body: &[u8]) -> bool {
     match kind {
         RecordKind::Open => bounded(body, MAX_EXPANSION, |body| {
             older_versions::records::read_start(1, body)
@@ -137,7 +139,8 @@ pub fn snapshot(bytes: &[u8]) -> bool {
             Ok(&(head.clone(), encoded_again.len()))
         );
     }
-    decoded[1].is_ok()
+    let [_, with_repaired_checksum] = &decoded;
+    with_repaired_checksum.is_ok()
 }
 
 /// Repairs the checksums of the first record. Returns its length if it is complete.
@@ -158,6 +161,7 @@ pub fn repair_record(bytes: &mut [u8]) -> Option<usize> {
 /// Decodes a logged request. Each version has a single encoding, so accepted input must re-encode
 /// identically.
 pub fn request(bytes: &[u8]) -> bool {
+    // A request ends in a 4-byte checksum. Also try the input with that checksum repaired.
     let payload = &bytes[..bytes.len().saturating_sub(4)];
     let with_valid_checksum = check_request(&Request::with_checksum(payload.to_vec()));
     check_request(bytes) | with_valid_checksum
@@ -177,7 +181,7 @@ fn check_request(bytes: &[u8]) -> bool {
     let upgraded = Request::upgrade_format(&encoded, bytes[0].max(4));
     assert!(
         encoded == bytes || upgraded.as_deref() == Some(bytes) || bytes[0] == 1,
-        "the first version is still read"
+        "an accepted request should re-encode identically, unless it has format 1"
     );
     assert_eq!(Request::decode(&request.encode()), Ok(request));
     true

@@ -48,7 +48,8 @@ impl Service for Echo {
 /// A reader that yields after each chunk, so that request handlers run between and within frames.
 struct ChunkedReader<'a> {
     remaining: std::slice::Chunks<'a, u8>,
-    pauses: bool,
+    /// Whether the last poll returned `Pending`. Every second poll does.
+    has_yielded: bool,
 }
 
 impl AsyncRead for ChunkedReader<'_> {
@@ -57,8 +58,8 @@ impl AsyncRead for ChunkedReader<'_> {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        self.pauses = !self.pauses;
-        if self.pauses {
+        self.has_yielded = !self.has_yielded;
+        if self.has_yielded {
             context.waker().wake_by_ref();
             return Poll::Pending;
         }
@@ -81,7 +82,7 @@ pub fn connection(bytes: &[u8]) -> bool {
     let remaining = bytes.chunks(16 + bytes.len() % 199);
     let input = ChunkedReader {
         remaining,
-        pauses: false,
+        has_yielded: false,
     };
     let mut output = Vec::new();
     let socket = join(input, &mut output);
@@ -100,6 +101,7 @@ pub fn connection(bytes: &[u8]) -> bool {
 /// flag 1 is END_STREAM.
 fn check_frames(mut output: &[u8]) {
     let mut ended = Vec::new();
+    // A frame header has a 3-byte length, the type, the flags and a 4-byte stream ID.
     while let Some(([a, b, c, kind, flags, id @ ..], rest)) = output.split_first_chunk::<9>() {
         let length = u32::from_be_bytes([0, *a, *b, *c]) as usize;
         assert!(

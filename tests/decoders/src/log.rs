@@ -180,6 +180,7 @@ fn repair_checksums(mut bytes: &mut [u8]) {
 /// Opens a WAL directory, both unchanged and with its checksums repaired.
 pub fn log(bytes: &[u8]) -> bool {
     let mut repaired = bytes.to_vec();
+    // The records follow the watermark file and the 4-byte length of the first WAL file.
     if let Some(records) = repaired.get_mut(WATERMARK_BYTES + 4..) {
         repair_checksums(records);
     }
@@ -210,7 +211,8 @@ pub fn note(bytes: &[u8]) -> bool {
             files
         });
     }
-    decoded[1].is_some()
+    let [_, with_repaired_checksum] = &decoded;
+    with_repaired_checksum.is_some()
 }
 
 /// Opens the directory that `unpack` builds from the input, checks the log's invariants, and
@@ -250,6 +252,9 @@ fn open_and_reopen(input: &[u8], unpack: impl Fn(&[u8]) -> MemoryDir) -> bool {
         found,
         "reopening should preserve all group state"
     );
-    assert_eq!(torn, None, "the torn tail is gone");
+    assert_eq!(
+        torn, None,
+        "the first open should have removed any torn tail"
+    );
     true
 }

@@ -142,11 +142,13 @@ pub fn query(bytes: &[u8]) -> bool {
             Some((None, rest.clone())),
             "the parameter should be removed"
         );
+        // Without a `node` parameter, the query may gain only its leading `?`.
         assert!(node.is_some() || rest.len() <= text.len() + 1);
     }
     let Ok(query) = bounded(bytes, 64, |_| QueryParams::parse(text, &NAMES)) else {
         return false;
     };
+    // The accessors may reject a value, but must not panic.
     for name in NAMES {
         let _ = (query.bytes(name), query.text(name).is_ok());
         let _ = (query.number(name).is_ok(), query.flag(name).is_ok());

@@ -48,6 +48,7 @@ pub fn header(bytes: &[u8]) -> bool {
             matches_tag(tag, "\"tag\""),
         );
         (
+            // `None` if the session headers are invalid, and `Some(None)` if they are absent.
             session(&headers).ok(),
             guard.check(&Method::PUT, &headers).is_ok(),
         )
@@ -58,7 +59,7 @@ pub fn header(bytes: &[u8]) -> bool {
     // A cross-origin request must be rejected, however its origin is spelled.
     let is_same_origin = headers.get(header::ORIGIN).is_none() || same_origin(origin, Some(host));
     assert!(
-        !is_allowed || local && is_same_origin,
+        !is_allowed || (local && is_same_origin),
         "{host:?} {origin:?}"
     );
     if let Some(Some(tag)) = session {
@@ -84,7 +85,9 @@ pub fn flag(bytes: &[u8]) -> bool {
         );
     }
     let endpoint = bounded(bytes, 64, |_| client::check(text));
-    assert!(endpoint.is_err() || text.len() > "http://".len());
+    if endpoint.is_ok() {
+        assert!(text.len() > "http://".len());
+    }
     cluster.is_ok() | named.is_ok() | endpoint.is_ok()
 }
 
@@ -115,5 +118,6 @@ pub fn places(bytes: &[u8]) -> bool {
     };
     let layout = bounded(bytes, 64, |_| Layout::parse(text));
     assert_eq!(Layout::parse(&layout.to_text()), layout);
+    // Parsing never fails. It falls back to the default layout, a ring, which counts as rejection.
     !layout.is_ring()
 }

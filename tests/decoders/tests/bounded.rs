@@ -66,6 +66,7 @@ fn is_text(target: &Target) -> bool {
 /// versions do not connect, and the web UI and its scenarios ship with the server.
 fn is_obsolete(target: &Target, file: &str, bytes: &[u8]) -> bool {
     match target.name {
+        // A frame starts with its protocol version. A file name ends in the sample's version.
         "frame" => bytes.first() != Some(&PROTOCOL),
         "observe" => file.ends_with(".1") || file == "event.2",
         "scenario" => file.ends_with(".1"),
@@ -91,7 +92,7 @@ fn all_stored_samples_are_still_read() {
                 .clone()
                 .filter(|(file, stored)| !is_obsolete(target, file, stored));
             let is_stored = versions.clone().any(|(_, stored)| *stored == bytes);
-            if is_stored || is_text(target) && supported.next().is_some() {
+            if is_stored || (is_text(target) && supported.next().is_some()) {
                 continue;
             }
             assert!(

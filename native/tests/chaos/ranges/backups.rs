@@ -20,7 +20,7 @@ pub async fn take_and_verify(mut caller: Caller, keys: usize) {
     let shared = Arc::clone(&caller.shared);
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("backup");
-    let mut with_ranges = 0;
+    let mut backups_with_ranges = 0;
     while shared.workload.is_running() {
         random_delay(&mut caller.worker.random, 1_000).await;
         caller.worker.fail_over().await;
@@ -37,11 +37,11 @@ pub async fn take_and_verify(mut caller: Caller, keys: usize) {
         }
         shared.count("backups");
         if saved.values().any(|(range, _)| !range.is_empty()) {
-            if with_ranges % RESTORE_EVERY == 0 {
+            if backups_with_ranges % RESTORE_EVERY == 0 {
                 assert_eq!(restore(&mut caller, &file).await, saved);
                 shared.count("restored backups");
             }
-            with_ranges += 1;
+            backups_with_ranges += 1;
         }
     }
 }
@@ -53,7 +53,9 @@ type Saved = BTreeMap<String, (String, KeyValue)>;
 fn items(file: &Path) -> Saved {
     let stores = stores(file);
     let mut saved = Saved::new();
-    let ranges = &stores[0].0.header.ranges;
+    // The first store is `main`. Its header lists the ranges, whose stores follow in that order.
+    let (main_preamble, _) = &stores[0];
+    let ranges = &main_preamble.header.ranges;
     for (index, (_, items)) in stores.iter().enumerate() {
         let stored_in = index.checked_sub(1).map(|index| &ranges[index].name);
         for item in items {
@@ -80,12 +82,12 @@ fn assert_point_in_time(writer: &WriterProgress, saved: &Saved, before: u64) {
         .iter()
         .map(|key| number(&saved[key].1.value[..]));
     let values = Vec::from_iter(values);
-    let done = values.iter().copied().fold(before, u64::max);
+    let highest = values.iter().copied().fold(before, u64::max);
     for (index, value) in values.iter().enumerate() {
         let keys = &writer.keys;
         // A writer puts consecutive numbers into its keys round-robin. So each key must hold a
-        // number that belongs to it, from the last round before the highest number, `done`.
-        let is_consistent = writer.index_of(*value) == index && value + keys.len() as u64 > done;
+        // number that belongs to it, from the last round before the highest number.
+        let is_consistent = writer.index_of(*value) == index && value + keys.len() as u64 > highest;
         assert!(
             is_consistent,
             "a backup after {before} has {values:?} in {keys:?}"

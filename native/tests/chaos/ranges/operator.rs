@@ -50,6 +50,7 @@ async fn attempt(caller: &mut Caller, map: &RangeMap, change: &str, new: &str) -
             let side = caller.worker.random.below(2) as usize;
             format!("merge {} {}", pair[side].name, pair[1 - side].name)
         }
+        // The only remaining change is "abort".
         _ => return abort(caller, map, random_range?, new).await,
     };
     let output = caller.command(&format!("range {line} --timeout=3")).await;
@@ -58,6 +59,7 @@ async fn attempt(caller: &mut Caller, map: &RangeMap, change: &str, new: &str) -
 
 /// The intervals between the ranges, which belong to `main`.
 fn gaps(map: &RangeMap) -> Vec<String> {
+    // A gap starts where a range ends, and ends where the next range starts.
     let starts = map.ranges.iter().map(|range| &*range.to);
     let ends = map.ranges.iter().map(|range| &*range.from);
     let gaps = [PREFIX].into_iter().chain(starts).zip(ends.chain([END]));

@@ -22,6 +22,7 @@ impl WriterProgress {
                     .map(|prefix| format!("{prefix}/writer/{name}")),
             ),
             has_sessions,
+            // The test starts by writing the values 0, 1 and so on, one to each key.
             done: AtomicU64::new(prefixes.len() as u64 - 1),
         }
     }
@@ -41,7 +42,10 @@ impl Progress {
     /// Four writers span the ranges. Three stay in `main`, so that writes continue while a range is
     /// unavailable.
     pub fn new() -> Progress {
-        let crossing = (0..4).map(|name| WriterProgress::new(&PREFIXES, name, name % 2 == 0));
+        let crossing = (0..4).map(|name| {
+            let has_sessions = name % 2 == 0;
+            WriterProgress::new(&PREFIXES, name, has_sessions)
+        });
         let staying = (4..7).map(|name| WriterProgress::new(&["main"], name, false));
         let writers = crossing.chain(staying).collect();
         Progress { writers }

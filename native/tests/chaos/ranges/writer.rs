@@ -55,9 +55,10 @@ pub async fn run(mut caller: Caller, writer_index: usize) {
             }
             assert_eq!(found, key.known, "in {range}");
             was_sent = true;
-            let response = match writer.has_sessions {
-                true => key.put_in_session(&mut caller, &range, value).await,
-                false => key.put_if_unchanged(&mut caller, value).await,
+            let response = if writer.has_sessions {
+                key.put_in_session(&mut caller, &range, value).await
+            } else {
+                key.put_if_unchanged(&mut caller, value).await
             };
             if let Some(response) = response {
                 let result: WriteResult = serde_json::from_slice(&response.body).unwrap();

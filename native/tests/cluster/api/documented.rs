@@ -16,7 +16,7 @@ async fn every_route_is_documented() {
     let send = async |method, path: &str| cluster.client(1).send(method, path, "").await;
     let spec = send(Method::GET, "/v1/openapi.json").await;
     let spec: Value = serde_json::from_slice(&spec.body).expect("JSON");
-    let mut count = 0;
+    let mut served = 0;
     for path in raftwerk_api::paths() {
         let path = path.replace("{*", "{");
         if path == NO_ROUTE {
@@ -32,7 +32,7 @@ async fn every_route_is_documented() {
             if WEBSOCKETS.contains(&path.as_str()) {
                 continue;
             }
-            count += 1;
+            served += 1;
             let operation = &spec["paths"][&path][method.to_lowercase()];
             assert!(
                 operation.is_object(),
@@ -46,7 +46,7 @@ async fn every_route_is_documented() {
         .map(serde_json::Map::len)
         .sum();
     assert_eq!(
-        count, documented,
+        served, documented,
         "native/api/src/http/openapi.rs has a route that is gone"
     );
 }

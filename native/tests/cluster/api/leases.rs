@@ -46,6 +46,8 @@ async fn leased_puts_support_conditions() {
         let body = format!(r#"{{"seconds":900,"id":{id}}}"#);
         cluster.client(1).post("/v1/leases", &body).await;
     }
+    // Every put writes the value `x`. The first successful put creates revision 2, and
+    // `lease=keep` leaves a key attached to its current lease.
     for (method, path, status, expected) in [
         (Method::PUT, "kv/a?lease=9", 409, "lease"),
         (

@@ -42,6 +42,7 @@ async fn transactions_are_atomic_at_any_node() {
             to + 1
         );
         let outcome = result(&txn(&cluster, node, &body).await);
+        // The two initial puts ended at revision 3, and each round adds one.
         assert_eq!((outcome.succeeded, outcome.revision), (true, 3 + node));
         let now = [format!("from={}", from - 1), format!("to={}", to + 1)];
         assert_eq!(keys(&outcome.results[2]), now);
@@ -84,6 +85,7 @@ async fn large_read_is_truncated_alike_at_every_node() {
         let StepResult::Read { items, more } = &outcome.results[0] else {
             panic!("a list reads");
         };
+        // Only four of the six values fit into the 4 MiB limit of a response.
         assert_eq!((items.len(), *more), (4, true), "node {node}");
         let list = cluster.client(node).get("/v1/kv").await;
         let page: ListPage = serde_json::from_slice(&list.body).expect("a page");

@@ -80,8 +80,9 @@ async fn query_parameters_filter_events() {
         cluster.put(1, key, b"1\n\n").await;
     }
     txn(&cluster, json!([{"do": "delete_prefix", "prefix": "a"}])).await;
-    // Each case is a query, a `Last-Event-ID` and the expected event IDs. The first and last IDs
-    // belong to progress events.
+    // Each case is a query, a `Last-Event-ID` and the expected event IDs. An event's ID is its
+    // revision, and the store is at revision 5. The first and last IDs belong to progress events,
+    // which report where the stream starts and ends.
     for (query, last, ids) in [
         ("prefix=", None, "5"),
         ("prefix=&from=0", None, "5"),

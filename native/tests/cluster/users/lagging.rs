@@ -78,9 +78,10 @@ impl Group {
         send_ok(cluster, self.leader, ROOT, &format!("POST /v1/chaos {cut}")).await;
     }
 
-    /// Ends the cut once `count` requests have finished or wait in [`BEHIND`]'s replicas.
+    /// Restores the leader's link to the lagging node ([`BEHIND`]), once `count` requests have
+    /// either finished or are waiting in that node's replicas.
     async fn heal(&self, cluster: &Cluster, count: u64, finished: &Cell<u64>) {
-        wait_for("every request has met the outdated state", async || {
+        wait_for("all requests have reached the lagging node", async || {
             let in_range = cluster.range_metric(BEHIND, "r", "open_requests").await;
             finished.get() + cluster.metric(BEHIND, "open_requests").await + in_range.unwrap_or(0)
                 >= count
@@ -109,6 +110,7 @@ pub async fn sharded() -> Cluster {
 /// key.
 pub async fn sharded_with(configure: impl Fn(&mut NodeOptions)) -> Cluster {
     let mut cluster = Cluster::new(3);
+    // The lagging node's long election timeout keeps it following its leaders while it is cut off.
     for (id, ms) in [(1, 1_500), (2, 1_500), (BEHIND, 30_000)] {
         let mut options = cluster.options(id);
         options.election_ms_min = Some(ms);
@@ -152,7 +154,7 @@ pub async fn sharded_with(configure: impl Fn(&mut NodeOptions)) -> Cluster {
     cluster
 }
 
-/// A token from [`BEHIND`].
+/// Logs in at the lagging node, and returns the value for an `Authorization` header.
 pub async fn log_in(cluster: &Cluster, user: &str) -> String {
     let request = format!(
         "POST /v1/tokens {}",
@@ -185,12 +187,12 @@ impl Outcome {
             "invalid auth token",
             "user name is empty",
         ];
-        match rejections.iter().any(|needle| text.contains(needle)) {
-            true => Outcome::Rejected,
-            false if text.contains("timed out") || text.contains("no leader") => {
-                Outcome::Unavailable
-            }
-            false => Outcome::Other(text),
+        if rejections.iter().any(|needle| text.contains(needle)) {
+            Outcome::Rejected
+        } else if text.contains("timed out") || text.contains("no leader") {
+            Outcome::Unavailable
+        } else {
+            Outcome::Other(text)
         }
     }
 }
@@ -207,13 +209,14 @@ impl Request {
                 }
             }
             Request::Grpc(path, message) => {
-                let (requests, mut responses) = client.try_grpc(&path[1..]).await.unwrap();
+                let method = path.trim_start_matches('/');
+                let (requests, mut responses) = client.try_grpc(method).await.unwrap();
                 requests.finish(Some(message));
                 match timeout(TIMEOUT, responses.next()).await.unwrap() {
                     Err(CallError::Status(status)) if status.code == Code::Unavailable => {
                         Outcome::Unavailable
                     }
-                    // A watch is rejected in a response.
+                    // A watch reports its rejection in a response message, not as a gRPC status.
                     result => Outcome::of_text(format!("{result:?}")),
                 }
             }
@@ -316,12 +319,16 @@ async fn assert_all_are_listed(cluster: &Cluster) {
     }
     assert_eq!(
         Vec::from_iter(served.symmetric_difference(&listed)),
-        [""; 0],
+        Vec::<&str>::new(),
         "update ROUTES"
     );
     let listed = BTreeSet::from_iter(methods("k", 1).iter().map(|(method, ..)| path_of(method)));
     let missing = raftwerk_api::etcd::method_paths().filter(|path| !listed.contains(path));
-    assert_eq!(Vec::from_iter(missing), [""; 0], "update `methods`");
+    assert_eq!(
+        Vec::from_iter(missing),
+        Vec::<&str>::new(),
+        "update `methods`"
+    );
 }
 
 /// Each round cuts the lagging node off, withdraws a permission elsewhere, and sends that node
@@ -368,7 +375,8 @@ async fn no_route_or_method_is_authorized_by_outdated_state() {
     );
     assert_rejected(cluster, main, &all, "the user was deleted").await;
 
-    // Diagnostics of an isolated node use its local permissions, which only root has.
+    // An isolated node authorizes diagnostic routes from its local state. They need the root role,
+    // which none of these three clients has.
     let bob = log_in(cluster, "bob").await;
     main.cut(cluster).await;
     let diagnostics =
@@ -428,8 +436,10 @@ async fn open_streams_of_a_range_stop_at_a_revocation_that_their_node_has_missed
         .run(cluster, "PUT", "/v1/kv/r/own?lease=8", "hidden")
         .await;
     renewals.send(&renewal).await;
-    // The watches share one read of `main`, and the renewal makes another.
-    main.heal(cluster, 2, &Cell::new(0)).await;
+    // To check Bob's permission, the watches share one read of `main`, and the renewal makes
+    // another.
+    let waiting_reads = 2;
+    main.heal(cluster, waiting_reads, &Cell::new(0)).await;
 
     while let Some(chunk) = http.next().await.unwrap() {
         assert!(!String::from_utf8_lossy(&chunk).contains("hidden"));
@@ -452,6 +462,8 @@ async fn a_lagging_node_does_not_pass_an_old_password_on() {
     let cluster = &sharded().await;
     let main = &GROUPS[0];
     change(cluster, json!({"do": "enable"})).await;
+    // This request changes nothing, because that link is not cut. It is useful here because the
+    // receiving node must forward it to another node, with Ada's credentials.
     let fault = r#"POST /v1/chaos?everywhere=true {"fault":"restore","from":2,"to":1}"#;
     main.cut(cluster).await;
     send_ok(cluster, BEHIND, ADA, fault).await;
@@ -510,7 +522,8 @@ async fn a_snapshot_of_a_range_does_not_hide_that_authentication_was_enabled() {
 /// longer serve anonymous reads.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn enabling_waits_for_a_range_that_it_cannot_reach() {
-    // These are the longest timeouts with which a node pauses after ten seconds.
+    // A node that loses contact with `main` stops serving its ranges after a delay that depends on
+    // the election timeout. These are the longest timeouts for which that delay is ten seconds.
     let cluster = &sharded_with(|options| {
         options.election_ms_min = Some(800);
         options.election_ms_max = Some(1_000);

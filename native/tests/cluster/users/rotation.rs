@@ -29,12 +29,13 @@ async fn running_work_survives_a_password_change() {
     change(cluster, json!({"do": "enable"})).await;
     for group in &GROUPS {
         let bob = group.client(cluster, BEHIND, &log_in(cluster, "bob").await);
-        let own = group.allowed_prefix;
+        let prefix = group.allowed_prefix;
         let key_path = format!("/v1/kv/{}", group.allowed_prefix);
-        // Bob starts two watches, holds a lock, waits for it with lease 9, and renews that lease.
-        let mut http = bob.watch(&format!("key={own}")).await;
+        // Bob starts a watch on each API and takes a lock. With a second lease (ID 9), he also
+        // queues for that lock, and he keeps that lease alive through a stream.
+        let mut http = bob.watch(&format!("key={prefix}")).await;
         let (mut creations, mut etcd) = bob.try_grpc("etcdserverpb.Watch/Watch").await.unwrap();
-        let creation = watch_request(own, "", 0).encode_to_vec();
+        let creation = watch_request(prefix, "", 0).encode_to_vec();
         creations.send(&creation).await;
         assert!(!response::<pb::WatchResponse>(&mut etcd).await.canceled);
 
@@ -46,7 +47,7 @@ async fn running_work_survives_a_password_change() {
             bob.grpc(
                 "v3lockpb.Lock/Lock",
                 LockRequest {
-                    name: own.into(),
+                    name: prefix.into(),
                     lease,
                 },
             )
@@ -97,10 +98,10 @@ async fn running_work_survives_a_password_change() {
             (queued.clone(), 401),
             (format!("{key_path}/{held_lease:x}"), 200),
             (format!("{key_path}/{held_lease:x}?revision=2"), 401),
-            (format!("/v1/kv?prefix={own}/"), 200),
-            (format!("/v1/kv?prefix={own}/&revision=2"), 401),
-            (format!("/v1/kv?prefix={own}"), 404),
-            (format!("/v1/kv?prefix={own}/other/"), 404),
+            (format!("/v1/kv?prefix={prefix}/"), 200),
+            (format!("/v1/kv?prefix={prefix}/&revision=2"), 401),
+            (format!("/v1/kv?prefix={prefix}"), 404),
+            (format!("/v1/kv?prefix={prefix}/other/"), 404),
         ] {
             assert_eq!(holder.get(&path).await.status, status, "{path}");
         }
@@ -139,6 +140,8 @@ async fn lease_token_is_invalid_for_a_reused_lease_id() {
     .await;
     main.grant(cluster, 8).await;
     main.run(cluster, "PUT", "/v1/kv/m/own/8?lease=8", "").await;
+    // Lease 8 is now a different lease. A token of the earlier lease must give no access to it, and
+    // neither must the token from a renewal that was sent with the old token.
     for response in [granted, renewed] {
         let old = main.client(cluster, 1, &lease_token(&response));
         let fresh = main.client(

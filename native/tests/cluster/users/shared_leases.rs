@@ -51,9 +51,11 @@ async fn a_key_that_is_attached_during_a_revocation_keeps_the_whole_lease() {
     let revoked = wait_until(|| bob.delete("/v1/leases/9"), is_decided).await;
     assert_eq!(revoked.status, 204, "{revoked:?}");
     let left = send_ok(cluster, 1, ROOT, "GET /v1/kv?prefix=m/own").await;
+    // Lease 9 took its two keys with it, and the two keys of lease 8 remain.
     assert_eq!(left["items"].as_array().unwrap().len(), 2, "{left}");
 
-    // The range's leader cannot confirm a read, so the search stalls after it has checked `main`.
+    // Isolate node 2, the range's leader, so that it cannot confirm a read. The revocation's search
+    // for the lease's keys then stalls after it has checked `main`.
     for to in [1, 3] {
         let cut = json!({"fault": "cut", "from": 2, "to": to});
         send_ok(cluster, 2, ROOT, &format!("POST /v1/chaos {cut}")).await;

@@ -29,9 +29,11 @@ fn user_has_only_its_role_permissions() {
     ] {
         as_root(&cluster, &format!("access {change}"));
     }
+    // The prefix `s/` is shown as the interval from `s/` up to, but excluding, `s0`.
     let list =
         "users are enabled\nuser ada: shop\nuser root: root\nrole shop\n  write from s/ below s0\n";
     assert_eq!(as_root(&cluster, "access"), list);
+    // Each case is a login as `NAME:PASSWORD`, the key to write, and the expected exit status.
     for (user, key, status) in [
         ("ada:pw", "s/1", 0),
         ("ada:pw", "t", 1),
@@ -70,6 +72,7 @@ fn a_lock_and_its_waiter_survive_a_password_change_and_migrations() {
         let show = ["lease", "show", longer.trim(), "--user", "root:a:b"];
         (code(&run(&cluster, &show)) != 0).then_some(())
     });
+    // The holder's key still exists. Deleting it passes the lock to the waiter.
     as_root(&cluster, &format!("get {key}"));
     as_root(&cluster, &format!("del {key}"));
     assert_ne!(holder.wait_for_exit(), Some(0));
@@ -82,6 +85,7 @@ fn an_election_observer_survives_a_password_change() {
     for change in ["add-user ada old", "grant ada root"] {
         as_root(&cluster, &format!("access {change}"));
     }
+    // An election's leader is the oldest key under its prefix, and the observer prints its value.
     as_root(&cluster, "put web/b first");
     let args = ["elect", "web", "--listen", "--user", "ada:old"];
     let observer = Running::start(command(&cluster, &[1], &args));

@@ -28,7 +28,7 @@ fn kubeadm(n: u64, members: &str) -> String {
 
 #[test]
 fn cluster_starts_and_restarts_with_kubeadm_flags() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let authority = Authority::new(cluster.directory(), "ca");
     authority.sign("node");
     authority.sign("client");
@@ -42,6 +42,7 @@ fn cluster_starts_and_restarts_with_kubeadm_flags() {
         "get city --cacert ca.pem --endpoint https://@3",
         "is missing",
     );
+    // `@3` and `@4` are the client addresses of the two nodes.
     let metrics = format!("{client} https://@3/metrics");
     wait_blocking("a round trip to the other node", || {
         let text = cluster.curl(&metrics);
@@ -56,7 +57,7 @@ fn cluster_starts_and_restarts_with_kubeadm_flags() {
 
 #[test]
 fn peer_port_requires_certificate_independently_of_client_port() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let authority = Authority::new(cluster.directory(), "ca");
     authority.sign("node");
     let line = "node --data-dir=n1 --listen-client-urls=http://@2 --disk-reserve 0 \
@@ -71,7 +72,7 @@ fn peer_port_requires_certificate_independently_of_client_port() {
 
 #[test]
 fn probe_port_responds_during_bootstrap() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let line = "node --data n1 --listen @1 --advertise http://@1 --join @1,@2 --expect 3 \
                 --listen-metrics-urls http://@3";
     let _node = cluster.spawn(1, line);
@@ -148,7 +149,7 @@ fn etcd_config_file_precedence() {
 
 #[test]
 fn restart_without_initial_cluster_sets_no_advertise_url() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let data = cluster.directory().join("n1");
     let flags = format!(
         "--data-dir={} --listen-peer-urls=http://@1 --listen-client-urls=http://@2 --disk-reserve 0",
@@ -173,7 +174,9 @@ fn compaction_retention_defaults_to_hours() {
         let effective = effective.expect(&warnings);
         let mut settings = effective.split_whitespace();
         let found = settings.find_map(|setting| setting.strip_prefix("history-seconds="));
-        assert_eq!((found, warnings.is_empty()), (expected, expected.is_some()));
+        assert_eq!(found, expected);
+        // A retention that cannot be translated causes a warning instead.
+        assert_eq!(warnings.is_empty(), expected.is_some());
     }
 }
 
@@ -225,6 +228,7 @@ fn no_etcd_setting_is_silently_ignored() {
             "{line}: {reason}"
         );
     }
+    // Without an etcd flag on the command line, an etcd variable only causes a warning.
     let (effective, warning) = config("--data d", &[("ETCD_CLIENT_CERT_AUTH", "true")], "");
     assert_eq!(effective.as_deref(), Some(" data=d"));
     assert!(warning.contains("--require-client-cert"), "{warning}");
@@ -235,7 +239,8 @@ fn no_etcd_setting_is_silently_ignored() {
 fn flag_forms_from_real_deployments_are_translated() {
     let k3s = "data-dir: d\nsocket-options: {reuse-address: true}\n\
                listen-client-http-urls: http://127.0.0.1:2382";
-    let any = match std::net::UdpSocket::bind("[::]:0") {
+    // A wildcard address becomes the IPv6 wildcard if this host supports IPv6.
+    let wildcard = match std::net::UdpSocket::bind("[::]:0") {
         Ok(_) => "=http://[::]:1",
         Err(_) => "=http://0.0.0.0:1",
     };
@@ -245,11 +250,11 @@ fn flag_forms_from_real_deployments_are_translated() {
         ("--client-cert-auth=0 --enable-v2=F", " data=d"),
         ("--quota-backend-bytes -1 --snapshot-count 0", " data=d"),
         ("--listen-metrics-urls= --discovery-user u", " data=d"),
-        ("--listen-client-urls http://0.0.0.0:1", any),
-        ("--listen-metrics-urls http://0.0.0.0:1", any),
+        ("--listen-client-urls http://0.0.0.0:1", wildcard),
+        ("--listen-metrics-urls http://0.0.0.0:1", wildcard),
         (
             "--listen-peer-urls http://127.0.0.1:2,http://0.0.0.0:1",
-            any,
+            wildcard,
         ),
         (
             "--listen-peer-urls http://127.0.0.1:1,http://127.0.0.2:1 \
@@ -266,7 +271,7 @@ fn flag_forms_from_real_deployments_are_translated() {
 
 #[test]
 fn member_added_via_etcd_api_joins_as_existing() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let _first = cluster.launch_node(1, "--listen @1 --initial-cluster 1=@1");
     cluster.expect_cli("put city Basel --endpoint @1", "status: 0");
     let add = r#"-d {"peerURLs":["http://@2"]} @1/v3/cluster/member/add"#;
@@ -284,7 +289,7 @@ fn member_added_via_etcd_api_joins_as_existing() {
 
 #[test]
 fn a_node_notifies_systemd() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let path = cluster.directory().join("notify");
     let systemd = std::os::unix::net::UnixDatagram::bind(&path).unwrap();
     systemd.set_read_timeout(Some(TIMEOUT)).unwrap();
@@ -292,6 +297,7 @@ fn a_node_notifies_systemd() {
     let mut node = cluster.command_line(PROGRAM, line);
     node.env("NOTIFY_SOCKET", path);
     let _node = Running::start(node);
+    // `NOTIFY_SOCKET` points at this test's socket, which stands in for systemd.
     let mut message = [0; 7];
     systemd.recv(&mut message).unwrap();
     assert_eq!(&message, b"READY=1");
@@ -322,6 +328,7 @@ fn watch(cluster: &Cluster, request: &Value) -> Running {
 #[test]
 fn progress_notifications_follow_the_configured_interval() {
     let cluster = Cluster::start(1, &["--watch-progress-notify-interval=100ms"]);
+    // Nothing writes the watched key `k` (`aw==`), so every line is a progress notification.
     let request = json!({"key": "aw==", "progress_notify": true});
     let watch = watch(&cluster, &request);
     let deadline = Instant::now() + TIMEOUT;
@@ -333,8 +340,9 @@ fn progress_notifications_follow_the_configured_interval() {
 
 #[test]
 fn a_call_that_requires_a_leader_waits_for_the_first_election() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let _node = cluster.launch_node(1, "--listen @1 --initial-cluster 1=@1");
+    // With `hasleader`, an etcd client requires a leader. The node has only just started.
     let response =
         cluster.curl("-m 60 -H grpc-metadata-hasleader:true -d {} @1/v3/maintenance/status");
     assert!(response.contains("200 OK"), "{response}");
@@ -344,8 +352,9 @@ fn a_call_that_requires_a_leader_waits_for_the_first_election() {
 async fn idle_watch_resumes_after_automatic_compaction() {
     for flag in ["--history-seconds=1", "--history-bytes=1"] {
         let mut cluster = Cluster::start(1, &[flag, "--snapshot-entries=2"]);
-        // The prefix `k`.
+        // Watch the prefix `k` (`aw==` up to `bA==`), under which nothing is written yet.
         let request = json!({"key": "aw==", "range_end": "bA==", "start_revision": 2});
+        // Opening the watch writes revision 2. The four commands then create revisions 3 to 6.
         let idle = watch(&cluster, &request);
         for args in [
             &["put", "a", ""][..],
@@ -408,7 +417,8 @@ async fn resumed_watch_fragments_large_revision() {
         let mut events = 0;
         for left in (0..responses).rev() {
             let response: Value = serde_json::from_str(&resumed.line()).unwrap();
-            assert_eq!(response["result"]["fragment"] == true, left > 0);
+            let has_more_fragments = response["result"]["fragment"] == true;
+            assert_eq!(has_more_fragments, left > 0);
             events += response["result"]["events"].as_array().unwrap().len();
         }
         assert_eq!(events, 100);
@@ -430,6 +440,8 @@ async fn only_manual_compaction_rejects_a_repeat() {
         status(1, "range", 2).await == 400
     })
     .await;
+    // The first manual compaction of a revision succeeds, even after the automatic one. Repeating
+    // it at the other node fails.
     for revision in [2, 3] {
         assert_eq!(status(1, "compaction", revision).await, 200);
         assert_eq!(status(2, "compaction", revision).await, 400);
@@ -448,7 +460,7 @@ fn tls_versions_and_cipher_suites_are_enforced() {
         ("--tls-min-version TLS1.3", "--tlsv1.3", &*aes),
         ("--tls-max-version TLS1.2", &*aes, "--tlsv1.3"),
     ] {
-        let cluster = Cluster::new(4, &[]);
+        let cluster = Cluster::reserve_addresses(4);
         let _node = cluster.launch_node(
             1,
             &format!("--listen https://@1 --initial-cluster 1=https://@1 {flags}"),

@@ -7,7 +7,7 @@ const SUCCESS: &str = "status: 0";
 
 #[test]
 fn watch_disables_proxy_buffering_and_header_matches_events() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let _node = cluster.launch_node(1, SINGLE_NODE);
     for key in ["a", "b", "b"] {
         cluster.expect_cli(&format!("put {key} v --timeout 60 --endpoint @1"), SUCCESS);
@@ -21,7 +21,7 @@ fn watch_disables_proxy_buffering_and_header_matches_events() {
 
 #[test]
 fn alarm_and_watch_auth_errors_match_etcd() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let _node = cluster.launch_node(1, &format!("{SINGLE_NODE} --etcd-listen @2"));
     for change in [
         "add-user root pw",

@@ -37,7 +37,7 @@ fn raise(cluster: &Cluster, alarm: &str, node: u64) {
 #[test]
 fn a_full_store_is_reported_and_recovers_without_etcdctl() {
     for range in ["main", "zoo"] {
-        let cluster = Cluster::new(4, &[]);
+        let cluster = Cluster::reserve_addresses(4);
         let _node = cluster.launch_node(1, &format!("{SINGLE_NODE} --quota-bytes 100000"));
         let run =
             |line: &str, expected| cluster.expect_cli(&format!("{line} --endpoint @1"), expected);
@@ -64,7 +64,7 @@ fn a_full_store_is_reported_and_recovers_without_etcdctl() {
 
 #[test]
 fn corruption_and_unfinished_restores_are_critical() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let _node = cluster.launch_node(1, SINGLE_NODE);
     raise(&cluster, "CORRUPT", 1);
     assert_reported(&cluster, "alarm_corrupt", "critical", "CORRUPT");
@@ -89,7 +89,7 @@ fn corruption_and_unfinished_restores_are_critical() {
 
 #[test]
 fn a_failing_backup_is_a_warning_until_one_succeeds() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     // A file takes the place of the directory, which the node would create at its first attempt.
     std::fs::write(cluster.directory().join("saved"), "").unwrap();
     let _node = cluster.launch_node(
@@ -104,7 +104,7 @@ fn a_failing_backup_is_a_warning_until_one_succeeds() {
 
 #[test]
 fn an_invalid_dns_record_is_a_warning_until_it_is_corrected() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let _node = cluster.launch_node(1, &format!("{SINGLE_NODE} --dns 127.0.0.1:0"));
     let put = |port| format!(r#"put /skydns/test/db {{"host":"a","port":{port}}} --endpoint @1"#);
     cluster.expect_cli(&put(r#""5432""#), SUCCESS);
@@ -147,7 +147,7 @@ async fn memory_monitor_recovers_and_warns_before_limit() {
 
 #[test]
 fn nospace_alarm_is_cleared_when_member_is_removed() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let _node = cluster.launch_node(1, SINGLE_NODE);
     raise(&cluster, "NOSPACE", 2);
     cluster.expect_cli("member add 2 @2 --endpoint @1", SUCCESS);
@@ -164,13 +164,13 @@ fn status_finds_alarms_of_an_older_leader() {
             leader: Some(1),
             ..Status::default()
         };
-        Some(match request.contains("exclude=CORRUPT") {
-            true => (
-                503,
-                json!({"health": "false", "reason": "ALARM NOSPACE"}).to_string(),
-            ),
-            false => (200, json!(leader).to_string()),
-        })
+        // The mock is an older leader, which reveals its NOSPACE alarm only through `/health`.
+        if request.contains("exclude=CORRUPT") {
+            let unhealthy = json!({"health": "false", "reason": "ALARM NOSPACE"});
+            Some((503, unhealthy.to_string()))
+        } else {
+            Some((200, json!(leader).to_string()))
+        }
     });
     assert!(
         text.contains("alarm_nospace") && !text.contains("alarm_corrupt"),

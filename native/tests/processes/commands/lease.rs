@@ -21,6 +21,8 @@ fn renewed_lease_outlives_an_unrenewed_one() {
         &cluster,
         &["put", "kept", "", "--lease", "70", "--if-absent"],
     );
+    // A second lease with the same TTL is granted later, but nothing renews it. It expires first,
+    // which deletes the key `left` at revision 4.
     let later = stdout_of(&cluster, &["lease", "grant", "4"]);
     stdout_of(&cluster, &["put", "left", "", "--lease", later.trim()]);
     let watch = Running::start(command(
@@ -34,6 +36,7 @@ fn renewed_lease_outlives_an_unrenewed_one() {
     stdout_of(&cluster, &["lease", "keep", "70", "--once"]);
     stdout_of(&cluster, &["lease", "revoke", "70"]);
     assert_eq!(watch.line(), "5\tdelete\tkept");
+    // `lease keep` fails once its lease has been revoked.
     assert_eq!(keeper.wait_for_exit(), Some(1));
     for subcommand in ["show", "keep", "revoke"] {
         assert_eq!(code(&run(&cluster, &["lease", subcommand, "70"])), 1);

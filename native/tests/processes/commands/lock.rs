@@ -5,6 +5,9 @@ use crate::commands::{code, command, run, stdout_of};
 use crate::common::{Cluster, wait_blocking};
 use rustix::process::{Pid, Signal, kill_process};
 
+/// The exit status of a contender whose `--wait` has expired.
+const STILL_LOCKED: i32 = 3;
+
 /// Starts a cluster and waits until it serves requests.
 pub fn started(nodes: usize) -> Cluster {
     let cluster = Cluster::start(nodes, &[]);
@@ -33,7 +36,8 @@ async fn lock_is_fifo_across_leader_crash() {
     owner.line();
     let dir = tempfile::tempdir().unwrap();
     let run_order = dir.path().join("turns");
-    // The watch shows when each contender has joined, which fixes their order.
+    // The watch shows when each contender has joined, which fixes their order. It starts after the
+    // owner's key, which was written at revision 2.
     let arrivals = start(&cluster, "watch job/ --prefix --from 3", "");
     let contenders = [1, 2, 3].map(|n| {
         let script = format!(
@@ -48,7 +52,7 @@ async fn lock_is_fifo_across_leader_crash() {
     cluster.kill(leader);
     assert_eq!(
         start(&cluster, &format!("{lock} --wait 0"), "echo ran").wait_for_exit(),
-        Some(3)
+        Some(STILL_LOCKED)
     );
     assert!(!run_order.exists());
     owner.signal(Signal::TERM);
@@ -108,9 +112,10 @@ fn job_gets_lock_key_and_signals_and_sets_exit_status() {
     let line = job.line();
     let leases = stdout_of(&cluster, &["lease", "list"]);
     let lease: i64 = leases.split('\t').next().unwrap().parse().unwrap();
+    // The job's variables hold the lock's key and the revision at which that key was created.
     assert_eq!(line, format!("job/{lease:x} 7"));
     job.signal(Signal::TERM);
-    assert_eq!(job.wait_for_exit(), Some(128 + 15));
+    assert_eq!(job.wait_for_exit(), Some(128 + Signal::TERM.as_raw()));
     assert_eq!(stdout_of(&cluster, &["lease", "list"]), "");
 }
 
@@ -139,6 +144,7 @@ fn job_is_killed_when_lock_is_lost() {
 #[test]
 fn the_next_candidate_leads_when_the_leader_dies() {
     let cluster = started(1);
+    // Without a candidate's value, `elect` prints the current leader. There is none yet.
     assert_eq!(code(&run(&cluster, &["elect", "web"])), 1);
     let listener = start(&cluster, "elect web --listen", "");
     assert_eq!(listener.line(), "");
@@ -158,6 +164,7 @@ fn the_next_candidate_leads_when_the_leader_dies() {
         start(&cluster, "elect web", "echo no value").wait_for_exit(),
         Some(1)
     );
+    // Dropping Ada's process kills it, which makes Eve the leader.
     drop(ada);
     assert_eq!(eve.line(), stdout_of(&cluster, &["list", "--keys"]).trim());
     assert_eq!(listener.line(), "eve");
@@ -178,6 +185,7 @@ fn lease_is_held_until_process_group_exits() {
         let worker = Pid::from_raw(job.line().parse().unwrap()).unwrap();
         job.signal(signal);
         assert_eq!(job.line(), "orphaned");
+        // This write gives a premature release of the lease time to take effect.
         stdout_of(&cluster, &["put", "barrier", ""]);
         assert_eq!(stdout_of(&cluster, &["lease", "list"]).lines().count(), 1);
         kill_process(worker, Signal::KILL).unwrap();
@@ -228,12 +236,12 @@ fn locks_follow_their_keys_through_migrations() {
             &format!("lock job --wait 0 --range {range}"),
             "echo ran",
         );
-        assert_eq!(late.wait_for_exit(), Some(3), "{change}");
+        assert_eq!(late.wait_for_exit(), Some(STILL_LOCKED), "{change}");
     }
     // This outlasts the TTL, so the others must have renewed their leases.
     assert_eq!(
         start(&cluster, "lock job --wait 6", "echo ran").wait_for_exit(),
-        Some(3)
+        Some(STILL_LOCKED)
     );
     assert_eq!(output_of(&cluster, &format!("list {record}")), registered);
     ada.signal(Signal::TERM);
@@ -270,13 +278,13 @@ fn split_inside_queue_preserves_mutual_exclusion() {
         output_of(&cluster, &format!("range {change}"));
         assert_eq!(
             start(&cluster, "lock job --wait 0", "echo ran").wait_for_exit(),
-            Some(3),
+            Some(STILL_LOCKED),
             "{change}"
         );
         let next = contend();
         await_contenders(&cluster, 2);
         holder.signal(Signal::TERM);
-        assert_eq!(holder.wait_for_exit(), Some(128 + 15));
+        assert_eq!(holder.wait_for_exit(), Some(128 + Signal::TERM.as_raw()));
         let next_token = next.line().parse().unwrap();
         assert!(next_token > token, "{change}");
         holder = next;
@@ -296,6 +304,6 @@ fn a_range_used_as_a_separate_store_has_its_own_locks() {
     );
     assert_eq!(
         start(&cluster, "lock job --wait 0 --range app", "true").wait_for_exit(),
-        Some(3)
+        Some(STILL_LOCKED)
     );
 }

@@ -30,7 +30,8 @@ fn shell(dir: &Path, script: &str) -> Output {
 fn quick_start_works_when_pasted() {
     let dir = tempfile::tempdir().unwrap();
     symlink(PROGRAM, dir.path().join("raftwerk")).unwrap();
-    // Find three free consecutive ports to replace the manual's 7001 to 7003.
+    // The manual uses the ports 7001 to 7003. Replace their prefix `700` with one that gives three
+    // free ports: the prefix 3010, for example, gives 30101 to 30103.
     let free = |start: &u32| {
         let ports = (1..=3).map(|last| u16::try_from(start * 10 + last).unwrap());
         ports
@@ -38,9 +39,9 @@ fn quick_start_works_when_pasted() {
             .all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok())
     };
     let offset = std::process::id() % 200;
-    let ports = (3010 + offset..3270).find(free).expect("free ports");
+    let port_prefix = (3010 + offset..3270).find(free).expect("free ports");
     let pasted: Vec<&str> = blocks(QUICK_START).chain(blocks(CLI)).collect();
-    let pasted = pasted.concat().replace("700", &ports.to_string());
+    let pasted = pasted.concat().replace("700", &port_prefix.to_string());
     let script = format!("set -e; trap 'kill $(jobs -p); wait' EXIT\n{pasted}");
     let output = shell(dir.path(), &script);
     let printed = String::from_utf8_lossy(&output.stdout);
@@ -88,7 +89,8 @@ fn deployment_guide_works() {
     }
 }
 
-/// A comment that is JSON or a single word is the expected response.
+/// Runs each `curl` line of the HTTP guide. If its trailing shell comment is JSON or a single word,
+/// that comment is the expected response.
 #[tokio::test]
 async fn http_guide_examples_work() {
     let mut cluster = Cluster::new(3, &[]);

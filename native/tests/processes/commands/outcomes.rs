@@ -64,12 +64,18 @@ fn a_rejected_retry_does_not_hide_a_lost_response() {
         for is_lost in [true, false] {
             // The server optionally drops the first write's response, and rejects all later writes.
             let mut drops_next = is_lost;
-            let (status, text) =
-                run_against(line, move |request| match request.starts_with("GET") {
-                    true => Some((200, json!(RangesView::default()).to_string())),
-                    false if std::mem::take(&mut drops_next) => None,
-                    false => error(kind, "rejected. Nothing was done"),
-                });
+            let (status, text) = run_against(line, move |request| {
+                if request.starts_with("GET") {
+                    Some((200, json!(RangesView::default()).to_string()))
+                } else if drops_next {
+                    drops_next = false;
+                    None
+                } else {
+                    error(kind, "rejected. Nothing was done")
+                }
+            });
+            // Exit status 2 means that the outcome is unknown, and 1 that the command failed. The
+            // search text omits the first letter, which may have either case.
             assert_eq!(status, if is_lost { 2 } else { 1 }, "{line}: {text}");
             assert_eq!(text.contains("othing was done"), !is_lost, "{line}: {text}");
         }
@@ -95,6 +101,8 @@ fn the_most_informative_error_wins() {
 #[test]
 fn lock_held_in_another_range_is_not_acquired() {
     let (status, text) = run_against("lock job --range top", |request| {
+        // The mock server redirects reads of single keys. Its list shows the lock's holder only to
+        // a request that selects a range.
         if request.starts_with("GET /v1/kv/") {
             return error(ErrorKind::WrongRange, "");
         }

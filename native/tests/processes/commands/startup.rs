@@ -10,7 +10,7 @@ const SUCCESS: &str = "status: 0";
 
 #[test]
 fn node_waiting_for_first_peers_notifies_systemd() {
-    let cluster = Cluster::new(2, &[]);
+    let cluster = Cluster::reserve_addresses(2);
     let path = cluster.directory().join("notify");
     let systemd = UnixDatagram::bind(&path).unwrap();
     systemd.set_read_timeout(Some(TIMEOUT)).unwrap();
@@ -26,7 +26,7 @@ fn node_waiting_for_first_peers_notifies_systemd() {
 /// Both nodes are needed for a quorum, so each write shows that they can reach each other.
 #[test]
 fn cluster_migrates_to_tls_one_node_at_a_time() {
-    let cluster = Cluster::new(2, &[]);
+    let cluster = Cluster::reserve_addresses(2);
     Authority::new(cluster.directory(), "ca").sign("peer");
     let flags =
         "--initial-cluster 1=@1,2=@2 --peer-cert peer.pem --peer-key peer.key --peer-ca ca.pem";
@@ -61,11 +61,12 @@ fn cluster_migrates_to_tls_one_node_at_a_time() {
 
 #[test]
 fn majority_bootstraps_only_with_the_listed_directories() {
-    let cluster = Cluster::new(3, &[]);
+    let cluster = Cluster::reserve_addresses(3);
     let launch = |id: u64, extra: &str| {
         let members = "--initial-cluster 1=@1,2=@2,3=@3";
         cluster.launch_node(id, &format!("--listen @{id} {members} {extra}"))
     };
+    // Start and stop two of the three nodes, to read the IDs of their data directories.
     let bootstrap_ids = [1, 2].map(|id| {
         let _waiting = launch(id, "");
         let log = cluster.log(id);

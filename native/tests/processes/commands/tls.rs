@@ -21,7 +21,7 @@ const WEBSOCKET: &str = "--http1.1 -H connection:upgrade -H upgrade:websocket \
 /// other's.
 #[test]
 fn peers_connect_once_they_share_a_tls_dir() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let flags = |id| format!("--listen https://@{id} --initial-cluster 1=@1,2=@2 --enable-chaos");
     let _nodes = [1, 2].map(|id| cluster.launch_node(id, &flags(id)));
     cluster.expect_log(2, "a copy of the same --tls-dir");
@@ -56,8 +56,9 @@ fn peers_connect_once_they_share_a_tls_dir() {
 
 #[test]
 fn http2_works_with_and_without_tls() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let _node = cluster.launch_node(1, &format!("{SINGLE_NODE} --etcd-listen http://@2"));
+    // Five zero bytes are an empty gRPC message.
     std::fs::write(cluster.directory().join("empty"), [0; 5]).unwrap();
     let call = "-H content-type:application/grpc --data-binary @empty";
     // Over TLS, curl offers both HTTP/1.1 and HTTP/2 through ALPN.
@@ -76,7 +77,7 @@ fn http2_works_with_and_without_tls() {
 
 #[test]
 fn tls_can_be_enabled_by_restarting() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let plain = [1, 2]
         .map(|id| cluster.launch_node(id, &format!("--listen @{id} --initial-cluster 1=@1,2=@2")));
     cluster.expect_cli("put city Basel --endpoint @1", SUCCESS);
@@ -97,12 +98,14 @@ fn tls_can_be_enabled_by_restarting() {
 
 #[test]
 fn peer_certificate_must_be_signed_by_peer_ca() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     Authority::new(cluster.directory(), "nodes").sign("one");
     Authority::new(cluster.directory(), "clients").sign("two");
     let both =
         ["nodes.pem", "clients.pem"].map(|ca| std::fs::read(cluster.directory().join(ca)).unwrap());
     write(cluster.directory().join("both.pem"), both.concat()).unwrap();
+    // Node 2 trusts both CAs, but its certificate comes from the client CA, which node 1 does not
+    // accept for peers.
     let _nodes = [(1, "one", "nodes"), (2, "two", "both")].map(|(id, name, ca)| {
         let files = format!("--peer-cert {name}.pem --peer-key {name}.key --peer-ca {ca}.pem");
         let address_flags = format!("--listen https://@{id} --initial-cluster 1=@1,2=@2");
@@ -121,7 +124,7 @@ fn peer_certificate_must_be_signed_by_peer_ca() {
 
 #[test]
 fn client_only_certificate_cannot_act_as_peer() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let authority = Authority::new(cluster.directory(), "ca");
     let files = |name| {
         authority.sign(name);
@@ -152,7 +155,7 @@ fn client_only_certificate_cannot_act_as_peer() {
 
 #[test]
 fn bench_runs_on_both_apis_with_tls_and_a_user() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let _node = cluster.launch_node(1, SINGLE_NODE);
     let client_flags = "--endpoint https://@1 --cacert n1/tls/ca.pem --user root:pw --timeout 60";
     for change in ["add-user root pw", "grant root root", "enable"] {
@@ -171,7 +174,7 @@ fn bench_runs_on_both_apis_with_tls_and_a_user() {
 
 #[test]
 fn peer_routes_are_closed_to_clients() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let _node = cluster.launch_node(1, &format!("{SINGLE_NODE} --etcd-listen @2,https://@2,@3"));
     let header = raftwerk_wire::client::HEADER_FORWARDED;
     for url in ["https://@1", "http://@2", "https://@2", "http://@3"] {
@@ -188,7 +191,7 @@ fn peer_routes_are_closed_to_clients() {
 /// A truncated, expired or mismatched certificate file is ignored, and a valid one is picked up.
 #[test]
 fn certificate_reload_keeps_the_last_valid_one() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let [old, new] = ["old", "new"].map(|name| Authority::new(cluster.directory(), name));
     old.sign("server");
     let _node = cluster.launch_node(
@@ -217,7 +220,7 @@ fn certificate_reload_keeps_the_last_valid_one() {
 
 #[test]
 fn client_certificate_must_be_trusted_and_unrevoked() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let authority = Authority::new(cluster.directory(), "ca");
     authority.sign("ada");
     authority.revoke("bob");
@@ -240,7 +243,7 @@ fn client_certificate_must_be_trusted_and_unrevoked() {
 
 #[test]
 fn probe_port_serves_no_keys() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     Authority::new(cluster.directory(), "ca");
     let flags = "--client-ca ca.pem --require-client-cert --listen-metrics-urls http://@2";
     let _node = cluster.launch_node(1, &format!("{SINGLE_NODE} {flags}"));
@@ -251,6 +254,7 @@ fn probe_port_serves_no_keys() {
         cluster.expect_curl(&format!("http://@2/{path}"), "this port serves only");
     }
     let call = "--http2-prior-knowledge -d x -H content-type:application/grpc";
+    // The probe port does not speak HTTP/2, so curl itself reports an error.
     cluster.expect_curl(
         &format!("{call} http://@2/etcdserverpb.KV/Range"),
         "curl: (",
@@ -259,7 +263,7 @@ fn probe_port_serves_no_keys() {
 
 #[test]
 fn stalled_handshake_times_out() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let _node = cluster.launch_node(1, SINGLE_NODE);
     let mut stream = TcpStream::connect(cluster.expand("@1")).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
@@ -270,7 +274,7 @@ fn stalled_handshake_times_out() {
 
 #[test]
 fn insecure_public_listener_warns() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let _node = cluster.launch_node(
         1,
         "--listen @1 --initial-cluster 1=@1 --etcd-listen 0.0.0.0:0",
@@ -284,7 +288,7 @@ fn insecure_public_listener_warns() {
 
 #[test]
 fn intermediate_crl_covers_its_own_clients() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let root = Authority::new(cluster.directory(), "ca");
     let issuer = Authority::issued_by(Some(&root), cluster.directory(), "issuer");
     issuer.revoke("eve");
@@ -293,6 +297,7 @@ fn intermediate_crl_covers_its_own_clients() {
     for (name, signer, expected) in [
         ("ada", &issuer, SUCCESS),
         ("eve", &issuer, "is revoked"),
+        // The root CA has no CRL here, so the status of its own clients is unknown.
         ("unlisted", &root, "client certificate is"),
     ] {
         signer.sign(name);
@@ -309,7 +314,7 @@ fn intermediate_crl_covers_its_own_clients() {
 
 #[test]
 fn self_signed_certificate_needs_trust_and_host_name() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     Authority::new(cluster.directory(), "own");
     Authority::new(cluster.directory(), "other");
     let flags =

@@ -32,6 +32,7 @@ async fn txn_prints_branch_and_results() {
         let output = run(&cluster, &["txn", invalid]);
         assert_eq!(code(&output), 1, "{output:?}");
     }
+    // Revision 9 is in the future. `get` fails with 2, because 1 means that the key is missing.
     assert_eq!(code(&run(&cluster, &["get", "lock", "--revision", "9"])), 2);
 }
 
@@ -40,6 +41,7 @@ fn txn_input_errors_are_explained() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("t.json");
     let long = " ".repeat(4 << 20);
+    // Each case is the argument, the standard input and a part of the expected error.
     for (arg, text, expected) in [
         (file.to_str().unwrap(), "{}", "txn - < FILE"),
         ("-", &long, "at most"),

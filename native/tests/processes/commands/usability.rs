@@ -45,7 +45,7 @@ fn commands_from_other_tools_get_the_equivalent() {
 fn lists_are_tables_only_on_a_terminal() {
     let cluster = started(1);
     output_of(&cluster, "range add users --prefix user/");
-    for (list, piped, head) in [
+    for (list, piped, table_header) in [
         (
             "range list",
             "users\tuser/..user0\tnodes 1\tleader 1\trevision ",
@@ -55,11 +55,15 @@ fn lists_are_tables_only_on_a_terminal() {
     ] {
         assert!(output_of(&cluster, list).starts_with(piped));
         let line = format!("'{PROGRAM}' {list} --endpoint {}", cluster.url(1));
+        // `script` runs the command on a pseudo-terminal.
         let output = Command::new("script")
             .args(["-qec", &line, "/dev/null"])
             .output();
         let text = String::from_utf8(output.unwrap().stdout).unwrap();
-        assert!(text.contains(head) && !text.contains('\t'), "{text}");
+        assert!(
+            text.contains(table_header) && !text.contains('\t'),
+            "{text}"
+        );
     }
 }
 

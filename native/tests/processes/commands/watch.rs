@@ -28,7 +28,7 @@ async fn watch_delivers_each_revision_once_across_failover() {
             assert!(Instant::now() < deadline, "writes do not continue");
             let put = cluster.client(victim % 3 + 1).try_put("/v1/kv/k", "1");
             done += u64::from(put.await.is_ok_and(|response| response.status == 200));
-            if (writer, done) == (0, 20) {
+            if writer == 0 && done == 20 {
                 cluster.signal(victim, Signal::KILL);
             }
         }

@@ -95,6 +95,7 @@ fn killing_the_wrapper_or_its_group_kills_the_whole_job_and_releases_the_lease()
             } else {
                 job.signal(Signal::KILL);
             }
+            // A process that a signal has killed has no exit code.
             assert_eq!(job.wait_for_exit(), None);
             await_release(&cluster);
         }
@@ -122,6 +123,7 @@ fn killing_the_holder_kills_the_job() {
         if !wrapper_survives {
             job.signal(Signal::KILL);
         }
+        // A surviving wrapper exits with 2, which means that the lock was lost.
         assert_eq!(job.wait_for_exit(), wrapper_survives.then_some(2));
     }
 }
@@ -137,6 +139,8 @@ fn the_holder_has_another_name_than_the_wrapper() {
 #[test]
 fn a_pipeline_outlives_the_wrapper() {
     let cluster = started(1);
+    // The second half of the pipeline keeps running after the wrapper has exited. It prints no
+    // lease, because the lock's lease is already released.
     let script = "set -m; \"$0\" lock job -- echo ran | { cat; \"$0\" lease list; echo done; }";
     let (job, _keyboard) = on_terminal(shell(&cluster, script));
     assert_eq!(job.line(), "ran");
@@ -164,7 +168,7 @@ fn the_signal_that_ends_a_job_does_not_cancel_the_release() {
         for signal in [Signal::HUP, Signal::INT, Signal::TERM, Signal::CONT] {
             job.signal(signal);
         }
-        assert_eq!(job.wait_for_exit(), Some(128 + 15));
+        assert_eq!(job.wait_for_exit(), Some(128 + Signal::TERM.as_raw()));
         assert_eq!(stdout_of(&cluster, &["lease", "list"]), "");
     }
 }
@@ -190,7 +194,7 @@ fn each_signal_is_forwarded_once() {
         assert_eq!(job.line(), name);
     }
     process::kill_process(holder, Signal::TERM).unwrap();
-    assert_eq!(job.wait_for_exit(), Some(128 + 15));
+    assert_eq!(job.wait_for_exit(), Some(128 + Signal::TERM.as_raw()));
 }
 
 #[test]
@@ -200,8 +204,11 @@ fn a_signal_to_the_group_reaches_a_job_on_a_terminal_once() {
                   for name in USR1 USR2 ALRM; do trap \"echo $name\" $name; done; \
                   echo $PPID; while true; do wait; done";
     let (job, _keyboard) = on_terminal(wrapped(&cluster, "lock job", script));
+    // `job` is the wrapper process. The script prints the PID of its parent, the holder, which is
+    // the wrapper's child that renews the lease.
     let holder = pid(&job.line());
-    // The job handles its own copy before the wrapper could forward another.
+    // Stop the wrapper, so that the script handles the group's signal before the wrapper could
+    // forward a duplicate.
     job.signal(Signal::STOP);
     process::kill_process_group(job.id(), Signal::USR1).unwrap();
     assert_eq!(job.line(), "USR1");
@@ -210,13 +217,13 @@ fn a_signal_to_the_group_reaches_a_job_on_a_terminal_once() {
         job.signal(signal);
         assert_eq!(job.line(), name);
     }
-    // The holder's own signals do not depend on the wrapper.
+    // A signal sent to the holder reaches the script even while the wrapper is stopped.
     job.signal(Signal::STOP);
     process::kill_process(holder, Signal::ALARM).unwrap();
     assert_eq!(job.line(), "ALRM");
     job.signal(Signal::CONT);
     process::kill_process(holder, Signal::TERM).unwrap();
-    assert_eq!(job.wait_for_exit(), Some(128 + 15));
+    assert_eq!(job.wait_for_exit(), Some(128 + Signal::TERM.as_raw()));
 }
 
 #[test]
@@ -294,6 +301,7 @@ fn a_suspended_job_keeps_its_lock() {
     keyboard.write_all(b"\x1a").unwrap();
     assert_eq!(job.line(), "suspended");
     let contender = in_session(wrapped(&cluster, "lock job --wait 6", "echo ran"), None);
+    // Exit status 3 means that the lock was still held when `--wait` expired.
     assert_eq!(contender.wait_for_exit(), Some(3));
     keyboard.write_all(b"resume\nend\n").unwrap();
     assert_eq!(job.wait_for_exit(), Some(0));
@@ -302,15 +310,18 @@ fn a_suspended_job_keeps_its_lock() {
 #[test]
 fn processes_in_other_groups_belong_to_the_job() {
     let cluster = started(1);
+    // `timeout` moves to a new process group. Its child waits until the job's shell has exited,
+    // prints the lock's key and keeps running.
     let script = "timeout 600 sh -c 'while kill -0 $0 2>&-; do sleep 0.05; done; \
                   echo $RAFTWERK_LOCK_KEY; exec sleep 600' $$ &";
     for is_lost in [false, true] {
         let job = in_session(wrapped(&cluster, "lock job", script), None);
         let key = job.line();
         assert_eq!(stdout_of(&cluster, &["list", "--keys"]).trim(), key);
-        match is_lost {
-            true => drop(stdout_of(&cluster, &["del", &key])),
-            false => job.signal(Signal::TERM),
+        if is_lost {
+            stdout_of(&cluster, &["del", &key]);
+        } else {
+            job.signal(Signal::TERM);
         }
         assert_eq!(job.wait_for_exit(), Some(if is_lost { 2 } else { 0 }));
     }
@@ -323,6 +334,8 @@ fn a_job_inherits_ignored_signals_and_descriptors() {
         "grep -E 'SigIgn|SigBlk' /proc/self/status",
         "ls /proc/self/fd",
     ];
+    // Each probe must print the same with and without the wrapper. The second setup ignores some
+    // signals, closes stdin and opens descriptor 7.
     for setup in ["", "trap '' HUP INT PIPE TSTP USR1; exec <&- 7>/dev/null;"] {
         for probe in probes {
             let output = |wrapper: &str| {

@@ -44,6 +44,8 @@ async fn backup_under_load_restores_to_a_new_cluster() {
             };
             let a = number(b"a");
             let b = number(b"b");
+            // The writer updates `a` and then `b`, so in a point-in-time backup `a` is at most one
+            // round ahead.
             assert!(a == b || a == b + 1, "a is {a}, b is {b}");
         }
         stop.store(true, SeqCst);
@@ -119,6 +121,7 @@ async fn a_value_at_a_raised_request_limit_is_restored() {
     let temp_dir = tempfile::tempdir().unwrap();
     let url = cluster.url(1);
     wait_until_writable(&url);
+    // In base64, `Ymln` is `big` and `eHh4` is `xxx`, so the value has 3,000,000 bytes.
     let put = format!(r#"{{"key":"Ymln","value":"{}"}}"#, "eHh4".repeat(1_000_000));
     let put = cluster.client(1).post("/v3/kv/put", &put).await;
     assert_eq!(put.status, 200);
@@ -152,6 +155,7 @@ async fn range_recovery_warns_about_a_foreign_backup() {
     };
     assert_eq!(run(&["range", "add", "users", "u..v"]).0, 0);
     let view: RangesView = serde_json::from_str(&run(&["range", "list"]).1).unwrap();
+    // Kill two of the range's three replicas, but keep node 1, which is the endpoint.
     let nodes = view.map.ranges[0]
         .replicas
         .iter()

@@ -39,6 +39,7 @@ async fn post(cluster: &Cluster, path: &str, body: &str) {
 async fn original() -> Cluster {
     let cluster = Cluster::start(1, &[]);
     let url = cluster.url(1);
+    // Each call writes the key `ready`, which gives that key two versions.
     wait_until_writable(&url);
     wait_until_writable(&url);
     run_ok(&[
@@ -157,7 +158,7 @@ async fn restored_lease_expires_and_revisions_can_continue() {
     assert_eq!(
         piped(&restore, &backup).status.code(),
         Some(1),
-        "it has keys"
+        "the restore should fail while the key `ready` exists"
     );
     run_ok(&["del", "ready", "--endpoint", &url]);
     assert!(piped(&restore, &backup).status.success());
@@ -171,6 +172,7 @@ async fn restored_lease_expires_and_revisions_can_continue() {
         "--endpoint",
         &url,
     ]);
+    // The backup was at revision 50, the restore created 51, and the lease's expiry created 52.
     assert_eq!(seen, "52\tdelete\tlock\n");
 }
 
@@ -181,6 +183,7 @@ async fn backup_format_is_negotiated_by_accept_header() {
     wait_until_writable(&cluster.url(1));
     post(&cluster, "/v1/leases", r#"{"id":7,"seconds":3600}"#).await;
     let accept = |types: &str| vec![("accept", types.to_string())];
+    // Only a client that names the media type gets format 2, which includes leases.
     for (headers, format, leases) in [
         (Vec::new(), 1, 0),
         (accept("*/*"), 1, 0),
@@ -254,6 +257,7 @@ async fn scheduled_backups_rotate_but_keep_those_of_lost_data() {
     for path in &kept {
         std::fs::write(path, "").unwrap();
     }
+    // While backups of lost data exist, the node writes new backups to this subdirectory.
     let unrestored = temp_dir
         .path()
         .join(format!("unrestored-{}", cluster.cluster));
@@ -308,6 +312,7 @@ async fn restore_revision_is_explicit_or_above_later_backups() {
     let too_low = std::process::Command::new(new.program(1))
         .args(restore("2"))
         .output();
+    // Revision 2 is rejected, because it is not above the backup's own revision.
     assert_eq!(too_low.unwrap().status.code(), Some(1));
     assert_eq!(json(&restore("5000"))["new_revision"], 5_000);
 
@@ -399,6 +404,7 @@ async fn revision_lead_applies_only_to_clock_derived_revisions() {
         let output = json(&[&["restore", "--endpoint", &url], args].concat());
         output["new_revision"].as_u64().unwrap()
     };
+    // The lead has no effect if the revision continues from the backup's (50), or is given.
     assert_eq!(restore(&[text(&ahead), "--continue-revisions"]), 51);
     assert_eq!(restore(&[text(&older), "--revision", "5000"]), 5_000);
 
@@ -416,5 +422,6 @@ async fn revision_lead_applies_only_to_clock_derived_revisions() {
         .await;
     assert_eq!(finished.headers["raftwerk-revision"], "9000");
 
+    // Without a requested revision, the lead that the cluster inherited does apply.
     assert!(restore(&[text(&older), "--range", "high"]) > LEAD);
 }

@@ -67,7 +67,7 @@ async fn faults_are_applied_and_reported() {
     let (leader, term) = play.leader(3, 0).await;
 
     play.fault("freeze", leader).await;
-    let (next, second) = play.leader(3, term + 1).await;
+    let (next, next_term) = play.leader(3, term + 1).await;
     let (processes, items) = play.observe(3).await;
     let frozen = |process: &&ProcessView| process.condition == NodeCondition::Frozen;
     let frozen: Vec<u64> = processes
@@ -76,12 +76,12 @@ async fn faults_are_applied_and_reported() {
         .map(|process| process.node)
         .collect();
     assert_eq!(frozen, [leader]);
-    let old = |item: &SupervisorEvent| match item {
+    let is_cached_from_frozen = |item: &SupervisorEvent| match item {
         SupervisorEvent::Cached { report, .. } => report.node == leader,
         _ => false,
     };
     assert!(
-        items.iter().any(old),
+        items.iter().any(is_cached_from_frozen),
         "the frozen node's last report should be replayed"
     );
     assert_eq!(play.cli_ok(&["get", "a"]), "1");
@@ -92,18 +92,18 @@ async fn faults_are_applied_and_reported() {
     let split = format!(r#"{{"fault":"partition","groups":[[{next}]]}}"#);
     let (status, text) = play.chaos(&split).await;
     assert_eq!(status, 200, "{text}");
-    let (third, term) = play.leader(3, second + 1).await;
+    let (third, term) = play.leader(3, next_term + 1).await;
     assert_ne!(third, next);
     // Link cuts survive a restart of the node that applies them.
     play.fault("crash", next).await;
     play.fault("restart", next).await;
     play.cli_ok(&["put", "a", "2"]);
-    let behind = || async {
+    let knows_no_leader = || async {
         play.status(next)
             .await
             .is_some_and(|node_status| node_status.leader.is_none())
     };
-    wait_for("the node that is cut off knows no leader", behind).await;
+    wait_for("the node that is cut off knows no leader", knows_no_leader).await;
     assert_eq!(play.chaos(r#"{"fault":"heal"}"#).await.0, 200);
     let args = ["get", "a", "--read", "follower"];
     assert_eq!(play.cli_ok(&args), "2");

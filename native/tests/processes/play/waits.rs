@@ -44,6 +44,7 @@ async fn request_to_frozen_node_ends_early() {
 
     // Stop the leader without the supervisor's knowledge; it finds out when the next leader is
     // elected. Retry if the election finished before the request was sent, or took too long.
+    // Until the first attempt, `leader` is 0, which is no node's ID.
     let mut leader = 0;
     let mut term = 0;
     let mut attempts = 0;
@@ -94,6 +95,7 @@ async fn a_denied_retry_leaves_the_outcome_unknown() {
     play.cli_ok(&["access", "enable"]);
     let (mut processes, _) = play.observe(1).await;
     let (leader, _) = play.leader(3, 1).await;
+    // Put the leader at index 0, and the followers at 1 and 2.
     processes.sort_by_key(|process| process.node != leader);
     let signal = |index: usize, signal| {
         kill_process(pid(processes[index].pid.unwrap()), signal).unwrap();

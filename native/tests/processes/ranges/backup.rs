@@ -52,6 +52,8 @@ async fn one_restore_brings_back_ranges_keys_and_leases() {
     assert!(printed.starts_with("wrote 6 of 6 keys"), "{printed}");
     let after = new.backup(2);
     assert_eq!((before.len(), after.len()), (3, 3));
+    // Each group has the same keys and leases, and its revision has jumped to a value derived from
+    // the clock.
     for ((old, old_keys), (new, new_keys)) in before.iter().zip(&after) {
         assert!(old_keys == new_keys && old.leases == new.leases);
         assert!(new.header.range == old.header.range && new.header.revision > 1_000_000_000);
@@ -82,15 +84,18 @@ async fn partial_restore_resumes_only_with_the_same_backup() {
     }
     // One `(preamble, keys)` pair per Raft group: `main`, `low` and `high`.
     let stores = old.backup(1);
+    let (main_preamble, _) = &stores[0];
+    let (_, low_keys) = &stores[1];
     // Simulate a restore that was interrupted after the range `low` had activated its keys.
-    let id = stores[0].0.header.restore_id(7);
+    let nonce = 7;
+    let id = main_preamble.header.restore_id(nonce);
     let mut begin = Preamble::default();
-    begin.header.ranges = stores[0].0.header.ranges.clone();
+    begin.header.ranges = main_preamble.header.ranges.clone();
     let empty = Preamble::default().with_keys(&[]);
     for (range, step, chunk) in [
         ("main", "begin", begin.with_keys(&[])),
         ("low", "begin", Vec::new()),
-        ("low", "add", Preamble::default().with_keys(&stores[1].1)),
+        ("low", "add", Preamble::default().with_keys(low_keys)),
         ("low", "finish&keys=1&revision=9", empty),
     ] {
         let client = new.client(1).with_headers(&[("raftwerk-range", range)]);
@@ -109,7 +114,7 @@ async fn partial_restore_resumes_only_with_the_same_backup() {
 
 #[test]
 fn range_backup_and_recovery_work_with_auth_and_tls() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let ca = "--cacert n1/tls/ca.pem";
     let flags = |id| {
         let backups = format!("--backup-dir saved{id} --backup-interval 1");
@@ -143,7 +148,10 @@ fn range_backup_and_recovery_work_with_auth_and_tls() {
                 .filter(|path| path.extension().unwrap() == "backup")
                 .max()?;
             let stores = stores(&newest);
-            (!stores[0].0.users.is_empty() && stores[1].1.len() == 1).then_some(())
+            let (main_preamble, _) = &stores[0];
+            let has_users = !main_preamble.users.is_empty();
+            let keys_in_range = || stores[1].1.len();
+            (has_users && keys_in_range() == 1).then_some(())
         });
     }
     for (id, line) in [(1, "range split users user/"), (2, "range remove users-2")] {
@@ -161,6 +169,7 @@ fn range_backup_and_recovery_work_with_auth_and_tls() {
     ] {
         cluster.expect_cli(&format!("{line} {}", root(1)), "status: 0");
     }
+    // Dropping the processes kills nodes 2 and 3.
     drop(lost);
     cluster.expect_cli(&format!("range list {}", root(1)), "range recover users");
     cluster.expect_cli(

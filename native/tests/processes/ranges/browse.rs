@@ -46,6 +46,8 @@ async fn browse_spans_ranges_and_respects_permissions() {
         let response = cluster.client(node).with_headers(&headers).get(&path).await;
         serde_json::from_slice::<Value>(&response.body).unwrap()
     };
+    // An expected summary lists `key=value` for a key and `prefix/=count` for a directory, and ends
+    // with the total number of keys.
     for node in cluster.ids() {
         for (query, expected) in [
             ("show=folders", "a=v b/=2 m/=1 u/=3 of 7"),
@@ -53,7 +55,11 @@ async fn browse_spans_ranges_and_respects_permissions() {
             ("contains=ADA", "m/ada=v u/ada=v of 7"),
             ("show=deleted", "b/gone=v of 1"),
         ] {
-            assert_eq!(browse(&cluster, node, "", query).await, expected, "S{node}");
+            assert_eq!(
+                browse(&cluster, node, "", query).await,
+                expected,
+                "node {node}"
+            );
         }
         let gone = versions(node, "", "b/gone").await;
         assert!(gone["items"][0]["deleted"].is_u64() && gone["items"][1]["value"] == "v");
@@ -78,6 +84,7 @@ async fn browse_spans_ranges_and_respects_permissions() {
         assert!(response.status.is_success(), "{change}");
     }
     for node in cluster.ids() {
+        // Ada may read only `b/1` and the prefixes `u/a` and `u/z`.
         // Make sure that the node knows that authentication is enabled. It enforces that from the
         // next request.
         browse(&cluster, node, ROOT, "").await;
@@ -89,7 +96,7 @@ async fn browse_spans_ranges_and_respects_permissions() {
             assert_eq!(
                 browse(&cluster, node, ADA, query).await,
                 expected,
-                "S{node}"
+                "node {node}"
             );
         }
         assert_eq!(versions(node, ADA, "b/gone").await["status"], 403);

@@ -20,7 +20,8 @@ async fn path_or_header_selects_range_at_non_replica_node() {
             .await;
         serde_json::from_slice(&response.body).unwrap()
     };
-    // In base64, the keys are `b` and `c` and the value is `v`.
+    // In base64, the keys are `b` and `c` and the value is `v`. Adding the range `low` left it at
+    // revision 3, so its first write creates revision 4.
     let b = json!({"key": "Yg==", "value": "dg=="});
     let c = json!({"key": "Yw==", "value": "dg=="});
     let low = ("raftwerk-range", "low".to_string());
@@ -50,6 +51,7 @@ async fn path_or_header_selects_range_at_non_replica_node() {
     );
 
     for path in ["/v3/kv/range", "/v3/maintenance/snapshot"] {
+        // In etcd, a zero byte as both the key and the range end selects all keys.
         let all = json!({"key": "AA==", "range_end": "AA=="});
         assert!(
             post(path, &[], all)
@@ -179,6 +181,7 @@ async fn new_range_cancels_only_watches_of_its_keys() {
     let watches = [watch("aA=="), watch("YQ==")];
     cluster.run(1, "range add middle g..k").unwrap();
     cluster.run(1, "put a v").unwrap();
+    // The watch on `h` is canceled as compacted, and the watch on `a` delivers the put.
     let expected = [
         ["\"canceled\":true", "compact_revision"],
         ["events", "YQ=="],
@@ -189,6 +192,8 @@ async fn new_range_cancels_only_watches_of_its_keys() {
         curl.kill().unwrap();
         curl.wait().unwrap();
     }
+    // etcdctl's health check reads the key `health`, which is now in the new range. The check must
+    // still pass, although an ordinary read of that key in `main` fails.
     cluster.run(1, "put health good").unwrap();
     for (line, succeeds) in [("endpoint health", true), ("get health", false)] {
         let output = run_etcdctl(&cluster.url(1), line);

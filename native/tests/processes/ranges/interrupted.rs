@@ -17,6 +17,10 @@ const SPLIT: &str = r#"{"do":"split","name":"low","at":"d","new":"top"}"#;
 /// The lowest revision at which the migration's target may continue.
 const SWITCHED_AT: u64 = 99;
 
+// Whether `stop_during` stops a migration after the range map has switched to the target.
+const BEFORE_SWITCH: bool = false;
+const AFTER_SWITCH: bool = true;
+
 impl Cluster {
     /// Stops all nodes and edits their logs as if `change` had started and the source had sealed
     /// its keys. With `switched`, the range map already points to the target, but the target's
@@ -165,7 +169,7 @@ async fn target_lost_after_switch_recovers_keys_from_source() {
     let backup = format!("backup {}", whole.display());
     cluster.run(1, &backup).unwrap();
     let merge = r#"{"do":"merge","name":"top","into":"low"}"#;
-    let view = cluster.stop_during(view, merge, true);
+    let view = cluster.stop_during(view, merge, AFTER_SWITCH);
     let node = cluster.restart_without_quorum(&view, "low", "top").await;
 
     // Interrupt the first recovery after the group is replaced. The source must keep its sealed
@@ -197,7 +201,7 @@ async fn target_lost_after_switch_recovers_keys_from_source() {
 #[tokio::test(flavor = "multi_thread")]
 async fn split_with_lost_target_allows_backup_and_abort() {
     let (mut cluster, view) = Cluster::with_keys_in("low b..f").await;
-    let view = cluster.stop_during(view, SPLIT, false);
+    let view = cluster.stop_during(view, SPLIT, BEFORE_SWITCH);
     let node = cluster.restart_without_quorum(&view, "top", "low").await;
 
     let backup = cluster.scratch_file();
@@ -206,6 +210,7 @@ async fn split_with_lost_target_allows_backup_and_abort() {
         .run(node, &format!("backup {}", backup.display()))
         .unwrap();
     let saved = crate::common::backup::stores(&backup);
+    // In the backup, `main` is empty and the source, `low`, still has both keys.
     assert!(saved.iter().map(|(_, keys)| keys.len()).eq([0, 2]));
     let remedy = "`raftwerk range abort`";
     assert!(cluster.recover(node, "top").unwrap_err().contains(remedy));
@@ -228,7 +233,7 @@ async fn cluster_recovery_keeps_sealed_keys_for_missing_target() {
     let view = cluster
         .wait_for_ranges(1, |view| view.reports.len() == 1)
         .await;
-    cluster.stop_during(view, SPLIT, true);
+    cluster.stop_during(view, SPLIT, AFTER_SWITCH);
     let (printed, _node) = cluster.recover_cluster(1, &[]);
     assert!(
         printed.contains("`raftwerk range recover top`"),

@@ -112,6 +112,8 @@ async fn lease_with_missing_copy_is_not_renewed_but_keeps_keys() {
         "put b other --lease 7",
         &format!("restore {file} --range high"),
     ]);
+    // The cluster now has its own key `b` and the restored key `n`. The two leases with ID 7
+    // prevent `high` from being merged into `main`.
     assert_eq!(new.all_keys(1).await.len(), 2);
     assert!(
         new.run(1, "range remove high")
@@ -151,6 +153,7 @@ async fn rejected_renewals_neither_shorten_nor_extend_the_ttl() {
         new.client(1).get("/v1/kv/n").await.status == 404
     })
     .await;
+    // The lease has lasted for its whole TTL of 8 seconds.
     assert!(start.elapsed().as_secs() >= 8);
 }
 
@@ -159,6 +162,8 @@ async fn lease_permissions_cover_keys_of_all_copies() {
     let cluster = Cluster::with_commands(&["lease grant 3600 --id 7"]).await;
     // Attach more than a page of keys that sort before the one key that the user cannot write.
     for batch in 0..9 {
+        // The gateway decodes keys from base64, and any text that starts with `bQ` decodes to a key
+        // that starts with `m`.
         let put = |key| json!({"request_put": {"key": format!("bQ{batch}{key:05}"), "lease": 7}});
         let puts = json!({"success": Vec::from_iter((0..128).map(put))});
         let reply = cluster

@@ -57,6 +57,7 @@ async fn migration_preserves_revisions_and_leases() {
         .await;
     run(&backup);
     let saved = crate::common::backup::stores(&file);
+    // `main` keeps the DNS record, `all` has the key `a`, and `all-2` has `m` and `n`.
     assert!(saved.iter().map(|(_, keys)| keys.len()).eq([1, 1, 2]));
     assert_eq!(cluster.all_keys(1).await, before);
     // The session stays in `main`, and old owners redirect requests for the migrated keys.
@@ -169,10 +170,10 @@ async fn etcd_requests_wait_while_source_is_sealed() {
         }
     };
     // Both groups have a lease with ID 7, which aborts the migration after the source is sealed.
-    assert_eq!(
-        errors(r#"{"do":"remove","name":"all"}"#).await,
-        (Vec::new(), 1)
-    );
+    let (rejected, ranges) = errors(r#"{"do":"remove","name":"all"}"#).await;
+    assert!(rejected.is_empty(), "{rejected:?}");
+    assert_eq!(ranges, 1);
+    // This migration completes, so the old range then rejects both requests for `m`.
     let (rejected, ranges) = errors(r#"{"do":"split","name":"all","at":"m","new":"top"}"#).await;
     assert!(ranges == 2 && rejected.len() >= 2);
     assert!(
@@ -194,9 +195,10 @@ async fn waiter_leaves_queue_when_its_key_migrates() {
     let has_keys = async |count| cluster.all_keys(1).await.len() == count;
     assert!(lock().await);
     let split = async {
-        wait_for("the second one waits", async || has_keys(2).await).await;
+        wait_for("the second contender is queued", async || has_keys(2).await).await;
         cluster.run(1, "range add all ..").unwrap();
     };
-    assert!(!tokio::join!(lock(), split).0);
+    let (is_acquired, ()) = tokio::join!(lock(), split);
+    assert!(!is_acquired);
     wait_for("its key is removed", async || has_keys(1).await).await;
 }

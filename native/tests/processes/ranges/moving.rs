@@ -33,15 +33,18 @@ async fn cluster_grows_and_shrinks_without_losing_writes() {
     let mut cluster = started(3, &["--expect=3", "--leave"]).await;
     let writers = Writers::with_pause(&cluster, WRITE_PAUSE);
     writers.wait_for_writes(600).await;
-    let _ = (cluster.join(1), cluster.join(1));
+    cluster.join(1);
+    cluster.join(1);
     let view = cluster.wait_until_settled(1, 5).await;
     assert_eq!(voters(&view), 5);
+    // Four ranges have twelve replicas, which spread evenly over the five nodes.
     for node in cluster.ids() {
         assert!(
             (2..=3).contains(&view.map.groups_on(node).count()),
             "{view:#?}"
         );
     }
+    // With `--leave`, SIGTERM makes a node leave the cluster before it exits.
     for node in [1, 2] {
         cluster.signal(node, Signal::TERM);
     }
@@ -84,7 +87,9 @@ async fn spare_takes_over_vote_and_replicas_of_dead_node() {
     assert_eq!(voters(&cluster.wait_until_settled(1, 4).await), 3);
     cluster.kill(2);
     let view = cluster.wait_until_settled(1, 3).await;
-    assert_eq!((voters(&view), view.map.groups_on(4).count()), (3, 4));
+    // The spare, node 4, is now a voter and has a replica of all four ranges.
+    assert_eq!(voters(&view), 3);
+    assert_eq!(view.map.groups_on(4).count(), 4);
     cluster.removed = vec![2];
     writers.finish(&cluster).await;
 }
@@ -98,6 +103,7 @@ async fn drain_survives_full_restart_and_can_be_undone() {
     let error = cluster.run(2, "member remove 1").unwrap_err();
     assert!(error.contains("raftwerk drain 1"), "{error}");
     let mut drain = cluster.command(2, "drain 1").spawn().unwrap();
+    // Each change to the range map raises its generation. Wait until the drain is under way.
     cluster
         .wait_for_ranges(2, |view| view.map.generation > generation + 1)
         .await;

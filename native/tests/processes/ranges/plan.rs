@@ -43,6 +43,7 @@ async fn a_rejected_change_prints_no_notice() {
         .client(1)
         .post("/v1/ranges", r#"{"do":"remove","name":"top"}"#);
     assert!(problem(&direct.await).detail.contains("--quota-bytes"));
+    // With a smaller value in `top`, the merged range fits the quota and only causes a warning.
     put("t", 30_000);
     assert!(run("range merge top low --dry-run").contains("Warning: low will hold"));
     run("range merge top low");
@@ -56,6 +57,7 @@ async fn a_node_without_a_replica_plans_and_compacts() {
     for key in ["b", "c", "d", "e"] {
         run(&format!("put {key} 1234")).unwrap();
     }
+    // Each key takes 5 bytes with its value. A split at the midpoint moves `d` and `e`.
     let text = run("range split low --dry-run").unwrap();
     assert!(
         text.contains("d..f") && text.contains("2 keys, 10 B"),

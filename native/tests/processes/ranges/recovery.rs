@@ -13,6 +13,8 @@ use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
 const LOCK_ADVICE: &str = "Stop all lock holders";
+/// A recovery makes revisions jump to a value derived from the clock, which exceeds this one.
+const MIN_RECOVERED_REVISION: u64 = 1_000_000_000;
 
 /// The nodes that hold a range's replicas.
 pub(super) fn nodes(view: &RangesView, name: &str) -> Vec<u64> {
@@ -25,12 +27,14 @@ impl Cluster {
     /// once it has detected the loss of quorum.
     async fn lose_quorum_of_low(&mut self, view: &RangesView) -> u64 {
         let nodes = nodes(view, "low");
+        // A follower read makes the surviving replica catch up.
         self.run(nodes[0], "get c --read follower").unwrap();
         nodes[1..].iter().for_each(|node| self.kill(*node));
         let low = view.map.named("low").unwrap();
         let has_lost_quorum = |view: &RangesView| {
-            let leads = view.leader.is_some_and(|node| !nodes[1..].contains(&node));
-            leads && view.advice(low).is_some()
+            let main_has_live_leader = view.leader.is_some_and(|node| !nodes[1..].contains(&node));
+            // `advice` returns a message once the range needs an operator.
+            main_has_live_leader && view.advice(low).is_some()
         };
         self.wait_for_ranges(nodes[0], has_lost_quorum).await;
         nodes[0]
@@ -159,14 +163,14 @@ async fn range_recovers_from_survivor_and_fences_lost_nodes() {
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
     assert_eq!(cluster.run(survivor, "get c").unwrap(), "kept");
     // After a recovery, revisions jump to a value derived from the clock.
-    assert!(cluster.write(survivor, "e") > 1_000_000_000);
+    assert!(cluster.write(survivor, "e") > MIN_RECOVERED_REVISION);
     // A watch must not continue past writes that may be lost.
     cluster.write(survivor, "b");
     let error = String::from_utf8(watch.wait_with_output().unwrap().stderr).unwrap();
     assert!(error.contains("compacted"), "{error}");
 
-    // The lost nodes return together with their old range map. The others are frozen, so they
-    // cannot learn of the recovery.
+    // The lost nodes return together with their old range map. All other nodes are frozen, so the
+    // returning nodes cannot learn of the recovery.
     let others = Vec::from_iter(cluster.ids().into_iter().filter(|id| !lost.contains(id)));
     others
         .iter()
@@ -183,12 +187,12 @@ async fn range_recovers_from_survivor_and_fences_lost_nodes() {
         .iter()
         .for_each(|id| cluster.signal(*id, Signal::CONT));
     for node in lost {
-        let is_new = |view: &RangesView| {
+        let knows_of_recovery = |view: &RangesView| {
             view.map
                 .named("low")
                 .is_some_and(|low| low.last_lost_replica > 0)
         };
-        cluster.wait_for_ranges(*node, is_new).await;
+        cluster.wait_for_ranges(*node, knows_of_recovery).await;
         assert_eq!(cluster.run(*node, "get e").unwrap(), "new");
     }
 }
@@ -235,7 +239,7 @@ async fn interrupted_recovery_blocks_range_until_restored() {
     let line = format!("range recover low --yes --from {file}");
     cluster.run(survivor, &line).unwrap();
     assert_eq!(cluster.run(survivor, "get c").unwrap(), "saved");
-    assert!(cluster.write(survivor, "c") > 1_000_000_000);
+    assert!(cluster.write(survivor, "c") > MIN_RECOVERED_REVISION);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -262,13 +266,13 @@ async fn recover_merges_ranges_from_surviving_directories() {
     }
     cluster.kill(2);
     cluster.kill(3);
-    let mut last_entries = Vec::new();
-    for node in [1, 2] {
+    let [last_of_node_1, last_of_node_2] = [1, 2].map(|node| {
         let found = raftwerk_disk::recover::Survivor::read(&cluster.data(node)).unwrap();
-        last_entries.push(((found.main.last.term, found.main.last.index), node));
-    }
-    // If both have the same `main` log, this picks node 1, which lacks the writes to `low`.
-    let (node, other) = if last_entries[1].0 > last_entries[0].0 {
+        (found.main.last.term, found.main.last.index)
+    });
+    // Recover from the node whose log of the group `main` is more up to date. A tie picks node 1,
+    // so the writes to the range `low` must then come from the other node's directory.
+    let (node, other) = if last_of_node_2 > last_of_node_1 {
         (2, 1)
     } else {
         (1, 2)
@@ -283,7 +287,7 @@ async fn recover_merges_ranges_from_surviving_directories() {
     let _node = cluster.recover_cluster(node, &[other]);
     for (key, value) in [("a", "1"), ("c", "5"), ("n", "1")] {
         assert_eq!(cluster.run(node, &format!("get {key}")).unwrap(), value);
-        assert!(cluster.write(node, key) > 1_000_000_000);
+        assert!(cluster.write(node, key) > MIN_RECOVERED_REVISION);
     }
     let view = cluster
         .wait_for_ranges(node, |view| view.reports.len() == 2)
@@ -343,6 +347,7 @@ async fn outdated_backup_is_clipped_to_current_range_bounds() {
         .get("/v1/kv")
         .await;
     let page: ListPage = serde_json::from_slice(&page.body).unwrap();
+    // The split moved `n` to the range `top`, so `low` must not get it back from the backup.
     assert!(page.items.iter().map(|item| &item.key).eq(["c", "e", "z"]));
     let rejected = cluster.run(node, "put n unseen --range low").unwrap_err();
     assert!(rejected.contains("handed over"), "{rejected}");
@@ -360,8 +365,8 @@ async fn lease_from_pre_split_backup_is_relinked() {
         "lease grant 3600 --id 8",
         "put d leased --lease 8",
         &format!("backup {file}"),
-        // An unrelated lease reuses ID 8. Migrating it gives it an anchor key under the DNS prefix,
-        // which lies inside the bounds of `low`.
+        // An unrelated lease reuses ID 8. A migration records the key by which a lease's copy finds
+        // its other group. Here that key is under the DNS prefix, inside the bounds of `low`.
         "lease revoke 8",
         "lease grant 3600 --id 8",
         "put z other --lease 8",
@@ -471,6 +476,8 @@ async fn lease_missing_on_survivor_is_not_renewed() {
     cluster.wait_for_ranges(node, has_lost_quorum).await;
     cluster.recover(node, "low --accept-loss").unwrap();
     cluster.wait_for_leader_of_low(node).await;
+    // The survivor never received the key `g`, so it is lost. The lease must no longer be
+    // renewable, or its owner would believe that it still holds that key.
     assert_eq!(cluster.renewal_status(node, "main", 7).await, 404);
     let keys = Vec::from_iter(cluster.all_keys(node).await.into_keys());
     assert_eq!(keys, ["a", "c"]);
@@ -482,7 +489,8 @@ async fn lease_missing_on_survivor_is_not_renewed() {
 async fn only_root_revokes_lease_shared_with_lost_range() {
     let mut cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
     cluster.leader().await;
-    // The user has no permission for keys that are digits.
+    // Each lease gets two keys: its ID (such as `7`), which the user `app` may not access, and its
+    // ID with the prefix `n` (such as `n7`), which `app` may access.
     for id in 7..=9 {
         cluster.run_all(&[
             &format!("lease grant 3600 --id {id}"),

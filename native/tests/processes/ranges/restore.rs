@@ -59,12 +59,12 @@ async fn protected_keys_become_public_only_on_request() {
 
     // This cluster has no authentication. Every restore that brings no users is rejected.
     let public_cluster = Cluster::with_commands(&["range add high m.."]).await;
-    let assert_rejected = async |arguments: &str, keys| {
+    let assert_rejected = async |arguments: &str, existing_keys| {
         let error = public_cluster
             .run(1, &format!("restore {arguments}"))
             .unwrap_err();
         assert!(error.contains("--keys-only"), "{arguments}: {error}");
-        assert_eq!(public_cluster.all_keys(1).await.len(), keys);
+        assert_eq!(public_cluster.all_keys(1).await.len(), existing_keys);
     };
     assert_rejected(&prefix, 0).await;
     assert_rejected(&range, 0).await;
@@ -77,7 +77,7 @@ async fn protected_keys_become_public_only_on_request() {
     assert_rejected(&full_backup, 1).await;
     assert_rejected(&format!("{full_backup} --overwrite"), 1).await;
     assert_rejected(&format!("{full_backup} --below new/"), 1).await;
-    // A restore that fails has already warned.
+    // The warning about public keys comes first, so it appears even if the restore then fails.
     public_cluster.run_all(&["put old/a other"]);
     let error = public_cluster
         .run(
@@ -101,6 +101,8 @@ async fn protected_keys_become_public_only_on_request() {
     assert_eq!(empty.run(1, "get a --user app:a").unwrap(), "secret");
 }
 
+/// A partial backup from 0.4.0 does not record whether its keys required authentication. To restore
+/// it into a cluster without authentication, the operator must consent with a flag.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_old_partial_backup_needs_consent_in_an_open_cluster() {
     let cluster = Cluster::with_commands(&["put a 1", "put n 1", "range add high m.."]).await;
@@ -121,9 +123,10 @@ async fn an_old_partial_backup_needs_consent_in_an_open_cluster() {
         for consent in ["--keys-only", "--allow-public"] {
             cluster.run_all(&[&format!("restore {file} {consent}")]);
         }
-        result
-            .map_err(|error| assert!(error.contains("does not record"), "{error}"))
-            .is_err()
+        if let Err(error) = &result {
+            assert!(error.contains("does not record"), "{error}");
+        }
+        result.is_err()
     };
     for flags in ["--prefix a", "--range high"] {
         assert!(is_rejected(flags, "0.4.0"), "{flags}");

@@ -51,7 +51,10 @@ async fn any_node_serves_keys_of_all_ranges() {
                     .revisions
                     .iter()
                     .map(|part| (&part.range[..], part.revision));
-                assert!(limit < 100 || covered.eq([("main", 20), ("low", 9), ("high", 10)]));
+                if limit == 100 {
+                    // A single page holds all keys, so it reports the revision of every group.
+                    assert!(covered.eq([("main", 20), ("low", 9), ("high", 10)]));
+                }
                 listed.extend(page.items.into_iter().map(|item| item.key));
                 next = page.next;
             }
@@ -98,6 +101,7 @@ async fn any_node_serves_keys_of_all_ranges() {
     let restored = cluster
         .run(node, &format!("restore {}", file.display()))
         .unwrap();
+    // Only `x` is written. It is outside the bounds of `low`, so it now goes to `main`.
     assert!(restored.starts_with("wrote 1 of 8 keys"), "{restored}");
     assert_eq!(cluster.run(1, "get x").unwrap(), "hidden");
 }
@@ -143,11 +147,12 @@ async fn range_leadership_transfer_pins_the_leader() {
         let line = format!("transfer {} --range low", to.node);
         let path = "/ranges/low/v3/maintenance/transfer-leadership";
         let body = format!(r#"{{"targetID":{}}}"#, to.node);
-        let is_transferred = async || match over_etcd {
-            false => cluster.run(via, &line) == Ok(format!("node {} leads\n", to.node)),
-            true => {
+        let is_transferred = async || {
+            if over_etcd {
                 let response = cluster.client(via).try_post(path, &body).await;
                 response.is_ok_and(|response| response.status == 200)
+            } else {
+                cluster.run(via, &line) == Ok(format!("node {} leads\n", to.node))
             }
         };
         wait_for("leadership is transferred", is_transferred).await;

@@ -78,6 +78,7 @@ async fn directory_with_ranges_is_inspected_and_must_be_complete() {
         found.identity.unwrap().format > 1,
         "the format must be one that older releases reject"
     );
+    // `main` and the range share one WAL. The range's last entry, at index 5, is the put of `b`.
     let shared = found.shared.unwrap();
     assert!(shared.holds_main && shared.replicas.len() == 1 && shared.replicas[0].last == 5);
     assert_eq!(shared.replicas[0].range.as_deref(), Some("low"));
@@ -100,6 +101,7 @@ async fn directory_with_ranges_is_inspected_and_must_be_complete() {
         ("log", "its files were deleted"),
         ("identity.json", "identity.json is missing"),
     ] {
+        // There is no node 2, so its data path is free to hold the part that is moved away.
         std::fs::rename(data.join(part), cluster.data(2)).unwrap();
         assert!(!inspect(&data, None).unwrap().damage.is_empty(), "{part}");
         cluster.restart(1);
@@ -190,7 +192,7 @@ async fn corrupt_range_record_is_repaired_without_voting() {
         assert!(!put.output().unwrap().status.success());
     }
     let found = inspect(&data, None).unwrap();
-    assert_eq!(suspects(&found), [true; 2]);
+    assert_eq!(suspects(&found), [true; 2], "both groups should be suspect");
     let votes = |inspected: &Inspection| {
         let range = &inspected.shared.as_ref().unwrap().replicas[0];
         [(inspected.term, inspected.vote), (range.term, range.vote)]

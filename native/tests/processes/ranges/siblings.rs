@@ -19,6 +19,7 @@ async fn split_siblings_reject_each_others_keys() {
     let restore = format!("restore {file}");
     let used = Cluster::with_commands(&["put a v", "del a", &restore]).await;
     for cluster in [old, Cluster::with_commands(&[&restore]).await, used] {
+        // Each case is a range, and a key that belongs to the other half of its split.
         for (range, key, base64) in [
             ("low", "n", "bg=="),
             ("top", "c", "Yw=="),

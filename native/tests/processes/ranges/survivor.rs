@@ -86,7 +86,8 @@ async fn survivor_serves_the_same_data_after_restart() {
     for (range, prefix) in GROUPS {
         let get = format!("get {prefix}9 --read stale");
         assert_eq!(cluster.run(3, &get).unwrap(), "v");
-        assert_eq!(cluster.stale_backup(3, range, ""), (10, 0), "{range}");
+        let (keys, omitted_entries) = cluster.stale_backup(3, range, "");
+        assert_eq!((keys, omitted_entries), (10, 0), "{range}");
     }
 }
 
@@ -112,16 +113,15 @@ async fn stale_backup_reports_or_includes_uncommitted_entries() {
     cluster.kill(leader);
     cluster.restart(leader);
     assert_eq!(cluster.stale_key_count(leader, "u").await, 2);
-    assert_eq!(
-        cluster.stale_backup(leader, "users", " --uncommitted"),
-        (3, 0)
-    );
+    let (keys, omitted_entries) = cluster.stale_backup(leader, "users", " --uncommitted");
+    assert_eq!((keys, omitted_entries), (3, 0));
     assert_eq!(
         cluster.stale_key_count(leader, "u").await,
         2,
-        "only the copy has it"
+        "only the backup should have the uncommitted key"
     );
-    assert_eq!(cluster.stale_backup(leader, "users", ""), (2, 1));
+    let (keys, omitted_entries) = cluster.stale_backup(leader, "users", "");
+    assert_eq!((keys, omitted_entries), (2, 1));
 
     let warning = |cluster: &Cluster, node, line: &str| {
         let output = cluster.command(node, line).output().unwrap();

@@ -85,6 +85,7 @@ fn definition(schema: &Value) -> String {
     section
 }
 
+/// Describes a JSON schema's type in Markdown, with links to the schemas that it refers to.
 fn type_of(schema: &Value) -> String {
     if let Some((_, name)) = text(&schema["$ref"]).rsplit_once('/') {
         return format!("[{name}](#{})", name.to_lowercase());
@@ -100,9 +101,10 @@ fn type_of(schema: &Value) -> String {
             .map(type_of),
     );
     choices.extend(items(&schema["type"]).map(text));
-    match choices.is_empty() {
-        true => text(&schema["type"]),
-        false => choices.join(" or "),
+    if choices.is_empty() {
+        text(&schema["type"])
+    } else {
+        choices.join(" or ")
     }
 }
 

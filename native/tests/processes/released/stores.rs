@@ -18,6 +18,8 @@ use std::path::Path;
 use std::process::Command;
 
 const LAYOUTS: [&str; 2] = ["unsharded", "sharded"];
+/// The ID of the cluster that recorded the fixtures.
+const FIXTURE_CLUSTER_ID: &str = "5eed";
 const ROOT: &str = "root:secret";
 const SHOP: &str = "shop:secret";
 const LEASE: &str = "/v1/leases/77";
@@ -93,6 +95,7 @@ impl Node {
         response
     }
 
+    /// Writes the key `once` as the session's first request, so a second call is a retry.
     async fn write_once(&self, session: u64) {
         let mut headers = self.headers();
         headers.push((HEADER_SESSION, session.to_string()));
@@ -155,10 +158,14 @@ fn recorded(fixture: &Path) -> Recorded {
 
 #[tokio::test]
 async fn released_data_directories_open() {
+    // The first release has fixtures of another kind, and its own test.
     for release in &RELEASES[1..] {
         for fixture in LAYOUTS.map(|layout| fixture_dir(release).join(layout)) {
             let recorded = recorded(&fixture);
-            let mut node = Node::start("5eed", |cluster| copy(&fixture, &cluster.data(1))).await;
+            let mut node = Node::start(FIXTURE_CLUSTER_ID, |cluster| {
+                copy(&fixture, &cluster.data(1))
+            })
+            .await;
             node.login = Some(ROOT);
             for (path, expected) in &recorded.history {
                 assert_eq!(node.read(path).await, *expected, "{path}");
@@ -173,13 +180,18 @@ async fn released_data_directories_open() {
 #[tokio::test]
 async fn released_backups_restore() {
     for release in &RELEASES[1..] {
-        let is_full = has_splits_and_full_backups(release);
-        for layout in if is_full { &LAYOUTS } else { &LAYOUTS[..1] } {
+        let has_full_backups = has_splits_and_full_backups(release);
+        // A release without full backups has a backup of the unsharded layout only.
+        for layout in if has_full_backups {
+            &LAYOUTS
+        } else {
+            &LAYOUTS[..1]
+        } {
             let fixture = fixture_dir(release).join(layout);
             let recorded = recorded(&fixture);
             let mut node = Node::start("beef", |_| {}).await;
             node.run("restore", Some(&fixture.with_extension("backup")));
-            if is_full {
+            if has_full_backups {
                 node.check(&recorded).await;
                 continue;
             }
@@ -196,14 +208,14 @@ async fn released_backups_restore() {
 #[ignore = "records the fixtures of a release"]
 async fn record_fixtures() {
     let (release, binary) = recording();
-    let is_full = has_splits_and_full_backups(&release);
+    let has_full_backups = has_splits_and_full_backups(&release);
     for layout in LAYOUTS {
         let use_release = |cluster: &mut Cluster| drop(cluster.programs.insert(1, binary.clone()));
-        let mut node = Node::start("5eed", use_release).await;
+        let mut node = Node::start(FIXTURE_CLUSTER_ID, use_release).await;
         let is_sharded = layout == "sharded";
-        let recorded = populate(&mut node, is_sharded, is_full).await;
+        let recorded = populate(&mut node, is_sharded, has_full_backups).await;
         let fixture = fixture_dir(&release).join(layout);
-        if is_full || !is_sharded {
+        if has_full_backups || !is_sharded {
             node.run("backup", Some(&fixture.with_extension("backup")));
         }
         node.cluster.signal(1, Signal::TERM);
@@ -242,9 +254,10 @@ async fn populate(node: &mut Node, is_sharded: bool, can_split: bool) -> Recorde
             node.run("range add shop s..t", None);
             node.run("range remove shop", None);
         }
+        let is_recorded_round = round == 3 || round == 10;
         for (index, path) in paths.iter().enumerate() {
             node.write("PUT", path, &format!("{index}\0{round}")).await;
-            if [3, 10].contains(&round) && index % 3 == 0 {
+            if is_recorded_round && index % 3 == 0 {
                 let revision = node.read(path).await.revision.unwrap();
                 history.push(format!("{path}?revision={revision}"));
             }

@@ -16,9 +16,7 @@ const PUT: &[u8] = b"\x3f\x45\x02\x03PUT\x86\x04\x04/a?b\x01\x01n\x0f\x0d\x014";
 
 const MESSAGE: &[u8] = b"\0\0\0\0\x05hello";
 
-/// Encodes frames given as `(type, flags, stream ID, payload)`. The types are those of RFC 9113: 0
-/// DATA, 1 HEADERS, 2 PRIORITY, 3 RST_STREAM, 4 SETTINGS, 6 PING, 7 GOAWAY, 8 WINDOW_UPDATE and 9
-/// CONTINUATION.
+/// Encodes frames given as `(type, flags, stream ID, payload)`.
 fn frames(frames: &[(u8, u8, u8, &[u8])]) -> Vec<u8> {
     let frame = |&(kind, flags, id, content): &(u8, u8, u8, &[u8])| {
         let head = [0, 0, content.len() as u8, kind, flags, 0, 0, 0, id];
@@ -27,40 +25,62 @@ fn frames(frames: &[(u8, u8, u8, &[u8])]) -> Vec<u8> {
     frames.iter().flat_map(frame).collect()
 }
 
+// The frame types of RFC 9113.
+const DATA: u8 = 0;
+const HEADERS: u8 = 1;
+const PRIORITY: u8 = 2;
+const RST_STREAM: u8 = 3;
+const SETTINGS: u8 = 4;
+const PING: u8 = 6;
+const GOAWAY: u8 = 7;
+const WINDOW_UPDATE: u8 = 8;
+const CONTINUATION: u8 = 9;
+
+// Frame flags.
+const END_STREAM: u8 = 1;
+const END_HEADERS: u8 = 4;
+const PADDED: u8 = 8;
+const HAS_PRIORITY: u8 = 0x20;
+
 /// Three connections: gRPC calls, plain HTTP requests, and control frames.
 #[must_use]
 pub fn connections() -> Samples {
-    // Each tuple is (type, flags, stream, payload). Flag 1 is END_STREAM, 4 END_HEADERS, 8 PADDED
-    // and 0x20 PRIORITY. Two calls interleave, and the second is reset in mid-message.
+    // Each tuple is (type, flags, stream, payload).
+    // Two calls interleave, and the second is reset in mid-message.
     let calls = frames(&[
-        (4, 0, 0, b""),
-        (1, 4, 1, CALL),
-        (0, 0, 1, MESSAGE),
-        (1, 4, 3, CALL_AGAIN),
-        (0, 0, 3, b"\0\0\0\x41\0the start of a large one"),
-        (0, 1, 1, MESSAGE),
-        (3, 0, 3, b"\0\0\0\x08"),
+        (SETTINGS, 0, 0, b""),
+        (HEADERS, END_HEADERS, 1, CALL),
+        (DATA, 0, 1, MESSAGE),
+        (HEADERS, END_HEADERS, 3, CALL_AGAIN),
+        (DATA, 0, 3, b"\0\0\0\x41\0the start of a large one"),
+        (DATA, END_STREAM, 1, MESSAGE),
+        (RST_STREAM, 0, 3, b"\0\0\0\x08"),
     ]);
     // A GET split by CONTINUATION, then a padded PUT with a priority, a body and trailers.
     let requests = frames(&[
-        (4, 0, 0, b""),
-        (1, 1, 1, &GET[..7]),
-        (9, 4, 1, &GET[7..]),
-        (1, 0x2c, 3, &[b"\x01\0\0\0\0\x10", PUT, b"\0"].concat()),
-        (0, 8, 3, b"\x02body\0\0"),
-        (1, 5, 3, b"\0\x01a\x01b"),
+        (SETTINGS, 0, 0, b""),
+        (HEADERS, END_STREAM, 1, &GET[..7]),
+        (CONTINUATION, END_HEADERS, 1, &GET[7..]),
+        (
+            HEADERS,
+            END_HEADERS | PADDED | HAS_PRIORITY,
+            3,
+            &[b"\x01\0\0\0\0\x10", PUT, b"\0"].concat(),
+        ),
+        (DATA, PADDED, 3, b"\x02body\0\0"),
+        (HEADERS, END_HEADERS | END_STREAM, 3, b"\0\x01a\x01b"),
     ]);
     // A call whose response must wait for a 3-byte flow-control window to grow, then GOAWAY.
     let control = frames(&[
-        (4, 0, 0, b"\0\x04\0\0\0\x03\0\x05\0\0\x40\0"),
-        (1, 4, 1, CALL),
-        (0, 1, 1, MESSAGE),
-        (6, 0, 0, b"12345678"),
-        (2, 0, 1, b"\0\0\0\0\x10"),
-        (8, 0, 1, b"\0\0\0\x02"),
-        (8, 0, 0, b"\0\x01\0\0"),
-        (4, 0, 0, b"\0\x04\0\0\x01\0"),
-        (7, 0, 0, &[0; 8]),
+        (SETTINGS, 0, 0, b"\0\x04\0\0\0\x03\0\x05\0\0\x40\0"),
+        (HEADERS, END_HEADERS, 1, CALL),
+        (DATA, END_STREAM, 1, MESSAGE),
+        (PING, 0, 0, b"12345678"),
+        (PRIORITY, 0, 1, b"\0\0\0\0\x10"),
+        (WINDOW_UPDATE, 0, 1, b"\0\0\0\x02"),
+        (WINDOW_UPDATE, 0, 0, b"\0\x01\0\0"),
+        (SETTINGS, 0, 0, b"\0\x04\0\0\x01\0"),
+        (GOAWAY, 0, 0, &[0; 8]),
     ]);
     vec![
         ("calls", calls),

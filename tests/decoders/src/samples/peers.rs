@@ -124,7 +124,10 @@ pub fn frames() -> Samples {
             term: Term(7),
             body,
         };
-        frame::encode(0, 12, 34, &message).expect("the frame should fit")
+        let group = 0;
+        let serial = 12;
+        let boot = 34;
+        frame::encode(group, serial, boot, &message).expect("the frame should fit")
     };
     let chunk = Chunk {
         group: 0,

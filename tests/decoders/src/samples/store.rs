@@ -8,6 +8,11 @@ use raftwerk_kv::{
     Put, Range, Relation, Request, Store, Target, Transaction,
 };
 
+/// The log timestamp of entries for which the time does not matter.
+const TIMESTAMP: u64 = 0;
+/// A page size that exceeds the number of keys in any sample.
+const ALL_KEYS: usize = 9;
+
 /// One request of each kind.
 pub fn requests() -> Samples {
     let cas = |expect, value: Option<&str>| Command::CompareAndSet {
@@ -84,18 +89,27 @@ fn expire() -> Command {
 /// A store whose lease log, which tracks leases that several groups share, has two expiries.
 fn with_lease_log() -> Store {
     let mut store = sealed();
-    store.apply(store.applied() + 1, 0, &Request::from(expire()).encode());
+    store.apply(
+        store.applied() + 1,
+        TIMESTAMP,
+        &Request::from(expire()).encode(),
+    );
     store
 }
 
 /// A store that has kept the history of its other keys through an aborted migration.
 fn migrated() -> Store {
     let mut store = fill_with_history(Store::new());
+    // At the source of a migration, this step aborts it and makes the sealed keys available again.
     let step = MigrationStep::Activate { revision: 20 };
     let abort = Command::Migration { id: 3, step };
     for command in [seal(), abort, Command::put("a", "4")] {
         let entry = Request::upgrade_format(&Request::from(command).encode(), MIGRATED_VERSION);
-        store.apply(store.applied() + 1, 0, &entry.expect("its format is older"));
+        store.apply(
+            store.applied() + 1,
+            TIMESTAMP,
+            &entry.expect("its format is older"),
+        );
     }
     store
 }
@@ -103,7 +117,11 @@ fn migrated() -> Store {
 /// A store that is the source of a migration in progress.
 fn sealed() -> Store {
     let mut store = fill_with_history(Store::new());
-    store.apply(store.applied() + 1, 0, &Request::from(seal()).encode());
+    store.apply(
+        store.applied() + 1,
+        TIMESTAMP,
+        &Request::from(seal()).encode(),
+    );
     store
 }
 
@@ -111,7 +129,7 @@ fn import_chunk() -> ImportStep {
     let store = fill_with_history(Store::new());
     ImportStep::Add {
         leases: store.leases().collect(),
-        items: store.range(b"", None, 9).items,
+        items: store.range(b"", None, ALL_KEYS).items,
     }
 }
 
@@ -121,7 +139,7 @@ fn imported(steps: impl IntoIterator<Item = ImportStep>) -> Store {
     for step in steps {
         store.apply(
             store.applied() + 1,
-            0,
+            TIMESTAMP,
             &Request::from(import(step)).encode(),
         );
     }
@@ -172,6 +190,8 @@ fn transaction() -> Transaction {
 pub fn stores() -> Samples {
     let mut store = Store::new();
     let empty = store.encode();
+    // `tagged` takes a session ID and a sequence number. The sessions are opened at the log indexes
+    // 2 and 6, which become their IDs.
     let requests = [
         Request::from(Command::put("a", "1")),
         Command::OpenSession.into(),
@@ -212,6 +232,7 @@ pub fn stores() -> Samples {
 
 /// Fills a store with key versions, a lease and cached transaction results, and compacts it.
 fn fill_with_history(mut store: Store) -> Store {
+    // A session's ID is the log index of the request that opens it, which is the second one below.
     let session = store.applied() + 2;
     let mut leased = Put::new("a", "1");
     leased.lease = Some(5);
@@ -234,7 +255,7 @@ fn fill_with_history(mut store: Store) -> Store {
         Command::put("b", [0, 0xff]).into(),
     ];
     for request in requests {
-        store.apply(store.applied() + 1, 0, &request.encode());
+        store.apply(store.applied() + 1, TIMESTAMP, &request.encode());
     }
     store
 }
@@ -244,7 +265,7 @@ fn with_settings() -> Store {
     let value = b"{}"[..].into();
     store.apply(
         1,
-        0,
+        TIMESTAMP,
         &Request::from(Command::SetSettings { expect: 0, value }).encode(),
     );
     store
@@ -256,9 +277,9 @@ pub fn backups() -> Samples {
     let keys: [&[u8]; 3] = [b"a", b"a/b", &[0xff]];
     for (position, key) in keys.iter().enumerate() {
         let put = Request::from(Command::put(key, key));
-        store.apply(position as u64 + 1, 0, &put.encode());
+        store.apply(position as u64 + 1, TIMESTAMP, &put.encode());
     }
-    let items = store.range(b"", None, 9).items;
+    let items = store.range(b"", None, ALL_KEYS).items;
     let mut preamble = Preamble::default();
     preamble.header.cluster = "feed".into();
     preamble.header.node = 1;
@@ -288,7 +309,11 @@ fn whole_backup() -> StoreBackup {
     let puts = (0..6)
         .map(|position| Command::put([b'k', position], vec![position; 90 * usize::from(position)]));
     for command in puts.chain([Command::delete("b")]) {
-        store.apply(store.applied() + 1, 0, &Request::from(command).encode());
+        store.apply(
+            store.applied() + 1,
+            TIMESTAMP,
+            &Request::from(command).encode(),
+        );
     }
     let users = r#"{"enabled":true,"users":{"root":{"roles":["root"],"password":"$2a$","since":1}},
         "roles":{"staff":[{"key":[97],"end":[],"right":"read"}]}}"#;

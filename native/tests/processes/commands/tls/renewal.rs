@@ -57,7 +57,7 @@ fn assert_closed(mut stream: Connection) {
 
 #[test]
 fn revocation_and_expiry_close_only_affected_connections() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let authority = Authority::new(cluster.directory(), "ca");
     for name in ["node", "ada", "bob"] {
         authority.sign(name);
@@ -91,7 +91,7 @@ fn revocation_and_expiry_close_only_affected_connections() {
 
 #[test]
 fn expiry_warning_lasts_until_valid_renewal() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let authority = Authority::new(cluster.directory(), "ca");
     authority.sign_with("node", expires_in(36 * 3_600));
     let node = cluster.launch_node(1, &format!("{SINGLE_NODE} {FILES}"));
@@ -99,6 +99,7 @@ fn expiry_warning_lasts_until_valid_renewal() {
     let metrics = format!("{CA} https://@1/metrics");
     cluster.expect_log(1, warning);
     cluster.expect_cli(&format!("status {CA} --endpoint https://@1"), warning);
+    // 36 hours are 129,600 seconds. The metric is counting down, so match only its first digits.
     cluster.expect_curl(&metrics, "certificate_seconds_left{node=\"1\"} 12");
 
     // Renewals without a host name, or without server authentication, are rejected.
@@ -128,11 +129,12 @@ fn expiry_warning_lasts_until_valid_renewal() {
 
 #[test]
 fn generated_keys_use_p256() {
-    let cluster = Cluster::new(4, &[]);
+    let cluster = Cluster::reserve_addresses(4);
     let _node = cluster.launch_node(1, SINGLE_NODE);
     let key = std::fs::read_to_string(cluster.directory().join("n1/tls/ca.key")).unwrap();
     let key = rcgen::KeyPair::from_pem(&key).unwrap();
     assert_eq!(key.algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
+    // These curl options imitate Envoy, which supports only some curves.
     let envoy = "--tls-max 1.2 --curves X25519:P-256 --cacert n1/tls/ca.pem";
     cluster.expect_curl(&format!("{envoy} https://@1/healthz"), "HTTP/2 200");
 }
