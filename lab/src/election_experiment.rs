@@ -169,6 +169,7 @@ fn setup(series: Series, assumptions: Assumptions, number: u64) -> Setup {
             ..base.host
         },
         client_timeouts: ClientTimeouts {
+            // Longer than any trial, so that no client retries.
             attempt: 3_000_000_000,
             operation: 3_000_000_000,
             ..base.client_timeouts
@@ -184,7 +185,7 @@ fn setup(series: Series, assumptions: Assumptions, number: u64) -> Setup {
         switches: Switches {
             pre_vote: assumptions.raftwerk_defaults,
             stickiness: assumptions.raftwerk_defaults,
-            // The crashed leader must not step down, or the logs could not be made different.
+            // `make_logs_differ` cuts the leader off from its majority, and it must not step down.
             check_quorum: false,
             ..base.switches
         },
@@ -283,7 +284,8 @@ fn run_until(world: &mut World, until: u64) {
 fn synchronize_heartbeats(world: &mut World, until: u64) {
     while world.next_time().is_some_and(|next| next <= until) && world.step() {
         for packet in world.peer_messages() {
-            if packet.from == 1 {
+            let is_from_leader = packet.from == 1;
+            if is_from_leader {
                 let delivered = world.act(&Action::Deliver(packet.id));
                 delivered.expect("the message is in flight");
             }
@@ -310,7 +312,7 @@ mod tests {
     #[test]
     fn trials_are_deterministic() {
         let times = |rules| -> Vec<Option<u64>> {
-            let wide = SCALE[4];
+            let wide = series(150, 300, 1_000);
             let times = (0..6).map(|number| trial(wide, Rules::assumptions(rules), number));
             times.collect()
         };
@@ -340,11 +342,16 @@ mod tests {
             } else {
                 run_until(&mut world, until)
             }
-            let set = |node| Some(world.raft(node)?.view().election()?.set);
-            let set = (2..=world.setup().nodes).map(set);
-            set.collect::<std::collections::BTreeSet<_>>().len()
+            let reset_time = |node| Some(world.raft(node)?.view().election()?.set);
+            let followers = 2..=world.setup().nodes;
+            followers
+                .map(reset_time)
+                .collect::<std::collections::BTreeSet<_>>()
+                .len()
         };
-        assert_eq!((distinct_resets(true), distinct_resets(false)), (1, 4));
+        // The four followers share one reset time, or else each has its own.
+        assert_eq!(distinct_resets(true), 1);
+        assert_eq!(distinct_resets(false), 4);
     }
 
     #[test]

@@ -141,7 +141,8 @@ impl Mutant {
         self.is_in_core() || HostMutant::named(self.name).is_some()
     }
 
-    /// Activates the mutant on this thread, unless its setup does that.
+    /// Activates the mutant on this thread until the guard is dropped. Returns `None` for a mutant
+    /// that the simulator activates from its [`Setup`].
     #[must_use]
     pub fn activate(&self) -> Option<Guard> {
         (!self.is_in_setup()).then(|| activate(self.name))
@@ -210,7 +211,8 @@ impl Mutant {
 
     /// A failing seed as a run for the web UI, shrunk in at most `attempts` attempts.
     ///
-    /// Returns `None` if a link cannot reproduce the failure, for example because the profile forges messages.
+    /// Returns `None` if a playground URL cannot reproduce the failure, for example because the
+    /// profile forges messages.
     #[must_use]
     pub fn shrunk_run(&self, seed: u64, steps: u64, attempts: u64) -> Option<Run> {
         self.setup(seed).filter(|_| self.is_in_setup())?;
@@ -253,8 +255,11 @@ mod tests {
                 ..Mutant::named("e1-vote").unwrap()
             };
             let (_, setup) = mutant.setup(3).unwrap();
-            let mutated =
-                (1..=setup.nodes).filter(|node| setup.config(*node, 0).sabotage.0.is_some());
+            let mutated = (1..=setup.nodes).filter(|node| {
+                let any_seed = 0;
+                let active_mutant = setup.config(*node, any_seed).sabotage.0;
+                active_mutant.is_some()
+            });
             assert_eq!(
                 mutated.count() as u64,
                 if on_all_nodes { setup.nodes } else { 1 }

@@ -314,6 +314,7 @@ fn validate_kind(state: &mut State, node: NodeId, kind: &Kind) -> RuleResult {
         | Kind::ElectionPutOff { .. }
         | Kind::LeaseTaken { .. }
         | Kind::LeaseSurrendered { .. }
+        // A mark is a voter's last log index, as collected for a quorum read.
         | Kind::AskedMarks { .. }
         | Kind::ToldMark { .. }
         | Kind::ReadFellBack { .. }

@@ -27,9 +27,10 @@ fn reported(mutant: Option<&'static str>) -> Vec<u64> {
     Vec::from_iter(divergence.replicas)
 }
 
-/// No key or revision shows what this mutant loses.
+/// The mutant drops client sessions when it restores a snapshot, and leaves keys and revisions
+/// intact. It runs only on replica 2, which the comparison must report.
 #[test]
 fn a_replica_that_lost_its_sessions_is_reported() {
-    assert_eq!(reported(None), [0; 0]);
+    assert_eq!(reported(None), Vec::<u64>::new());
     assert_eq!(reported(Some("s11-no-sessions")), [2]);
 }

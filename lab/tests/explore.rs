@@ -257,11 +257,13 @@ fn reductions_preserve_coverage() {
         assert!(report.exhausted() && report.violation.is_none());
         (report.states, report.reached)
     };
+    // The arguments enable symmetry reduction and reply pruning.
     let (full, reached) = search(false, false);
     for (symmetric, prune_replies) in [(true, true), (true, false), (false, true)] {
         let (states, maxima) = search(symmetric, prune_replies);
         assert_eq!(maxima, reached);
         assert!(states < full, "{states} of {full}");
+        // Three nodes have six permutations, so symmetry reduction alone saves at most that factor.
         assert!(prune_replies || full <= 6 * states, "{states} of {full}");
     }
 }

@@ -43,6 +43,7 @@ fn restore(from: u64, to: u64) -> Action {
 
 /// Runs the schedule above and returns the final world.
 pub fn play(setup: &Setup) -> World {
+    // Times are in microseconds. The cut links decide which requests reach whom.
     let actions = [
         (160_000, Action::TimeOut(2)),
         (161_500, Action::StallDisk(2)),

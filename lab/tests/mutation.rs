@@ -37,7 +37,8 @@ fn a_mutant_is_caught_and_the_last_line_is_json() {
     assert!(output.status.success());
     let last = last(&output);
     // `switches` is the released name for the number of mutants.
-    assert_eq!((&last["switches"], &last["killed"]), (&1.into(), &1.into()));
+    assert_eq!(last["switches"], 1);
+    assert_eq!(last["killed"], 1);
     assert_eq!(last["survivors"], 0);
     assert_eq!(last["rules"][0]["caught_by"], "Elected by a majority");
 }
@@ -139,7 +140,11 @@ fn invalid_arguments_are_reported() {
 fn voting_and_then_campaigning_creates_two_leases() {
     let mut setup = late_pre_vote::setup();
     let rule = Rule::L9Campaigns;
-    setup.core_mutant = Some(CoreMutant { rule, nodes: !0 });
+    let all_nodes = u16::MAX;
+    setup.core_mutant = Some(CoreMutant {
+        rule,
+        nodes: all_nodes,
+    });
     let failed = late_pre_vote::play(&setup).failed_checks();
     // "Silence kept" is the released name of the quiet period check.
     for check in ["Silence kept", "One lease at a time"] {

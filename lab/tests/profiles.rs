@@ -62,17 +62,11 @@ fn single_group_profiles_pass_under_their_checkers() {
         // `one-way-partition` has no client requests, and `lying-disk` does not validate its
         // trace.
         for counter in ["clients.responses", "linearizability.operations"] {
-            assert_eq!(
-                total.get(counter) > 0,
-                name != "one-way-partition",
-                "{name}"
-            );
+            let has_clients = name != "one-way-partition";
+            assert_eq!(total.get(counter) > 0, has_clients, "{name}");
         }
-        assert_eq!(
-            total.get("trace.seeds") == 8,
-            name != "lying-disk",
-            "{name}"
-        );
+        let validated_every_seed = total.get("trace.seeds") == 8;
+        assert_eq!(validated_every_seed, name != "lying-disk", "{name}");
     }
 }
 

@@ -52,6 +52,7 @@ fn write_and_read(
 /// Adds a range while node 3 is partitioned, so that its map routes the key to the wrong group.
 fn read_with_stale_map(mode: &'static ReadMode) -> Result<(u64, u64), CheckError> {
     let mut cluster = with_node_3_cut_off();
+    // The new range `s` holds the keys from `g` up to `m`, which include `hat`.
     cluster.act(Event::add("s", "g", "m"))?;
     cluster.wait("no range", &|cluster| cluster.map().ranges.len() == 2)?;
     write_and_read(cluster, "hat", mode)
@@ -65,6 +66,7 @@ fn read_at_a_retired_replica(mode: &'static ReadMode) -> Result<(u64, u64), Chec
     let to = 4;
     cluster.act(Event::Change(RangeChange::Move { name, from, to }))?;
     cluster.wait("no move", &|cluster| cluster.map().ranges[0].has_retired(3))?;
+    // Node 3 has not learned of the move, and still runs its replica of the range (group 1).
     assert!(cluster.group(1).raft(3).is_some());
     write_and_read(cluster, "cat", mode)
 }
@@ -81,7 +83,8 @@ fn stale_map_read_finds_the_newest_value() {
     }
 }
 
-/// The simulator's own checks allow a stale read to be old, so only the readers can detect these.
+/// Control test: `Readers` requires linearizable results. Given the stale read mode, it must report
+/// a read from the wrong group, and a read from a replica that has been moved away.
 #[test]
 fn misrouted_and_stale_reads_are_detected() {
     let violation = read_with_stale_map(&ReadMode::Stale)

@@ -39,7 +39,8 @@ fn a_short_run_passes_and_its_script_replays_it() {
     }
 }
 
-/// The fault is injected once on the simulator's disk model, and never with the real WAL.
+/// A misdirected write is a fault of the simulator's disk model. It is injected once without
+/// plug-ins, and not at all if the `wal` plug-in replaces that model with the real WAL.
 #[test]
 fn misdirected_write_applies_only_to_the_modeled_disk() {
     let node = 1;
@@ -65,6 +66,8 @@ struct Fragile;
 impl Plugin for Fragile {
     fn actions(&mut self, cx: &Context) -> Vec<Event> {
         let tick = cx.cluster.now() / TICK;
+        // Take the three nodes in turn: pause one, and resume it in the next tick. From tick 100
+        // on, nodes stay paused.
         let node = tick / 2 % 3 + 1;
         vec![if tick < 100 && tick % 2 == 1 {
             Event::Start(node)
@@ -132,6 +135,7 @@ fn an_opening_that_times_out_is_a_violation() {
     );
 }
 
+/// The script has no fault phase, so nothing is committed before the majority-only phase.
 #[test]
 fn a_majority_must_elect_the_first_leader() {
     let outcome = FRAGILE.script(0).run();
@@ -193,8 +197,13 @@ impl Plugin for KeyLoss {
             let delete = Command::Delete {
                 key: "j0".as_bytes().into(),
             };
-            cx.cluster
-                .with_group(1, |world| world.submit(4, 1, "#", delete));
+            let range_group = 1;
+            let client = 4;
+            let replica = 1;
+            // A label that starts with `#` keeps the command out of the recorded history.
+            cx.cluster.with_group(range_group, |world| {
+                world.submit(client, replica, "#", delete)
+            });
         }
         Ok(())
     }

@@ -335,12 +335,8 @@ fn run_json(run: &SearchRun) -> Value {
 mod tests {
     use super::*;
 
-    fn options(states: Option<usize>, broken: bool) -> Options {
-        Options {
-            states: states.and_then(NonZeroUsize::new),
-            broken,
-            ..Options::parse_from(["explore"])
-        }
+    fn options(args: &[&str]) -> Options {
+        Options::parse_from([&["explore"][..], args].concat())
     }
 
     fn report(name: &str, limit: usize) -> Report {
@@ -353,23 +349,27 @@ mod tests {
     fn incomplete_search_fails_unless_limit_is_explicit() {
         let truncated = report("votes", 1_000);
         assert!(!truncated.complete && truncated.violation.is_none());
-        let reason = options(None, false)
+        let reason = options(&[])
             .failure_reason(&truncated)
             .expect("the search must fail");
         assert!(reason.starts_with("not searched to its end: stopped at 10000000 states"));
-        assert_eq!(options(Some(1_000), false).failure_reason(&truncated), None);
+        assert_eq!(
+            options(&["--states", "1000"]).failure_reason(&truncated),
+            None
+        );
         let exhaustive = report("lost-disk", 100_000);
         assert!(exhaustive.complete);
-        assert_eq!(options(None, false).failure_reason(&exhaustive), None);
+        assert_eq!(options(&[]).failure_reason(&exhaustive), None);
     }
 
     #[test]
     fn only_faulty_scopes_expect_a_violation() {
         let found = report("promises-early", 1_000);
-        assert_eq!(options(None, true).failure_reason(&found), None);
-        let reason = options(None, false).failure_reason(&found);
+        assert_eq!(options(&["--broken"]).failure_reason(&found), None);
+        let reason = options(&[]).failure_reason(&found);
         assert_eq!(reason.as_deref(), Some("PromisesAreDurable"));
-        let missed = options(Some(10), true).failure_reason(&report("forgets-vote", 10));
+        let missed =
+            options(&["--broken", "--states", "10"]).failure_reason(&report("forgets-vote", 10));
         assert_eq!(missed.as_deref(), Some("the violation was not found"));
     }
 

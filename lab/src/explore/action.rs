@@ -51,44 +51,77 @@ pub(crate) enum Action {
     LinkUp { node: u8, peer: u8 },
 }
 
+/// The position of the tag in an action's code.
+const TAG_SHIFT: u32 = 27;
+
+/// The tags that identify each kind of action in its code.
+mod tag {
+    pub const DELIVER: u32 = 0;
+    pub const DUPLICATE: u32 = 1;
+    pub const DELAY: u32 = 3;
+    pub const FORGE: u32 = 4;
+    pub const PERSIST: u32 = 5;
+    pub const TIMEOUT: u32 = 6;
+    pub const HEARTBEAT: u32 = 7;
+    pub const CHECK_QUORUM_TIMEOUT: u32 = 8;
+    pub const PROPOSE: u32 = 9;
+    pub const READ: u32 = 10;
+    pub const REBOOT: u32 = 11;
+    pub const LINK_DOWN: u32 = 12;
+    pub const LINK_UP: u32 = 13;
+    pub const STALL_WRITES: u32 = 14;
+    pub const TRANSFER_TIMEOUT: u32 = 15;
+    pub const CHANGE: u32 = 16;
+    pub const TRANSFER: u32 = 17;
+    pub const FAIL_DISK: u32 = 18;
+    pub const TICK: u32 = 19;
+    pub const CORRUPT: u32 = 20;
+    pub const HINT: u32 = 21;
+    pub const EARLY_PRE_VOTE: u32 = 22;
+}
+
 impl Action {
     /// Packs the action into one word. The top five bits hold its kind. The rest holds either a
     /// 24-bit message number, or the node in bits 8 to 15 and small arguments around it.
     pub fn code(self) -> u32 {
         let pack = |kind: u32, node: u8, argument: u8| {
-            kind << 27 | u32::from(node) << 8 | u32::from(argument)
+            kind << TAG_SHIFT | u32::from(node) << 8 | u32::from(argument)
         };
         let pack_message = |kind: u32, message: u32| {
             assert!(message < 1 << 24, "fewer than 16 million messages");
-            kind << 27 | message
+            kind << TAG_SHIFT | message
         };
         match self {
-            Action::Deliver(message) => pack_message(0, message),
-            Action::Duplicate(message) => pack_message(1, message),
-            Action::Delay(message) => pack_message(3, message),
-            Action::Forge { message, voter } => pack_message(4, message) | u32::from(voter) << 24,
-            Action::Persist { node, count } => pack(5, node, count),
-            Action::Timeout(node) => pack(6, node, 0),
-            Action::Heartbeat(node) => pack(7, node, 0),
-            Action::CheckQuorumTimeout(node) => pack(8, node, 0),
-            Action::Propose { node, ticket } => pack(9, node, ticket),
-            Action::Read { node, ticket, path } => pack(10, node, ticket << 2 | path),
-            Action::Tick(node) => pack(19, node, 0),
-            Action::Reboot { node, kept } => pack(11, node, kept),
-            Action::Corrupt { node, kept } => pack(20, node, kept),
-            Action::LinkDown { node, peer } => pack(12, node, peer),
-            Action::LinkUp { node, peer } => pack(13, node, peer),
-            Action::StallWrites(node) => pack(14, node, 0),
-            Action::TransferTimeout(node) => pack(15, node, 0),
-            Action::Hint(node) => pack(21, node, 0),
-            Action::EarlyPreVote(node) => pack(22, node, 0),
+            Action::Deliver(message) => pack_message(tag::DELIVER, message),
+            Action::Duplicate(message) => pack_message(tag::DUPLICATE, message),
+            Action::Delay(message) => pack_message(tag::DELAY, message),
+            Action::Forge { message, voter } => {
+                pack_message(tag::FORGE, message) | u32::from(voter) << 24
+            }
+            Action::Persist { node, count } => pack(tag::PERSIST, node, count),
+            Action::Timeout(node) => pack(tag::TIMEOUT, node, 0),
+            Action::Heartbeat(node) => pack(tag::HEARTBEAT, node, 0),
+            Action::CheckQuorumTimeout(node) => pack(tag::CHECK_QUORUM_TIMEOUT, node, 0),
+            Action::Propose { node, ticket } => pack(tag::PROPOSE, node, ticket),
+            Action::Read { node, ticket, path } => pack(tag::READ, node, ticket << 2 | path),
+            Action::Tick(node) => pack(tag::TICK, node, 0),
+            Action::Reboot { node, kept } => pack(tag::REBOOT, node, kept),
+            Action::Corrupt { node, kept } => pack(tag::CORRUPT, node, kept),
+            Action::LinkDown { node, peer } => pack(tag::LINK_DOWN, node, peer),
+            Action::LinkUp { node, peer } => pack(tag::LINK_UP, node, peer),
+            Action::StallWrites(node) => pack(tag::STALL_WRITES, node, 0),
+            Action::TransferTimeout(node) => pack(tag::TRANSFER_TIMEOUT, node, 0),
+            Action::Hint(node) => pack(tag::HINT, node, 0),
+            Action::EarlyPreVote(node) => pack(tag::EARLY_PRE_VOTE, node, 0),
             Action::Change {
                 node,
                 target,
                 ticket,
-            } => pack(16, node, ticket) | u32::from(target) << 16,
-            Action::FailDisk { node, kept } => pack(18, node, kept),
-            Action::Transfer { node, to, ticket } => pack(17, node, ticket) | u32::from(to) << 16,
+            } => pack(tag::CHANGE, node, ticket) | u32::from(target) << 16,
+            Action::FailDisk { node, kept } => pack(tag::FAIL_DISK, node, kept),
+            Action::Transfer { node, to, ticket } => {
+                pack(tag::TRANSFER, node, ticket) | u32::from(to) << 16
+            }
         }
     }
 
@@ -149,71 +182,71 @@ impl Action {
         self
     }
 
-    /// The inverse of [`Action::code`]. Bits 27 to 31 select the kind of action, and the lower bits
-    /// hold its fields.
+    /// The inverse of [`Action::code`]. The top five bits select the kind of action, and the lower
+    /// bits hold its fields.
     pub fn from_code(code: u32) -> Action {
         let message = code & 0x00ff_ffff;
         let node = (code >> 8) as u8;
         let argument = code as u8;
-        match code >> 27 {
-            0 => Action::Deliver(message),
-            1 => Action::Duplicate(message),
-            3 => Action::Delay(message),
-            4 => Action::Forge {
+        match code >> TAG_SHIFT {
+            tag::DELIVER => Action::Deliver(message),
+            tag::DUPLICATE => Action::Duplicate(message),
+            tag::DELAY => Action::Delay(message),
+            tag::FORGE => Action::Forge {
                 message,
                 voter: (code >> 24) as u8 & 7,
             },
-            5 => Action::Persist {
+            tag::PERSIST => Action::Persist {
                 node,
                 count: argument,
             },
-            6 => Action::Timeout(node),
-            7 => Action::Heartbeat(node),
-            8 => Action::CheckQuorumTimeout(node),
-            9 => Action::Propose {
+            tag::TIMEOUT => Action::Timeout(node),
+            tag::HEARTBEAT => Action::Heartbeat(node),
+            tag::CHECK_QUORUM_TIMEOUT => Action::CheckQuorumTimeout(node),
+            tag::PROPOSE => Action::Propose {
                 node,
                 ticket: argument,
             },
-            10 => Action::Read {
+            tag::READ => Action::Read {
                 node,
                 ticket: argument >> 2,
                 path: argument & 3,
             },
-            19 => Action::Tick(node),
-            11 => Action::Reboot {
+            tag::TICK => Action::Tick(node),
+            tag::REBOOT => Action::Reboot {
                 node,
                 kept: argument,
             },
-            12 => Action::LinkDown {
+            tag::LINK_DOWN => Action::LinkDown {
                 node,
                 peer: argument,
             },
-            13 => Action::LinkUp {
+            tag::LINK_UP => Action::LinkUp {
                 node,
                 peer: argument,
             },
-            14 => Action::StallWrites(node),
-            15 => Action::TransferTimeout(node),
-            16 => Action::Change {
+            tag::STALL_WRITES => Action::StallWrites(node),
+            tag::TRANSFER_TIMEOUT => Action::TransferTimeout(node),
+            tag::CHANGE => Action::Change {
                 node,
                 target: (code >> 16) as u8,
                 ticket: argument,
             },
-            17 => Action::Transfer {
+            tag::TRANSFER => Action::Transfer {
                 node,
                 to: (code >> 16) as u8,
                 ticket: argument,
             },
-            18 => Action::FailDisk {
+            tag::FAIL_DISK => Action::FailDisk {
                 node,
                 kept: argument,
             },
-            20 => Action::Corrupt {
+            tag::CORRUPT => Action::Corrupt {
                 node,
                 kept: argument,
             },
-            21 => Action::Hint(node),
-            22 => Action::EarlyPreVote(node),
+            tag::HINT => Action::Hint(node),
+            tag::EARLY_PRE_VOTE => Action::EarlyPreVote(node),
             kind => unreachable!("no action of kind {kind}"),
         }
     }

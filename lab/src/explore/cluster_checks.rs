@@ -27,7 +27,8 @@ use raftwerk_core::{
     Body, EntryBody, Index, LogId, Members, NodeId, Outcome, Output, Ticket, quorum,
 };
 
-/// Adds a step's effects to the world's history, and checks that they do not contradict it.
+/// Records the leaders, commits and request outcomes that a step of `node` produced, and checks
+/// them against those recorded earlier in `world`, the state of the whole cluster.
 pub(crate) fn record_step(
     world: &mut World,
     table: &Table,
@@ -95,7 +96,7 @@ fn record_commit(
         let ours = summary.log[common - 1].term;
         let theirs = committed[common - 1].entry.term;
         let detail = format!(
-            "{} takes {ours}:{common} for committed, the cluster has committed {theirs}:{common}",
+            "{} considers {ours}:{common} committed, but the cluster has committed {theirs}:{common}",
             node_id(node)
         );
         return Err(Finding::new("StateMachineSafety", detail));
@@ -181,7 +182,7 @@ fn check_transfer_completed(world: &World, ticket: Ticket, to: NodeId) -> Result
     if (1..=TERMS).any(led_term) {
         return Ok(());
     }
-    let detail = format!("{to} never led, says {ticket}");
+    let detail = format!("request {ticket} is reported as a transfer to {to}, which never led");
     Err(Finding::new("AnsweredOnce", detail))
 }
 
@@ -252,6 +253,8 @@ fn check_lost_not_committed(world: &World, committed_logs: &CommittedLogs) -> Re
 /// Whether an entry could have been created by the request with this ticket.
 fn matches_ticket(body: &EntryBody, ticket: Ticket) -> bool {
     match body {
+        // A proposal's command is its request ID. The IDs of membership changes follow those of
+        // proposals.
         EntryBody::Command(bytes) => bytes[..] == [ticket.0 as u8],
         EntryBody::Membership(_) => ticket.0 >= u64::from(FIRST_CHANGE),
         EntryBody::Noop => false,

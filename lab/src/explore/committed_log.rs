@@ -23,9 +23,9 @@ pub(crate) struct CommittedEntry {
 #[derive(Clone, Debug, Default)]
 struct CommittedLog {
     entries: Vec<CommittedEntry>,
-    /// The number of this log's copy under each permutation.
+    /// For each permutation of the node IDs, the number of this log with its IDs permuted.
     permuted_ids: Box<[u32]>,
-    /// This log's contribution to a world's fingerprint, by permutation.
+    /// The hash of each of those copies. A cluster state's fingerprint is a sum of such hashes.
     parts: Box<[u128]>,
 }
 
@@ -86,6 +86,7 @@ impl CommittedLogs {
             let permuted_ids = (0..perms).map(|b| ids[table.symmetries.compose(b, a)]);
             self.set_permuted_ids(*number, permuted_ids.collect());
         }
+        // Permutation 0 is the identity.
         ids[0]
     }
 

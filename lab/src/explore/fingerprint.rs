@@ -100,6 +100,7 @@ impl RngPosition {
         let differ = |word: &usize| fresh[*word] != fired[*word];
         let differing: Vec<usize> = (0..fresh.len()).filter(differ).collect();
         match differing[..] {
+            // Exactly one word must differ, and it must directly follow the configuration.
             [word] if word == words(config).len() => RngPosition(Some(word)),
             _ => RngPosition(None),
         }
@@ -110,6 +111,7 @@ impl RngPosition {
 /// wording of its trace.
 fn normalize(raft: &mut Raft, now: Time) {
     while raft.poll().is_some() {}
+    // A link report for a nonexistent node has no other effect.
     raft.link(now, NO_NODE, true);
     while raft.poll().is_some() {}
 }

@@ -130,7 +130,10 @@ impl Host {
             failed: false,
             blocked_under: None,
         };
-        let result = host.run(Input::Link(NO_NODE, true), env, false);
+        // This input changes nothing. It only makes the host handle the core's startup outputs.
+        let no_op = Input::Link(NO_NODE, true);
+        let collect_trace = false;
+        let result = host.run(no_op, env, collect_trace);
         result.finding.map_or(Ok(result.host), Err)
     }
 
@@ -147,6 +150,8 @@ impl Host {
             hasher.add(&self.snapshot_state);
         }
         for (write, submitted_at) in &self.writes {
+            // Exact times would multiply the states, so hash only whether the write has been
+            // waiting.
             hasher.add(&(write, *submitted_at < self.now));
         }
         // Times matter only in scopes where clocks advance, and then only the times that timers and leases depend on.
@@ -178,10 +183,11 @@ impl Host {
         } else if self.serve_snapshots() {
             return true;
         } else if env.fault == Some(HostFault::ReportsEarly) && writing > 0 {
-            let last = self.writes.back().expect("a reported write was submitted");
-            self.raft.persisted(now, last.0.seq);
+            let (last_write, _) = self.writes.back().expect("a reported write was submitted");
+            self.raft.persisted(now, last_write.seq);
         } else if !env.slow_disk && !self.writes.is_empty() {
-            let seq = self.writes[0].0.seq;
+            let (oldest_write, _) = &self.writes[0];
+            let seq = oldest_write.seq;
             self.perform(1);
             self.raft.persisted(now, seq);
         } else {
@@ -207,6 +213,7 @@ impl Host {
             .install
             .as_ref()
             .map_or(self.disk.last(), |meta| meta.last);
+        // Find the index at which the log on disk continues, and skip the new entries before it.
         let next = last.index.next();
         let next = write.cut_from.map_or(next, |cut| cut.min(next));
         let skipped = write

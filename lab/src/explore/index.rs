@@ -24,12 +24,14 @@ impl Index {
         if self.slots.is_empty() {
             return None;
         }
+        // A slot holds the key's number plus one, so that zero can mark a free slot.
         self.slots[self.slot(key)].0.checked_sub(1)
     }
 
     /// Inserts a key. Returns its number and whether it is new.
     pub fn insert(&mut self, key: u128) -> (u32, bool) {
-        if 3 * self.slots.len() <= 4 * self.keys.len() {
+        let is_three_quarters_full = 4 * self.keys.len() >= 3 * self.slots.len();
+        if is_three_quarters_full {
             self.grow();
         }
         let slot = self.slot(key);
@@ -84,6 +86,8 @@ mod tests {
     #[test]
     fn numbers_are_stable_across_growth() {
         let mut index = Index::default();
+        // The keys share four start slots (the low bits), and groups of four share a tag (the top
+        // 32 bits), so that lookups must resolve collisions.
         let key = |n: u128| n << 94 | (n & 3);
         for n in 0..1_000 {
             assert_eq!(index.insert(key(n)), (n as u32, true));

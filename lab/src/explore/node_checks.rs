@@ -51,6 +51,8 @@ fn check_monotonic(before: &Host, host: &Host) -> Result<(), Finding> {
 /// may have unresolved proposals.
 fn check_open_requests(host: &Host) -> Result<(), Finding> {
     let view = host.raft.view();
+    // A ticket is a request ID. Proposals and membership changes have the lowest IDs, followed by
+    // leadership transfers, and then reads.
     let is_read = |ticket: &&Ticket| ticket.0 >= u64::from(FIRST_READ);
     let reads = host.open.iter().filter(is_read).count();
     let waiting: usize = view.reads().iter().map(|waiting| waiting.count).sum();
@@ -71,7 +73,8 @@ fn check_open_requests(host: &Host) -> Result<(), Finding> {
     Err(Finding::new("NobodyIsForgotten", detail))
 }
 
-/// Records when a learner blocks a candidate that has a newer membership but an older log.
+/// Records that this node, a learner, must reject a candidate for its outdated log, although the
+/// candidate's last entry is newer than the learner's membership entry.
 pub(crate) fn record_vote_request(host: &mut Host, body: &Body) {
     let view = host.raft.view();
     if let Body::Vote { last, .. } | Body::PreVote { last, .. } = *body
@@ -85,8 +88,8 @@ pub(crate) fn record_vote_request(host: &mut Host, body: &Body) {
 }
 
 /// A node may campaign only in three cases: it is a voter in its newest membership, it is a voter
-/// in the previous one while the newest is not known to be committed, or it is a learner that
-/// blocks an election.
+/// in the previous one while the newest is not known to be committed, or it is a learner that has
+/// rejected a candidate for its outdated log (`blocked_under`).
 fn check_candidate_is_eligible(host: &Host) -> Result<(), Finding> {
     let view = host.raft.view();
     if !matches!(view.role(), Role::Candidate | Role::PreCandidate) {

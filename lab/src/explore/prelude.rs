@@ -21,9 +21,13 @@ pub enum PreludeStep {
     Heartbeat(u8),
     /// A client proposes at the leader.
     Propose(u8),
-    /// The leader is asked to change the membership to one of the scope's targets. The fields are
-    /// the leader's ID and the target's index.
-    Change(u8, u8),
+    /// The leader is asked to change the membership to one of the scope's targets.
+    ChangeMembers {
+        /// The leader's ID.
+        leader: u8,
+        /// The position of the new membership in the scope's `targets`.
+        target_index: u8,
+    },
     /// Delivers all messages between these nodes, including any sent as a result, and completes their writes.
     DeliverAmong(&'static [u8]),
     /// Like `DeliverAmong`, for votes and pre-votes only.
@@ -88,7 +92,10 @@ pub(crate) fn prepare(model: &mut Model) -> Result<(World, Vec<Action>), Finding
                 let ticket = proposal;
                 prelude.act(Action::Propose { node, ticket })?;
             }
-            PreludeStep::Change(id, target) => {
+            PreludeStep::ChangeMembers {
+                leader: id,
+                target_index: target,
+            } => {
                 change -= 1;
                 let node = node(id);
                 let ticket = change;
@@ -101,13 +108,16 @@ pub(crate) fn prepare(model: &mut Model) -> Result<(World, Vec<Action>), Finding
             PreludeStep::DeliverAmong(ids) => prelude.deliver_among(ids, |_| true)?,
             PreludeStep::DeliverVotesAmong(ids) => prelude.deliver_among(ids, is_vote)?,
             PreludeStep::DeliverEntriesAmong(ids) => prelude.deliver_among(ids, has_entries)?,
-            PreludeStep::DropAll => prelude.world.keep(|item| item & WRITE != 0),
+            PreludeStep::DropAll => {
+                let is_disk_write = |item: u32| item & WRITE != 0;
+                prelude.world.keep(is_disk_write);
+            }
             PreludeStep::DropTo(ids) => prelude.drop_messages_to(ids),
         }
     }
     assert!(
         budgets.proposals <= proposal && FIRST_CHANGE + budgets.changes <= change,
-        "the prelude and the search need too many tickets"
+        "the prelude and the search need too many request IDs"
     );
     let Prelude {
         model,
@@ -153,6 +163,7 @@ impl Prelude<'_> {
         let table = &self.model.table;
         self.world.keep(|item| {
             let to = |item| node_index(table.message_record(item).message.to);
+            // Keep disk writes, and the messages to other nodes. A node's ID is its index plus one.
             item & WRITE != 0 || !to(item).is_some_and(|to| ids.contains(&(to + 1)))
         });
     }

@@ -20,7 +20,9 @@ impl Replay {
         let mut events = Vec::new();
         let first = |node| {
             let host = Host::first(node_id(node), &table.env).ok()?;
-            let result = host.run(Input::Link(NO_NODE, true), &table.env, true);
+            let collect_trace = true;
+            // This input changes nothing. It only collects the trace events of the node's start.
+            let result = host.run(Input::Link(NO_NODE, true), &table.env, collect_trace);
             events.extend(result.events);
             Some(result.host)
         };
@@ -51,7 +53,8 @@ impl Replay {
         let Some(host) = node.and_then(|node| self.hosts.get_mut(usize::from(node))) else {
             return Vec::new();
         };
-        let result = host.run(input, &table.env, true);
+        let collect_trace = true;
+        let result = host.run(input, &table.env, collect_trace);
         *host = result.host;
         result.events
     }

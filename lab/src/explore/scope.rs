@@ -166,8 +166,9 @@ impl Scope {
     /// Builds the configuration that all nodes share.
     pub(crate) fn env(&self) -> Environment {
         let mut config = Config::demo(NodeId(1), ClusterId(7), 1);
-        // Both rules only prevent elections. Since no time passes, a follower would otherwise stay
-        // with its first leader forever. The scopes that test these rules enable them.
+        // Leader stickiness and pre-vote only prevent elections. Since no time passes, a follower
+        // would otherwise stay with its first leader forever. The scopes that test these rules
+        // enable them.
         config.switches.stickiness = false;
         config.switches.pre_vote = false;
         // Shorter than any other limit, so that waiting for it triggers nothing else.
@@ -202,8 +203,18 @@ impl Scope {
     /// The permutations that the search may use. Voters, learners and other nodes form separate
     /// classes.
     pub(crate) fn symmetries(&self) -> Symmetries {
-        let class =
-            |node| u8::from(node >= self.voters) + u8::from(node >= self.voters + self.learners);
+        const VOTER: u8 = 0;
+        const LEARNER: u8 = 1;
+        const NON_MEMBER: u8 = 2;
+        let class = |node: u8| {
+            if node < self.voters {
+                VOTER
+            } else if node < self.voters + self.learners {
+                LEARNER
+            } else {
+                NON_MEMBER
+            }
+        };
         let classes: Vec<u8> = (0..self.nodes).map(class).collect();
         // Symmetry does not hold with ordered delivery, because a leader sends in node ID order, or
         // with membership targets, because they name nodes.

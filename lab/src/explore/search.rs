@@ -38,7 +38,8 @@ pub struct Report {
     pub delays: Option<u8>,
     /// Coverage maxima, which show that the search was not vacuous.
     pub reached: Maxima,
-    /// The number of distinct node states, messages and node steps.
+    /// Three counts, in this order: distinct node states, distinct messages and distinct node
+    /// steps.
     pub parts: [usize; 3],
     /// The number of node permutations used for symmetry reduction.
     pub symmetries: usize,
@@ -171,6 +172,7 @@ impl Search {
         };
         let mut layer = Layer::default();
         self.insert(start, machine);
+        // The initial state has no predecessor. This placeholder is never read.
         self.predecessors.push((0, 0));
         layer.push(start, machine);
         while !layer.ends.is_empty() {
@@ -271,8 +273,8 @@ impl Search {
         }
     }
 
-    /// Marks a world and machine state as visited. Returns whether the world is new, and whether
-    /// the pair is.
+    /// Marks a cluster state (`world`) and a trace validator state (`machine`) as visited. Returns
+    /// whether the world is new, and whether the pair is.
     fn insert(&mut self, world: &World, machine: u32) -> (bool, bool) {
         let tracks_paths = self.model.scope.validation == Validation::Paths;
         // The machine state's share of the fingerprint, under a permutation of node IDs.
@@ -311,6 +313,7 @@ impl Search {
     fn record_violation(&mut self, number: u32, last: Action, finding: Finding) {
         let mut path = vec![last];
         let mut current = number;
+        // Path 0 is the initial state.
         while current != 0 {
             let (previous, code) = self.predecessors[current as usize];
             path.push(Action::from_code(code));
@@ -337,7 +340,9 @@ impl Search {
             let prelude = &self.prelude;
             let rejected =
                 walks::rejection_reason(&self.model, prelude, &path, &mut self.validated);
-            // A machine state shared by several paths has the first path's event count, so use the replay's message.
+            // A trace validation failure names an event number. The search shares validator states
+            // between paths, so its number may be that of another path. The replay's number is
+            // right.
             if let ("Refinement", Some(reason)) = (finding.check, &rejected) {
                 finding.detail.clone_from(reason);
             }
@@ -369,7 +374,8 @@ impl Search {
 }
 
 /// The canonical fingerprint of a world, which is the minimum over all node permutations. The
-/// second value also covers `machine_part` under the same permutation, and so identifies a path.
+/// second value also covers the trace validator's state, whose hash under each permutation
+/// `machine_part` returns.
 fn fingerprints(model: &Model, world: &World, machine_part: impl Fn(usize) -> u128) -> [u128; 2] {
     if model.scope.order == Order::Fifo {
         let sum = Fingerprint::of(&world.words());
@@ -378,6 +384,8 @@ fn fingerprints(model: &Model, world: &World, machine_part: impl Fn(usize) -> u1
     let mut smallest = [u128::MAX; 2];
     for perm in 0..model.symmetries().len() {
         let sum = permuted_sum(model, world, perm);
+        // Keep the smallest hash of the cluster state alone, and of that state with the
+        // validator's.
         let [world, path] = smallest;
         smallest = [
             sum.min(world),

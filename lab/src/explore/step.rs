@@ -119,6 +119,7 @@ impl StepResult {
             Input::EarlyPreVote => {
                 let due = host.raft.deadline();
                 let election = host.raft.view().election();
+                // A deadline before the election timeout can only be that of an early pre-vote.
                 if election.is_some_and(|election| due < election.due) {
                     host.now = due;
                     host.raft.expire(due);
@@ -144,7 +145,8 @@ impl StepResult {
             }
             Input::Corrupt(kept) => {
                 host.corrupt_log(kept);
-                host.reboot(0, env)?;
+                let surviving_writes = 0;
+                host.reboot(surviving_writes, env)?;
                 host.raft.listen(collect_trace);
             }
             Input::FailDisk(kept) => self.fail(kept),
@@ -156,7 +158,8 @@ impl StepResult {
     /// Completes the oldest `count` writes, and reports them to the core.
     fn persist(&mut self, count: usize, env: &Environment) {
         let host = &mut self.host;
-        let seq = host.writes[count - 1].0.seq;
+        let (last_write, _) = &host.writes[count - 1];
+        let seq = last_write.seq;
         host.perform(count);
         if env.fault != Some(HostFault::ReportsEarly) {
             host.raft.persisted(host.now, seq);
@@ -166,7 +169,9 @@ impl StepResult {
     /// Fails the disk after `kept` more writes.
     fn fail(&mut self, kept: usize) {
         let host = &mut self.host;
-        let seq = host.writes[kept.min(host.writes.len() - 1)].0.seq;
+        // Report the first write that is lost, or the last write if all of them survive.
+        let (failed_write, _) = &host.writes[kept.min(host.writes.len() - 1)];
+        let seq = failed_write.seq;
         host.perform(kept);
         host.writes.clear();
         host.failed = true;
@@ -208,8 +213,9 @@ impl StepResult {
         self.host.open.extend(accepted.then_some(ticket));
     }
 
-    /// Drains all outputs. Always ends with the same no-op input, because the core's last input
-    /// affects only trace wording and must not distinguish states.
+    /// Handles all of the core's outputs. The core remembers its last input in order to explain
+    /// trace events. So this always ends with the same no-op input (a link report for a nonexistent
+    /// node), or otherwise equal states would hash differently.
     fn drain(&mut self, env: &Environment) -> Result<(), Finding> {
         let mut sent_noop = false;
         loop {
@@ -286,6 +292,7 @@ impl StepResult {
                 return Err(Finding::new("NobodyFenced", detail));
             }
             output => {
+                // These outputs end a request, whose ID is `ticket`.
                 if let Output::Settled { ticket, .. }
                 | Output::ReadAt { ticket, .. }
                 | Output::ReadFailed { ticket, .. } = &output

@@ -26,6 +26,7 @@ impl Symmetries {
 
     /// All permutations that exchange only nodes of the same class. `classes` is indexed by node.
     pub fn preserving(classes: &[u8]) -> Symmetries {
+        // Build the permutations one node at a time: map it to each unused node of its class.
         let mut perms: Vec<Vec<u8>> = vec![Vec::new()];
         for position in 0..classes.len() {
             let mut extended = Vec::new();
@@ -83,7 +84,7 @@ impl Symmetries {
         let mut renamed = message.clone();
         renamed.from = self.node(perm, message.from);
         renamed.to = self.node(perm, message.to);
-        // Other bodies contain no node IDs. `table` would detect a new kind that does.
+        // Other bodies contain no node IDs. `Table::verify_symmetry` would fail for one that did.
         if let Body::Append { entries, .. } = &mut renamed.body {
             let mut permuted = entries.to_vec();
             permuted

@@ -19,9 +19,9 @@ use raftwerk_core::{Message, Output, Ticket};
 pub(crate) struct NodeRecord {
     pub host: Host,
     pub summary: NodeSummary,
-    /// The number of this state's copy under each permutation.
+    /// For each permutation of the node IDs, the table index of this state with its IDs permuted.
     pub permuted_ids: Box<[u32]>,
-    /// This state's contribution to a world's fingerprint, by permutation.
+    /// The hash of each of those copies. A cluster state's fingerprint is a sum of such hashes.
     pub parts: Box<[u128]>,
 }
 
@@ -29,9 +29,9 @@ pub(crate) struct NodeRecord {
 #[derive(Clone, Debug)]
 pub(crate) struct MessageRecord {
     pub message: Message,
-    /// The number of this message's copy under each permutation.
+    /// For each permutation of the node IDs, the table index of this message with its IDs permuted.
     pub permuted_ids: Box<[u32]>,
-    /// This message's contribution to a world's fingerprint, by permutation.
+    /// The hash of each of those copies.
     pub parts: Box<[u128]>,
 }
 
@@ -119,6 +119,7 @@ impl Table {
             let host = Host::first(node_id(node), &self.env)?;
             states.push(self.intern_node(host));
         }
+        // Initial states differ only in their node ID, so permuting one gives another node's state.
         for (node, state) in (0..).zip(&states) {
             let permuted = |perm| states[usize::from(self.symmetries.permute_index(perm, node))];
             let permuted_ids = (0..self.symmetries.len()).map(permuted).collect();
@@ -150,6 +151,8 @@ impl Table {
                 },
             );
         }
+        // Permutation 0 is the identity, so `steps[0]` is the requested step. Without other
+        // permutations, the next state is its own only copy.
         if perms > 1 && self.step(steps[0]).finding.is_none() {
             self.verify_symmetry(&steps);
         } else if perms == 1 {
@@ -219,7 +222,7 @@ impl Table {
             assert_eq!(
                 expected,
                 sent,
-                "the core favors a node: {:?}",
+                "the core depends on node IDs: {:?}",
                 self.step(steps[a])
             );
         }
@@ -229,7 +232,7 @@ impl Table {
             if known.permuted_ids.is_empty() {
                 known.set_permuted_ids(copies);
             } else {
-                assert_eq!(known.permuted_ids, copies, "the core favors a node");
+                assert_eq!(known.permuted_ids, copies, "the core depends on node IDs");
             }
         }
     }
@@ -335,6 +338,8 @@ impl Table {
             }
             numbers.push(number);
         }
+        // Applying permutation `b` to the copy under permutation `a` gives the copy under their
+        // composition. Permutation 0 is the identity, so `numbers[0]` is the original message.
         for (a, number) in numbers.iter().enumerate() {
             let permuted_ids: Box<[u32]> = (0..perms)
                 .map(|b| numbers[self.symmetries.compose(b, a)])

@@ -201,8 +201,9 @@ impl Model {
         Effect::World(Some(node))
     }
 
-    /// With ordered delivery, writes share the message queue. Once one of a node's writes is
-    /// delayed, so are all its later writes.
+    /// With ordered delivery, each pending write has a token in the message queue. This updates the
+    /// tokens of `node`, which had `before` pending writes before `action`. Once one of a node's
+    /// writes is delayed, so are all its later writes.
     fn queue_writes(&self, world: &mut World, node: u8, action: Action, before: usize) {
         let token = WRITE | u32::from(node);
         let mut before = before;

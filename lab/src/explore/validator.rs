@@ -22,7 +22,8 @@ use raftwerk_core::trace::Event;
 /// An interned state of the reference machine.
 struct MachineRecord {
     machine: Machine,
-    /// This state's contribution to a path's fingerprint, by permutation.
+    /// The hash of this state under each permutation of the node IDs. The search adds it to the
+    /// cluster state's hash, to tell apart paths that leave the machine in different states.
     parts: Box<[u128]>,
 }
 
@@ -87,6 +88,7 @@ impl TraceValidator {
         if perms == 1 {
             return;
         }
+        // Rotate through the permutations, and skip number 0, which is the identity.
         let perm = 1 + self.after.len() % (perms - 1);
         let mut permuted = renamed(
             &table.symmetries,
@@ -99,7 +101,7 @@ impl TraceValidator {
         assert_eq!(
             result,
             Ok(expected),
-            "the machine favors a node: {events:?}"
+            "the reference machine depends on node IDs: {events:?}"
         );
     }
 }

@@ -219,6 +219,7 @@ impl World {
     /// The remaining amount of a budget.
     pub fn left(&self, budget: Budget) -> u8 {
         let (word, shift) = self.budget_position(budget);
+        // A budget takes four bits.
         (self.words[word] >> shift & 15) as u8
     }
 
@@ -233,12 +234,12 @@ impl World {
     pub fn grant(&mut self, budgets: &Budgets) {
         assert!(
             budgets.proposals <= 8,
-            "at most eight proposals have tickets"
+            "at most eight proposals have request IDs"
         );
         let counts = [budgets.changes, budgets.transfers, budgets.reads];
         assert!(
             counts.iter().all(|count| *count <= 4),
-            "at most four requests of each other kind have tickets"
+            "at most four requests of each other kind have request IDs"
         );
         let list = [
             (Budget::Timeouts, budgets.timeouts),
@@ -269,6 +270,7 @@ impl World {
     /// The word index and bit shift of a budget.
     fn budget_position(&self, budget: Budget) -> (usize, u32) {
         let index = budget as usize;
+        // Each word holds eight budgets of four bits.
         (self.nodes + BUDGETS + index / 8, 4 * (index % 8) as u32)
     }
 
@@ -277,7 +279,7 @@ impl World {
         &self.words[self.nodes + FIXED_WORDS..]
     }
 
-    /// Adds an item at the end.
+    /// Queues an in-flight message or a pending write.
     pub fn push(&mut self, item: u32) {
         self.words.push(item);
     }
@@ -340,6 +342,7 @@ impl World {
     pub fn sort_delayed(&mut self) {
         let first = self.nodes + FIXED_WORDS;
         let fifo = |item: u32| item & DELAYED == 0;
+        // The sort is stable, so items with the key 0 keep their queue order.
         self.words[first..].sort_by_key(|item| if fifo(*item) { 0 } else { *item });
     }
 
@@ -359,5 +362,6 @@ fn leader_shift(term: u64) -> u32 {
         (1..=TERMS).contains(&term),
         "only terms 1 to {TERMS} are supported"
     );
+    // Each term takes four bits, starting with term 1.
     4 * (term - 1) as u32
 }

@@ -85,7 +85,9 @@ impl State {
             Action::CompareAndSet { expect, .. } => {
                 let state = self.with_observation(observed)?.unchanged(revision)?;
                 // A failed comparison is impossible only if every store that this state represents satisfies it.
-                (state.clone().with_expectation(expect).as_ref() != Some(&state)).then_some(state)
+                let always_succeeds =
+                    state.clone().with_expectation(expect).as_ref() == Some(&state);
+                (!always_succeeds).then_some(state)
             }
         }
     }

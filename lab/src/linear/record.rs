@@ -32,6 +32,7 @@ impl Recorder {
             let times = Some((finished.started, finished.ended));
             if *newest != times {
                 *newest = times;
+                // For a read, this log index later shows whether the group still owned the key.
                 let index = world.read_at(client);
                 self.history
                     .extend(operation(client, finished).map(|operation| (operation, index)));
@@ -87,7 +88,9 @@ impl Recorder {
 }
 
 fn action(op: &Op) -> Option<Action> {
-    // `#` marks the simulator's own commands, and `~` keys that are addressed to a range by name.
+    // Two kinds of keys are not checked. A key that starts with `#` only labels an internal
+    // command. A key that starts with `~` is sent directly to one range, so several ranges may hold
+    // it.
     let is_checked = !op.key().starts_with(['#', '~']);
     Action::of(op).filter(|_| is_checked)
 }

@@ -42,6 +42,8 @@ impl Action {
         let key = key.clone();
         let command = match self.clone() {
             Action::Get => {
+                // There is no command for a read. Reuse the description of a delete, to format the
+                // key in the same way.
                 let delete = Request::from(Command::Delete { key }).describe();
                 return delete.replacen("delete", "get", 1);
             }

@@ -23,6 +23,7 @@ pub(super) fn check_key(history: &[Operation], indexes: &[usize], limit: Limit) 
     let search = Search {
         history,
         writes,
+        // Porcupine stores one bit per event with each state that it visits.
         state_bytes: STATE_BYTES + events.len() as u64 / 8,
         progress: Mutex::new(Progress {
             remaining: limit,

@@ -20,14 +20,15 @@ use std::sync::Arc;
 /// The name of the linearizability check, which runs after the scenario.
 const LINEARIZABILITY: &str = "Linearizable history";
 
-/// How a rule is switched off, and which checks must fail.
+/// A playground scenario that breaks one Raft rule with a mutant, and the checks that must then
+/// fail.
 #[derive(Clone, Copy, Debug)]
 pub struct Lesson {
     /// The lesson's number in the playground's list.
     pub number: u32,
     /// The mutant, which a lesson applies to every node.
     pub mutant: Mutant,
-    /// The target checks, in the order in which they fail.
+    /// The checks that the lesson is meant to demonstrate, in the order in which they fail.
     pub targets: &'static [&'static str],
     /// Every check that fails, with its event, in order.
     pub failures: &'static [(&'static str, u64)],
@@ -182,8 +183,8 @@ mod tests {
         assert!(mismatches.is_empty(), "\n{}", mismatches.join("\n"));
     }
 
-    /// A lesson's last target check is a safety violation. (An earlier target may be a single node's
-    /// guarantee, such as monotonic terms.) Checks that detect the cause fail earlier, or at the same event.
+    /// Of the checks that a lesson demonstrates, the last must be a Raft safety guarantee. The
+    /// checks that detect the broken rule itself must fail before that one, or at the same event.
     #[test]
     fn cause_is_detected_before_the_safety_violation() {
         for lesson in lessons() {

@@ -105,7 +105,8 @@ impl Plugin for Backups {
             return Ok(());
         };
         // Remember each state of the cluster's keys, because the backup must equal one of them.
-        if running.version.replace(cx.expected.version) != Some(cx.expected.version) {
+        if running.version != Some(cx.expected.version) {
+            running.version = Some(cx.expected.version);
             running.expected_states.push(cx.expected.items());
         }
         let succeeded = running.advance(&mut cx.cluster, BACKUP_CLIENT);
@@ -201,10 +202,8 @@ impl BackupInProgress {
             return None;
         }
         // A round may start a write pause. Clear the flag, so that it starts only once.
-        if let RoundStep::Round {
-            pauses_writes: pauses_writes @ true,
-            ..
-        } = &mut self.next
+        if let RoundStep::Round { pauses_writes, .. } = &mut self.next
+            && *pauses_writes
         {
             *pauses_writes = false;
             self.paused_until = now + MAX_PAUSE;
@@ -215,8 +214,8 @@ impl BackupInProgress {
         if self.reads.iter().any(|read| read.copy.is_none()) {
             return None;
         }
-        // Every group has responded. Finish if this was the confirmation, or else plan the next
-        // round.
+        // Every group has responded. The last round only rereads `main`, to confirm that the range
+        // map is still valid for the backup. After any other round, plan the next.
         let copies = self.reads.drain(..);
         let copies: Vec<_> = copies
             .filter_map(|read| Some((read.group, read.copy?)))
@@ -262,8 +261,8 @@ impl Read {
         }
         if self.copy.is_none() {
             let leader = cluster.group(self.group).newest_leader().unwrap_or(1);
-            // A mutant removes the linearizable read path, which leaves a stale read at the
-            // coordinator.
+            // `read_path` is `None` only under mutation testing. The backup then reads the
+            // coordinating node's own replica, which may be stale.
             let (mode, replica) = if BackupRounds::read_path().is_none() {
                 (ReadMode::Stale, node)
             } else {
@@ -322,6 +321,8 @@ fn check(
             }));
         };
         let name = Some(String::from_utf8_lossy(key));
+        // Track the saved value that appears latest, and the one that is overwritten earliest. A
+        // gap between the two shows that the backup mixes different points in time.
         later = later.max((first, name.clone()));
         earlier = earlier.min((last, name));
     }
@@ -331,6 +332,6 @@ fn check(
                 "a backup has a later write, to {later}, and lacks an earlier one, to {earlier}"
             )
         }
-        _ => format!("a backup is of no moment: {saved:?}"),
+        _ => format!("a backup matches no single point in time: {saved:?}"),
     }))
 }

@@ -219,7 +219,9 @@ impl Context {
             .pending
             .extract_if(.., |_, call| call.deadline < now);
         clients.responses = expired.map(|(id, _)| (id, Response::Unknown)).collect();
-        let due = Vec::from_iter(clients.delayed.extract_if(..(now + 1, 0), |_, _| true));
+        // Delayed calls are keyed by arrival time and call ID.
+        let arrived_by_now = ..(now + 1, 0);
+        let due = Vec::from_iter(clients.delayed.extract_if(arrived_by_now, |_, _| true));
         for ((_, id), (replica, call)) in due {
             self.deliver(id, replica, call, TIMEOUT);
         }
@@ -259,12 +261,15 @@ impl Context {
             return Ok(());
         };
         self.count("calls.forwarded", (replica != call.replica).into());
-        let response = match (call.is_write, reply) {
-            (true, Reply::Write(WriteOutcome::Applied(write))) => Response::Written(write, store),
-            (true, Reply::Write(WriteOutcome::Unknown)) => Response::Unknown,
-            (false, Reply::Read(Ok(_))) => Response::Read(store),
-            (true, Reply::Write(_)) | (false, Reply::Read(_)) => Response::NotExecuted,
-            (_, reply) => {
+        let response = match reply {
+            Reply::Write(WriteOutcome::Applied(write)) if call.is_write => {
+                Response::Written(write, store)
+            }
+            Reply::Write(WriteOutcome::Unknown) if call.is_write => Response::Unknown,
+            Reply::Write(_) if call.is_write => Response::NotExecuted,
+            Reply::Read(Ok(_)) if !call.is_write => Response::Read(store),
+            Reply::Read(_) if !call.is_write => Response::NotExecuted,
+            reply => {
                 return Err(format!("a call gets another call's response: {reply:?}").into());
             }
         };

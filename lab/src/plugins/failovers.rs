@@ -8,11 +8,15 @@ use raftwerk_sim::{Action, Stream};
 
 /// Sends failover hints, which tell a follower that its leader has stopped. Some hints are false.
 /// Without this plug-in, followers detect a crash only by their election timeout.
-pub struct Hints(Stream);
+pub struct Hints {
+    rng: Stream,
+}
 
 impl Hints {
     pub fn new(streams: &mut Streams) -> Hints {
-        Hints(streams.claim(Source::Hints))
+        Hints {
+            rng: streams.claim(Source::Hints),
+        }
     }
 }
 
@@ -22,7 +26,7 @@ impl Plugin for Hints {
             return Ok(());
         }
         for group in cx.cluster.groups() {
-            let sends_false_hints = self.0.below(64) == 0;
+            let sends_false_hints = self.rng.below(64) == 0;
             for replica in 1..=cx.cluster.group(group).setup().nodes {
                 let view = cx.cluster.group(group);
                 let leader = view.raft(replica).and_then(|raft| raft.view().leader());
@@ -31,7 +35,7 @@ impl Plugin for Hints {
                 };
                 let is_leader_down = view.raft(leader).is_none();
                 // One hint in four is lost.
-                if (is_leader_down || sends_false_hints) && self.0.below(4) > 0 {
+                if (is_leader_down || sends_false_hints) && self.rng.below(4) > 0 {
                     cx.cluster
                         .with_group(group, |world| world.hint_stopped(replica, leader));
                     cx.count(
@@ -50,11 +54,15 @@ impl Plugin for Hints {
 }
 
 /// Asks each leader to transfer its leadership, about once in 1.5 seconds.
-pub struct Transfers(Stream);
+pub struct Transfers {
+    rng: Stream,
+}
 
 impl Transfers {
     pub fn new(streams: &mut Streams) -> Transfers {
-        Transfers(streams.claim(Source::Transfers))
+        Transfers {
+            rng: streams.claim(Source::Transfers),
+        }
     }
 }
 
@@ -62,11 +70,11 @@ impl Plugin for Transfers {
     fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         for group in cx.cluster.groups() {
             if cx.is_under_load()
-                && self.0.below(60) == 0
+                && self.rng.below(60) == 0
                 && let Some((_, node)) = cx.leader(group)
             {
                 let to = cx
-                    .any_replica(group, &mut self.0)
+                    .any_replica(group, &mut self.rng)
                     .map(|(_, replica)| replica)
                     .filter(|replica| *replica != node);
                 let result = cx

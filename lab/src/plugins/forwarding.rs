@@ -95,8 +95,8 @@ impl Write {
         match response {
             Some(Response::NotExecuted) => self.is_rejected = true,
             Some(Response::Written(write, _)) => match &write.result {
-                // The key is migrating. An earlier attempt of an idempotent write may still have
-                // executed.
+                // The store rejected the write because its key is migrating. That rules out an
+                // execution only for a write that is never retried (`Effect::Once`).
                 CommandResult::Rejected(_) => self.is_rejected = self.effect == Effect::Once,
                 result if self.results.contains(result) => {}
                 result => {

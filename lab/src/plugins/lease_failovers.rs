@@ -131,7 +131,8 @@ fn check_transfer_after_election(cx: &mut Context) -> Result<(), CheckError> {
     if leader(cx) == node {
         return Ok(());
     }
-    let is_delayed = !leader_knows_ttls(cx, 0);
+    let any_index = 0;
+    let is_delayed = !leader_knows_ttls(cx, any_index);
     request_transfer(cx, Some(node));
     sleep(cx, MAX_TRANSFER_DELAY)?;
     let has_transferred = leader(cx) == node;
@@ -140,7 +141,8 @@ fn check_transfer_after_election(cx: &mut Context) -> Result<(), CheckError> {
     run_until(cx, |cx| {
         cx.expected.leases.has_ended(lease) || cx.cluster.now() >= deadline
     })?;
-    // A further election or an installed snapshot may restart the TTL.
+    // Two elections are expected: one after the crash, and one for the transfer. A further election
+    // or an installed snapshot may legitimately restart the TTL.
     let after = counts(cx);
     if has_transferred
         && (after.elections, after.installs) == (before.elections + 2, before.installs)
@@ -213,7 +215,8 @@ fn transfer_leadership(cx: &mut Context, restarts: bool) -> Result<(), CheckErro
     sleep(cx, PAUSE)
 }
 
-/// Whether the leader has reached `applied` and an entry of its own term. If not, it must delay the transfer.
+/// Whether the leader has applied index `applied` and an entry of its own term. Until then it does
+/// not know the leases' remaining TTLs, and must delay a leadership transfer.
 fn leader_knows_ttls(cx: &Context, applied: u64) -> bool {
     cx.cluster.group(MAIN).raft(leader(cx)).is_some_and(|raft| {
         let view = raft.view();
@@ -222,7 +225,8 @@ fn leader_knows_ttls(cx: &Context, applied: u64) -> bool {
 }
 
 fn leader(cx: &Context) -> u64 {
-    cx.leader(MAIN).expect("a leader has granted the leases").1
+    let (_, node) = cx.leader(MAIN).expect("a leader has granted the leases");
+    node
 }
 
 fn sleep(cx: &mut Context, duration: u64) -> Result<(), CheckError> {

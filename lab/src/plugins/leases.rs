@@ -90,11 +90,11 @@ impl Leases {
             behavior,
             lease: 0,
             has_lease: false,
-            home_group: 0,
+            home_group: MAIN,
             key: String::new(),
             leader: None,
             plan: Vec::new(),
-            search: CopySearch::new(0),
+            search: CopySearch::new(MAIN),
             map: RangeMap::default(),
             call: None,
             sent_at: 0,
@@ -184,7 +184,8 @@ impl Client {
             .leaders()
             .next()
             .map(|leader| leader.0);
-        let has_failed_over = std::mem::replace(&mut self.leader, leader) != leader;
+        let has_failed_over = self.leader != leader;
+        self.leader = leader;
         // The lease is abandoned or revoked with a chance of one in these numbers.
         let (abandon_one_in, revoke_one_in, may_revoke) = match self.behavior {
             Behavior::Steady => (256, 64, spans_groups),
@@ -210,7 +211,8 @@ impl Client {
         };
         self.lease = cx.clients.next_id().cast_signed();
         self.has_lease = false;
-        // Even a lease without keys draws one key, to select the group that grants it.
+        // The last key drawn selects the Raft group that grants the lease. So a lease without keys
+        // also draws one, and the truncation below removes the step that would attach it.
         for _ in 0..key_count.max(1) {
             self.key = format!(
                 "{}/{}",
@@ -332,8 +334,9 @@ impl Client {
                 LeaseRequest::Revoke(Command::RevokeLeases { .. }, _),
                 CommandResult::LeasesRevoked { count: 1, .. },
             ) => {
-                // The lease had no copies when the client looked. If a key survives, a migration
-                // moved it to another group before the revocation was applied.
+                // The client found the lease in only one group, and revoked it there. If a key
+                // survives, a migration moved it to another group before the revocation was
+                // applied.
                 self.check_no_keys(cx, "a migrated key escapes a revocation")?;
             }
             // The group did not have the lease. Drop the remaining steps, but keep the final check

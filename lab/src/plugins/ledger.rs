@@ -76,6 +76,7 @@ impl ExpectedState {
     pub fn update(&mut self, cluster: &Cluster) -> Result<(), CheckError> {
         self.processed.resize(cluster.groups().len(), 0);
         let views = Vec::from_iter(cluster.groups().map(|group| cluster.group(group)));
+        // Repeatedly take the unprocessed change with the lowest revision in any group.
         while let Some((group, change)) = cluster
             .groups()
             .filter_map(|group| {
@@ -176,7 +177,11 @@ impl ExpectedState {
         let arrives = is_migrated && before.is_none();
         let expected_item = if arrives { after } else { before };
         // An arrival may have the revision of its removal. Any other change needs a higher one.
-        let min_revision = history.revision + u64::from(!arrives);
+        let min_revision = if arrives {
+            history.revision
+        } else {
+            history.revision + 1
+        };
         // Find the first violated rule. An empty string means that there is none.
         let problem = if history.owner.is_some_and(|owner| owner != group) {
             "is in two groups"
@@ -214,6 +219,8 @@ impl ExpectedState {
         if !is_migrated {
             history.item = after.cloned();
             self.version += 1;
+            // For coverage: the key has migrated to another group since this write, in the same
+            // tick.
             if !is_stray(&item.key) && cluster.map().group_of(&item.key) != group {
                 self.writes_before_switch.push(group);
             }
@@ -270,6 +277,7 @@ pub(super) fn items_at(cluster: &Cluster, group: u32, keys: &Keys, revision: u64
         view.model_change(index)
             .filter(|change| change.revision <= revision)
     }) {
+        // A deletion has no item after the change, so its key comes from the item before.
         if let Some(item) = change
             .after
             .or(change.before)

@@ -35,6 +35,8 @@ impl Plugin for Linearizability {
     }
 
     fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
+        // An incarnation is a group ID and the number of times that a recovery has replaced the
+        // group. Remember when each replacement happened, and the range map at that time.
         let groups = cx.cluster.incarnations().map(|group| group.incarnation());
         for group in groups.filter(|(_, recoveries)| *recoveries > 0) {
             let recovery = || (cx.cluster.now() - TICK, cx.cluster.map().clone());
@@ -115,6 +117,7 @@ mod tests {
 
     #[test]
     fn a_read_that_misses_a_write_is_reported() {
+        // The unmodified history is neither a violation nor inconclusive.
         assert_eq!(check(|_| {}), (None, None));
         let (violation, _) = check(|checker| {
             checker

@@ -55,6 +55,7 @@ impl Plugin for Locks {
         if self.name.is_empty() {
             // Name the lock as soon as there is a key prefix to put it under.
             let prefixes = cx.key_prefixes();
+            // Take the prefix that is two thirds of the way through the list.
             let Some(prefix) = prefixes.get(prefixes.len() * 2 / 3) else {
                 return Ok(());
             };
@@ -66,7 +67,9 @@ impl Plugin for Locks {
             if let Some((index, outcome)) = handler.tick(cx, &mut self.rng) {
                 self.on_outcome(cx, index, outcome)?;
             }
-            self.handlers.extend((!handler.is_done).then_some(handler));
+            if !handler.is_done {
+                self.handlers.push(handler);
+            }
         }
         (0..self.clients.len()).try_for_each(|index| self.advance(cx, index))
     }
@@ -205,7 +208,9 @@ impl Locks {
             return;
         };
         let now = cx.cluster.now();
-        let waiter = Waiter::new(&self.name, client.lease, b"", false);
+        let value = b"";
+        let owns_lease = false;
+        let waiter = Waiter::new(&self.name, client.lease, value, owns_lease);
         // A client that may hold the lock unlocks two times out of three. Otherwise it locks
         // again.
         if client.state != State::Locking && rng.below(3) > 0 {

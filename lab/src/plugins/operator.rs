@@ -96,7 +96,8 @@ impl Picker<'_> {
         // The new range may extend at most to the start of the next existing range.
         let mut ends = BOUNDARIES[index + 1..].iter();
         let next = ends.position(|end| map.ranges.iter().any(|range| range.from == *end));
-        let ends = &BOUNDARIES[index + 1..next.map_or(BOUNDARIES.len(), |next| index + next + 2)];
+        let later_boundaries = &BOUNDARIES[index + 1..];
+        let ends = next.map_or(later_boundaries, |next| &later_boundaries[..=next]);
         let to = self.one_of(ends)?.to_string();
         // Split the range that contains the boundary. If `main` has it, either split `main` or add
         // a range.

@@ -88,7 +88,9 @@ impl Plugin for Permissions {
         // and is then renewed by Bob.
         for (call, pending) in std::mem::take(&mut self.pending) {
             match (cx.clients.response(call), pending) {
-                (None, pending) => drop(self.pending.insert(call, pending)),
+                (None, pending) => {
+                    self.pending.insert(call, pending);
+                }
                 (Some(Response::Read(store)), Pending::Read(read, key)) => {
                     self.confirm(cx, read, &key, &store)?;
                 }
@@ -163,7 +165,7 @@ impl Permissions {
         }
     }
 
-    /// Sends the authentication notice to a random range that has not applied it yet.
+    /// Sends the log entry that announces authentication to a random range that has not applied it.
     fn notify(&mut self, cx: &mut Context) -> Option<u64> {
         let group = pick(&mut self.rng, &self.unnotified)?;
         let notice = Request::Write(self.notice.clone()?.into());
@@ -174,6 +176,7 @@ impl Permissions {
     /// one way to grant everything.
     fn change_access(&mut self, cx: &mut Context) -> Option<u64> {
         let extra_change = match self.history.epoch() {
+            // The epoch is the number of permission changes so far.
             0 => Change::AddUser(BOB.into(), None),
             epoch if !is_granted(epoch) && self.rng.below(3) == 0 => Change::Disable,
             _ => Change::Enable(Secret::default()),
@@ -182,7 +185,8 @@ impl Permissions {
         cx.send(cx.any_replica(MAIN, &mut self.rng)?, write(change))
     }
 
-    /// Randomly changes access or sends one of Bob's revocations, then starts a lease grant or a read.
+    /// Randomly changes the permissions, or lets the unprivileged user Bob try to revoke a lease.
+    /// Then starts a lease grant or a read.
     fn act(&mut self, cx: &mut Context) -> Option<()> {
         if !self.unnotified.is_empty() {
             if self.rng.below(4) == 0 {
@@ -208,9 +212,11 @@ impl Permissions {
             let grant = write(Command::GrantLease { lease, seconds });
             (cx.send(target, grant)?, Pending::Grant(lease, key))
         } else {
+            let (_, replica) = target;
             let range = cx.cluster.map().group(group);
             let read = Read {
-                node: range.map_or(Some(target.1), |range| range.node_of(target.1))?,
+                // In `main`, which is not a range, replica IDs are node IDs.
+                node: range.map_or(Some(replica), |range| range.node_of(replica))?,
                 group,
                 path: pick(&mut self.rng, &[ReadPath::Follower, ReadPath::Quorum])?,
                 epoch: self.acknowledged,
@@ -367,7 +373,8 @@ impl Permissions {
         Ok(())
     }
 
-    /// Tracks applied notices, and fails if one of Bob's revocations deleted a key.
+    /// Tracks which ranges have applied the entry that announces authentication (the notice). Fails
+    /// if the unprivileged user Bob deleted a key by revoking its lease.
     fn check_applied(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let mut revoked = 0;
         for (observation, entry, result) in cx.clients.applied() {
@@ -381,12 +388,13 @@ impl Permissions {
                 self.notices
                     .push((observation.group, index, entry.to_vec()));
             }
-            // The leader of `main` checks by its own settings, which may allow everything by now.
+            // Skip `main` while authentication is disabled, because any revocation is then allowed.
             if observation.group == MAIN && self.bob().is_none() {
                 self.last_disabled = Some(observation.store.clone());
                 continue;
             }
-            // Only the revocations of Bob, who may not delete any key, include the marker lease.
+            // The test user Bob may not delete any key. His revocations are recognizable because
+            // they also name `MARKER_LEASE`, and must only succeed for a lease without keys.
             if let [lease, MARKER_LEASE] = raftwerk_kv::Request::revoked_leases(entry)[..]
                 && let (CommandResult::LeasesRevoked { count, .. }, Some(before)) =
                     (result, &observation.previous)

@@ -34,7 +34,8 @@ impl QuorumLoss {
         let mut lost: Vec<u64> = range.replicas.iter().map(|replica| replica.node).collect();
         // The smallest loss that breaks the quorum, and sometimes one more node.
         let voter_count = range.target_voters().len();
-        let extra = usize::from(rng.below(4) == 3);
+        let loses_one_more = rng.below(4) == 3;
+        let extra = usize::from(loses_one_more);
         let loss_size = voter_count - voter_count / 2 + extra;
         while lost.len() > loss_size {
             lost.remove(rng.below(lost.len() as u64) as usize);

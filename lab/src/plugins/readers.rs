@@ -86,7 +86,8 @@ impl Readers {
         if let keys @ [_, ..] = cluster.workload_keys() {
             return keys[self.rng.below(keys.len() as u64) as usize].to_string();
         }
-        // Pick the newest range twice as often, because stale maps lack it.
+        // Groups are numbered from 0 (`main`) to `newest`. Clamping one extra draw picks the newest
+        // range twice as often, which is useful because stale range maps lack it.
         let newest = cluster.map().ranges.len() as u64;
         let group = self.rng.below(newest + 2).min(newest) as u32;
         let range = cluster.map().group(group);
@@ -111,6 +112,7 @@ impl Readers {
             mode: self.modes[self.rng.below(self.modes.len() as u64) as usize],
             group,
             owner: owner.map(|range| range.group),
+            // A migration completes when the range map switches its keys to the new group.
             migrations: cluster.totals().switches,
             min_revision: written.max(self.newest_read.get(&key).copied().unwrap_or(0)),
             key,
@@ -247,6 +249,7 @@ impl Read {
             ..
         } = self;
         let mode = self.mode.name();
+        // `switches` counts the completed migrations.
         let no_migration_since = cluster.totals().switches == self.migrations;
         if let Some(owner) = self
             .owner

@@ -90,7 +90,8 @@ impl Recoveries {
         if task.is_some() || !(state.awaits_keys || may_replace(cx, range)) {
             return;
         }
-        // A group that awaits its keys means that an earlier command was interrupted.
+        // If the range already has a new, empty group, an earlier `range recover` command was
+        // interrupted before it imported the keys. Run it again with the same data.
         let data = if state.awaits_keys {
             state
                 .file

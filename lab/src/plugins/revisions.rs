@@ -33,7 +33,8 @@ impl Plugin for Revisions {
         for (key, (owner, highest)) in &mut self.0 {
             let group = map.group_of(key.as_bytes());
             // When a key migrates, its new group must not start below a revision already served.
-            if std::mem::replace(owner, group) != group {
+            if *owner != group {
+                *owner = group;
                 let start = cluster.store_at(group, LATEST).map_or(1, Store::revision);
                 if start < *highest {
                     return Err(format!(

@@ -30,6 +30,7 @@ impl Schedule {
         let mut rng = streams.claim(source);
         let varied = varied
             .iter()
+            // Multiply the chance by 0, 1 or 2.
             .map(|(percent, choose)| (percent * rng.below(3), *choose));
         Schedule {
             choices: fixed.iter().copied().chain(varied).collect(),

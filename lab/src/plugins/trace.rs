@@ -50,6 +50,7 @@ impl Validator {
             return;
         };
         let last_seen = std::mem::replace(&mut self.last_event, newest.id);
+        // A group that a recovery has replaced is not validated.
         let (group, recoveries) = world.selected().incarnation();
         if recoveries > 0 || (group == MAIN && self.skips_main) || world.violation().is_some() {
             return;
@@ -94,12 +95,14 @@ mod tests {
     fn a_trace_without_its_first_election_is_rejected() {
         let mut world = World::traced(&Setup::random(1));
         let mut validator = Validator::default();
+        // The validator sees the nodes start, and then misses the first 3,000 events.
         validator.observe(&mut world);
         while world.events() < 3_000 && world.step() {}
         world.observe(move |world| validator.observe(world));
         while world.events() < 6_000 && world.step() {}
         let violation = world.violation().unwrap();
         assert_eq!(violation.check, "Refinement of Figure 2");
+        // The message cites a section of the paper, such as "(P5.2)".
         assert!(violation.detail.contains("(P"), "{violation:?}");
     }
 }

@@ -21,15 +21,17 @@ const LEASES: u64 = 3;
 /// which also enables automatic compaction.
 const LONG_KEY_FROM: u64 = 40;
 
-pub struct Transactions(Stream);
+pub struct Transactions {
+    rng: Stream,
+}
 
 impl Plugin for Transactions {
     fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         for client in TRANSACTION_CLIENTS {
             if cx.is_under_load()
                 && cx.cluster.group(MAIN).is_idle(client)
-                && self.0.below(2) == 0
-                && let Some((_, node)) = cx.any_replica(MAIN, &mut self.0)
+                && self.rng.below(2) == 0
+                && let Some((_, node)) = cx.any_replica(MAIN, &mut self.rng)
             {
                 let revision = cx
                     .cluster
@@ -48,16 +50,18 @@ impl Plugin for Transactions {
 
 impl Transactions {
     pub fn new(streams: &mut Streams) -> Transactions {
-        Transactions(streams.claim(Source::Transactions))
+        Transactions {
+            rng: streams.claim(Source::Transactions),
+        }
     }
 
     /// A random compaction, revocation, grant or transaction.
     fn command(&mut self, seed: u64, revision: u64, value: u64) -> Command {
         // Of 12 commands, 2 are compactions, 1 is a revocation, 4 are grants and 5 are
         // transactions.
-        match self.0.below(12) {
+        match self.rng.below(12) {
             0 | 6 => Command::Compact {
-                revision: self.0.within(revision.saturating_sub(4), revision + 4),
+                revision: self.rng.within(revision.saturating_sub(4), revision + 4),
             },
             1 => Command::RevokeLeases {
                 leases: vec![self.lease(), self.lease()],
@@ -68,6 +72,7 @@ impl Transactions {
             },
             _ => Command::Transaction(Transaction {
                 compares: vec![Compare {
+                    // One seed in five may also compare a very long key, later in the run.
                     keys: Keys::One(self.compared_key(seed % 5 == 2 && revision >= LONG_KEY_FROM)),
                     relation: Relation::Equal,
                     target: Target::Version(0),
@@ -79,7 +84,8 @@ impl Transactions {
     }
 
     fn compared_key(&mut self, may_be_long: bool) -> Payload {
-        match self.0.below(KEYS) {
+        match self.rng.below(KEYS) {
+            // This key is one byte too long for the older request formats.
             0 if may_be_long => vec![b'k'; MAX_SHORT_KEY_BYTES + 1].into(),
             number => key(number),
         }
@@ -87,7 +93,7 @@ impl Transactions {
 
     /// Deletes the first keys, and puts or reads the others, in any order. No key changes twice.
     fn branch(&mut self, value: u64) -> Vec<Operation> {
-        let first = self.0.below(KEYS);
+        let first = self.rng.below(KEYS);
         let keys = Keys::Between(key(0), key(first));
         // Ask for the previous values, so that the responses cover them too.
         let previous = true;
@@ -95,19 +101,19 @@ impl Transactions {
         for key in (first..KEYS).map(key) {
             let put = Put::new(&key, value.to_string());
             let lease = Some(self.lease());
-            let operation = match self.0.below(3) {
+            let operation = match self.rng.below(3) {
                 0 => Operation::Range(Range::of(Keys::One(key))),
                 1 => Operation::Put(Put { lease, ..put }),
                 _ => Operation::Put(Put { previous, ..put }),
             };
-            let position = self.0.within(0, operations.len() as u64);
+            let position = self.rng.within(0, operations.len() as u64);
             operations.insert(position as usize, operation);
         }
         operations
     }
 
     fn lease(&mut self) -> i64 {
-        self.0.within(1, LEASES) as i64
+        self.rng.within(1, LEASES) as i64
     }
 }
 

@@ -112,6 +112,7 @@ impl Plugin for Users {
             let change = self.history.next_change(&mut self.rng, None);
             cx.send((MAIN, node), write(change));
         } else if self.history.epoch() > 0 && self.rng.below(2) == 0 {
+            // Each write is numbered, and remembers how many permission changes preceded it.
             let number = self.writes.len();
             self.writes.push(self.history.epoch());
             if self.rng.below(2) == 0 || self.write_without_read(cx, node, number).is_none() {
@@ -155,7 +156,8 @@ impl Users {
         number: usize,
         read: &Store,
     ) -> Result<(), CheckError> {
-        // A node that has restarted since has lost the request.
+        // A node that has restarted since the read has lost the request. Its store is then missing,
+        // or behind the store that served the read.
         if cx.cluster.group(MAIN).store(node).map(Store::applied) < Some(read.applied()) {
             return Ok(());
         }

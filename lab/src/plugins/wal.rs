@@ -60,18 +60,22 @@ pub fn faults(streams: &mut Streams) -> Schedule {
 }
 
 /// Installs [`Disks`] as the world's platform, and restarts processes that exited on an I/O error.
-pub struct RealWal(Stream);
+pub struct RealWal {
+    rng: Stream,
+}
 
 impl RealWal {
     pub fn new(streams: &mut Streams) -> RealWal {
-        RealWal(streams.claim(Source::Wal))
+        RealWal {
+            rng: streams.claim(Source::Wal),
+        }
     }
 }
 
 impl Plugin for RealWal {
     fn install(&mut self, cx: &mut Context) {
         cx.cluster.install(Box::new(Disks {
-            seed: self.0.bits(),
+            seed: self.rng.bits(),
             ..Disks::default()
         }));
     }

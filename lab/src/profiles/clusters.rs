@@ -23,7 +23,8 @@ pub const FIRST_MOVE: &[OpeningStep] = &[
             .then(|| vec![Event::add("z", "z", ""), Event::Load(500_000)])
     },
     |cluster| cluster.map().ranges.first().map(|_| vec![Event::Join]),
-    // An explicit move would pin the range, which disables the check that replicas are balanced.
+    // Drain a node to make a replica move. An explicit move would pin the range to its nodes, which
+    // disables the final check that replicas are balanced.
     |cluster| {
         let node = cluster.map().ranges.first()?.replicas[0].node;
         let has_joined = cluster.view().nodes.len() == cluster.nodes().count();
@@ -31,6 +32,7 @@ pub const FIRST_MOVE: &[OpeningStep] = &[
     },
     |cluster| {
         let node = cluster.map().ranges.first()?.replicas[0].node;
+        // Once a replica has moved, let the range's first node accept replicas again.
         (cluster.totals().moves > 0).then(|| vec![Event::Change(RangeChange::Undrain { node })])
     },
 ];
@@ -50,20 +52,26 @@ pub const IDLE_RANGE: &[OpeningStep] = &[
 /// Leaves most of the log to the workloads.
 pub const LIGHT_LOAD: &[OpeningStep] = &[|_| Some(vec![Event::Load(200_000)])];
 
-/// Mostly large enough that `main` keeps its quorum when a range loses its own.
+/// The `server_percent` with which every seed uses the server's replica options.
+const ALWAYS_AS_SERVER: u64 = 100;
+
+/// Cluster sizes to draw from. Most are large enough that `main` keeps its quorum when a range
+/// loses its own.
 const RECOVERABLE_SIZES: &[u64] = &[1, 2, 3, 3, 4, 4, 5, 5, 5, 5, 5, 6, 6, 6, 7, 7];
 
 /// One to six nodes, which use the server's replica options in 15% of the seeds.
 pub fn ranges(seed: u64) -> Setup {
-    random(seed, &[1, 2, 3, 3, 4, 4, 5, 6], 15)
+    let server_percent = 15;
+    random(seed, &[1, 2, 3, 3, 4, 4, 5, 6], server_percent)
 }
 
 pub fn migrations(seed: u64) -> Setup {
-    with_migrations(random(seed, RECOVERABLE_SIZES, 50))
+    let server_percent = 50;
+    with_migrations(random(seed, RECOVERABLE_SIZES, server_percent))
 }
 
 pub fn mixed(seed: u64) -> Setup {
-    with_migrations(random(seed, RECOVERABLE_SIZES, 100))
+    with_migrations(random(seed, RECOVERABLE_SIZES, ALWAYS_AS_SERVER))
 }
 
 /// Takes the network, disks, hosts and limits from the `classic` profile, which varies them more widely.
@@ -78,8 +86,8 @@ pub fn service(seed: u64) -> Setup {
     setup.snapshots = classic.snapshots;
     setup.timing.drift_ppm = DRIFT_PPM.into();
     setup.switches.lease_reads = classic.switches.lease_reads;
-    // Without CheckQuorum, a deposed leader keeps accepting requests. Nodes then cannot change members,
-    // so four voters, which placement reduces to three, need it. The server always enables it.
+    // Without CheckQuorum, a deposed leader keeps accepting requests, which blocks membership
+    // changes. A four-node cluster must change to three voters, so it always gets CheckQuorum.
     setup.switches.check_quorum = classic.switches.check_quorum || setup.nodes == 4;
     // These settings outlast the fault phase, so they must allow a stable leader.
     setup.network.foreign_per_million = 0;
@@ -90,16 +98,16 @@ pub fn service(seed: u64) -> Setup {
 }
 
 pub fn permissions(seed: u64) -> Setup {
-    with_migrations(random(seed, &[3, 3, 4, 5], 100))
+    with_migrations(random(seed, &[3, 3, 4, 5], ALWAYS_AS_SERVER))
 }
 
 pub fn real_log(seed: u64) -> Setup {
-    with_migrations(random(seed, &[3, 3, 4], 100))
+    with_migrations(random(seed, &[3, 3, 4], ALWAYS_AS_SERVER))
 }
 
 /// Only the initial members. The operator adds the other hosts.
 pub fn joining(seed: u64) -> Setup {
-    random(seed, &[1, 3, 3, 3, 3, 3, 3, 5], 100)
+    random(seed, &[1, 3, 3, 3, 3, 3, 3, 5], ALWAYS_AS_SERVER)
 }
 
 /// A cluster of one of these sizes. In `server_percent` of the seeds, replicas use the server's options,

@@ -275,6 +275,7 @@ fn drift(setup: &mut Setup, rng: &mut Stream) {
     setup.disk.sync_max = rng.between(200, 2_000);
     // Read one key constantly, so that a stale value is detected quickly.
     setup.workload.keys = 1;
+    // `put` and `isolate` are relative weights among the operations and the faults.
     setup.workload.put = 4;
     setup.workload.pause_max = rng.between(1_000, 4_000);
     setup.faults.isolate += 4;

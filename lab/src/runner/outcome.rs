@@ -120,9 +120,10 @@ impl Outcome {
         }
     }
 
-    /// Whether both runs fail the same check.
+    /// Whether both runs fail the same check, so that one reproduces the other.
     #[must_use]
     pub fn fails_like(&self, other: &Outcome) -> bool {
+        // A run that passes or is inconclusive matches no other.
         let (Some(ours), Some(theirs)) = (&self.violation, &other.violation) else {
             return false;
         };

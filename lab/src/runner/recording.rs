@@ -24,7 +24,7 @@ impl Script {
     #[must_use]
     pub fn recording(&self) -> Option<ClusterRecording> {
         let detail = self.run().failure()?;
-        let group = named_group(&detail).unwrap_or(0);
+        let group = named_group(&detail).unwrap_or(raftwerk_node::node::MAIN);
         let steps = self.last_steps(group);
         let node_states = steps.iter().flat_map(|step| &step.view.nodes);
         let visible = BTreeSet::from_iter(node_states.flat_map(relevant_replicas));
@@ -41,8 +41,10 @@ impl Script {
                 age: age + MARGIN,
                 item,
             }));
-            // An action follows the tick at its time, so only the final step includes its own time.
-            let until = now + u64::from(age == 0);
+            // An action at time `now` runs after this step's tick, so it belongs to the next
+            // caption. The last step has no successor, and lists such actions itself.
+            let is_last_step = age == 0;
+            let until = if is_last_step { now + 1 } else { now };
             let actions = self
                 .actions
                 .iter()
@@ -86,8 +88,9 @@ impl Script {
         let mut steps = VecDeque::<GroupState>::new();
         let mut last = None;
         self.run_with(&mut |cluster| {
-            // Each state is appended one tick late, so that the final one is still in `last` at
-            // the end.
+            // `last` holds the newest state. The state that it replaces becomes a step if it
+            // differs from the previous step. After the run, `last` is added whether or not it
+            // differs.
             let is_new =
                 |step: &GroupState| steps.back().is_none_or(|last| last.differs_from(step));
             let step = std::mem::replace(&mut last, GroupState::of(cluster, group)).filter(is_new);
@@ -149,6 +152,7 @@ impl GroupState {
             .filter(|node_state| visible.contains(&node_state.id))
         {
             let node = node_state.id;
+            // Each cut link is a pair of sender and receiver.
             let cuts = self.view.cuts.iter().filter(|cut| cut.0 == node);
             let to = cuts.map(|cut| cut.1).collect();
             let view = node_state.view.clone().map(|mut view| {

@@ -86,7 +86,8 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// A link stores the whole setup, whereas a script file derives it from the seed.
+    /// A single-group run is saved as a playground URL, which holds the whole setup. A cluster run
+    /// is saved as a script file, which derives its setup from the seed and cannot record a change.
     fn may_change_setup(&self) -> bool {
         !self.best.profile.is_cluster()
     }
@@ -94,6 +95,7 @@ impl Search<'_> {
     /// Keeps a change if the script still fails.
     fn attempt(&mut self, change: impl Fn(&mut Script)) {
         let seeds = if self.may_change_setup() { SEEDS } else { 1 };
+        // A change shifts the timing of the run, so neighboring seeds get a chance to fail too.
         for offset in 0..seeds.min(self.runs_left) {
             let mut candidate = self.best.clone();
             change(&mut candidate);
@@ -163,8 +165,10 @@ impl Search<'_> {
         for next in (0..self.best.actions.len()).rev() {
             // If the pause before this action is at least 40 ticks, remove half of it.
             if let Some([earlier @ .., (to, _)]) = self.best.actions.get(..=next)
-                && let ticks @ 20.. = (to - earlier.last().map_or(0, |(from, _)| *from)) / TICK / 2
+                && let pause = to - earlier.last().map_or(0, |(from, _)| *from)
+                && pause / TICK >= 40
             {
+                let ticks = pause / TICK / 2;
                 self.attempt(|script| {
                     let later = script.actions[next..].iter_mut().map(|(at, _)| at);
                     later
@@ -201,6 +205,7 @@ mod tests {
     fn only_the_needed_actions_remain() {
         for nodes in [&[][..], &[7], &[1, 500], &[3, 4, 5, 250, 333]] {
             let needed = script(nodes.iter().copied().map(Event::Crash)).actions;
+            // Of 500 crashes, the simulated failure depends only on the needed ones.
             let small = shrink(script((1..=500).map(Event::Crash)), 1_000, &mut |script| {
                 needed
                     .iter()
@@ -216,6 +221,8 @@ mod tests {
     fn a_fault_is_removed_with_its_repair() {
         let actions = [Event::Crash(1), Event::Join, Event::Start(1)];
         let small = shrink(script(actions), 100, &mut |script| {
+            // All actions are at time 0. The failure needs the join, and both or neither of the
+            // others.
             let has = |action| script.actions.contains(&(0, action));
             (has(Event::Join) && has(Event::Crash(1)) == has(Event::Start(1)))
                 .then(|| script.clone())

@@ -34,7 +34,7 @@ pub enum Source {
     LeaderFaults = 120,
     HostActions = 121,
     Corruption = 122,
-    /// One stream per client, from this number up.
+    /// Each lease client has its own stream, so the numbers from here up to `Locks` are taken.
     Leases = 200,
     Locks = 210,
     Forwarding,
@@ -97,6 +97,7 @@ mod tests {
     fn a_stream_cannot_be_claimed_twice() {
         let mut streams = Streams::new(1);
         streams.claim(Source::Locks);
+        // `Leases` is stream 200, so this offset reaches 210, which belongs to `Locks`.
         streams.claim_nth(Source::Leases, 10);
     }
 

@@ -1,4 +1,5 @@
-//! Committing, applying and reading (P5.3, P5.4.2; P figure 2, "Leaders", "All servers"; T6.4).
+//! Committing, applying and reading (paper 5.3, paper 5.4.2; paper figure 2, "Leaders", "All
+//! servers"; thesis 6.4).
 
 use super::snapshot::record_durable_snapshot;
 use super::state::{State, contains, is_majority, term_at};
@@ -58,6 +59,7 @@ const READ_APPLIED: Rule = Rule {
 };
 
 /// The commit, apply and read rules.
+/// In their `section`, "P" stands for the Raft paper and "T" for the Raft thesis.
 pub(super) const RULES: &[Rule] = &[
     COMMIT_ADVANCES,
     SNAPSHOT_START,
@@ -95,7 +97,7 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
     }
 }
 
-/// P5.3, P5.4.2: checks that commitIndex may advance, and advances it.
+/// Paper 5.3, paper 5.4.2: checks that commitIndex may advance, and advances it.
 fn committed(
     state: &mut State,
     id: NodeId,
@@ -130,8 +132,8 @@ fn committed(
     Ok(())
 }
 
-/// P figure 2: commitIndex and lastApplied start at 0, or at the end of the snapshot (P7). The
-/// first event after a restart reveals that index, which this function checks and adopts.
+/// Paper figure 2: commitIndex and lastApplied start at 0, or at the end of the snapshot (paper 7).
+/// The first event after a restart reveals that index, which this function checks and adopts.
 fn resolve_start_index(state: &mut State, id: NodeId, at: Index) -> RuleResult {
     let node = state.node_mut(id);
     if !std::mem::take(&mut node.start_unknown) {
@@ -150,6 +152,7 @@ fn resolve_start_index(state: &mut State, id: NodeId, at: Index) -> RuleResult {
             node.snapshots
         )
     })?;
+    // The start index is now known, so the upper bound is no longer needed.
     node.unreported_snapshot = Index(0);
     if at > Index(0) && !reported {
         record_durable_snapshot(&mut node.snapshots, at);
@@ -162,7 +165,7 @@ fn resolve_start_index(state: &mut State, id: NodeId, at: Index) -> RuleResult {
     Ok(())
 }
 
-/// P figure 2, Leaders: a majority has matchIndex >= N, and log[N].term == currentTerm.
+/// Paper figure 2, Leaders: a majority has matchIndex >= N, and log[N].term == currentTerm.
 fn by_quorum(state: &State, id: NodeId, to: Index, matched: &[(NodeId, Index)]) -> RuleResult {
     let node = state.node(id);
     require(state.leader_state_of(id).is_some(), LEADER_COMMITS, || {
@@ -170,7 +173,10 @@ fn by_quorum(state: &State, id: NodeId, to: Index, matched: &[(NodeId, Index)]) 
     })?;
     let term = term_at(&node.log, to);
     require(term == Some(node.term), OWN_TERM, || {
-        format!("{to} is of {term:?}, the leader of {}", node.term)
+        format!(
+            "entry {to} has term {term:?}, but the leader is in term {}",
+            node.term
+        )
     })?;
     let members = state.membership(id).map(|(_, members)| members.clone());
     let members = members.unwrap_or_default();
@@ -209,9 +215,9 @@ fn by_quorum(state: &State, id: NodeId, to: Index, matched: &[(NodeId, Index)]) 
     })
 }
 
-/// P figure 2, AppendEntries: commitIndex = min(leaderCommit, index of last new entry). A commit
-/// index from an earlier leader may be used if the log matches the current leader's, because that
-/// leader has every earlier committed entry (P5.4).
+/// Paper figure 2, AppendEntries: commitIndex = min(leaderCommit, index of last new entry). A
+/// commit index from an earlier leader may be used if the log matches the current leader's, because
+/// that leader has every earlier committed entry (paper 5.4).
 fn by_leader_commit(state: &State, id: NodeId, to: Index, leader: NodeId) -> RuleResult {
     let node = state.node(id);
     let leader_state = state
@@ -228,13 +234,14 @@ fn by_leader_commit(state: &State, id: NodeId, to: Index, leader: NodeId) -> Rul
         LEADER_COMMIT,
         || {
             format!(
-                "{to}; leaders have committed {reported:?}, the log is as {leader}'s: {matches_leader}"
+                "{to}; leaders have committed {reported:?}, matches the log of {leader}: {matches_leader}"
             )
         },
     )
 }
 
-/// P5.4.3, State Machine Safety: the node's committed entries must match every entry ever committed.
+/// Paper 5.4.3, State Machine Safety: the node's committed entries must match every entry ever
+/// committed.
 fn check_state_machine_safety(state: &mut State, id: NodeId, to: Index) -> RuleResult {
     let log = &state.nodes[&id].log;
     let committed_len = state.committed.len();
@@ -252,7 +259,7 @@ fn check_state_machine_safety(state: &mut State, id: NodeId, to: Index) -> RuleR
     Ok(())
 }
 
-/// P5.4.2: an entry from an older term is not committed just because a majority holds it.
+/// Paper 5.4.2: an entry from an older term is not committed just because a majority holds it.
 fn withheld(state: &State, id: NodeId, at: LogId, noop_index: Index) -> RuleResult {
     let node = state.node(id);
     let leader_state = state.leader_state_of(id);
@@ -263,7 +270,7 @@ fn withheld(state: &State, id: NodeId, at: LogId, noop_index: Index) -> RuleResu
     })
 }
 
-/// P figure 2, All servers: if commitIndex > lastApplied, apply the next entries.
+/// Paper figure 2, All servers: if commitIndex > lastApplied, apply the next entries.
 fn applying(state: &mut State, id: NodeId, from: Index, to: Index) -> RuleResult {
     resolve_start_index(state, id, Index(from.0.saturating_sub(1)))?;
     let node = state.node_mut(id);
@@ -278,7 +285,7 @@ fn applying(state: &mut State, id: NodeId, from: Index, to: Index) -> RuleResult
     Ok(())
 }
 
-/// T6.4: a read index is at least the term's no-op entry, and otherwise at most commitIndex.
+/// Thesis 6.4: a read index is at least the term's no-op entry, and otherwise at most commitIndex.
 fn read_confirmed(state: &State, id: NodeId, index: Index) -> RuleResult {
     let commit = state.node(id).commit;
     let noop = state
@@ -317,7 +324,7 @@ fn quorum_read_confirmed(
     )
 }
 
-/// T6.4: a read may be served once its read index is applied.
+/// Thesis 6.4: a read may be served once its read index is applied.
 fn read_served(state: &State, id: NodeId, index: Index) -> RuleResult {
     let applied = state.node(id).highest_applied();
     require(index <= applied, READ_APPLIED, || {

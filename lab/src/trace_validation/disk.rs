@@ -1,4 +1,4 @@
-//! The possible disk contents after a crash (P figure 2, "persistent state"; T3.8).
+//! The possible disk contents after a crash (paper figure 2, "persistent state"; thesis 3.8).
 //!
 //! Writes reach the disk in order, with a delay. So the disk holds some past in-memory state, no older than
 //! the last state that was reported durable or that the node relied on. A crash may interrupt a write, so

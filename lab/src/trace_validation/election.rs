@@ -1,4 +1,5 @@
-//! Terms, campaigns and leaders (P5.1, P5.2; P figure 2, "Rules for servers"; T9.6, T3.10).
+//! Terms, campaigns and leaders (paper 5.1, paper 5.2; paper figure 2, "Rules for servers"; thesis
+//! 9.6, thesis 3.10).
 
 use super::state::{Campaign, LeaderState, State, is_majority};
 use super::{Rule, RuleResult, RuleViolation, require};
@@ -66,6 +67,7 @@ const FOLLOWS_LEADER: Rule = Rule {
 };
 
 /// The election rules.
+/// In their `section`, "P" stands for the Raft paper and "T" for the Raft thesis.
 pub(super) const RULES: &[Rule] = &[
     TERM_INCREASES,
     TERM_EXISTS,
@@ -102,7 +104,8 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
     }
 }
 
-/// P5.1: checks an event's term. Only a campaign or a message with a higher term may change it.
+/// Paper 5.1: checks an event's term. Only a campaign or a message with a higher term may change
+/// it.
 pub(super) fn check_term(state: &State, event: &Event) -> RuleResult {
     let current = state.node(event.node).term;
     let term = event.term;
@@ -123,7 +126,7 @@ pub(super) fn check_term(state: &State, event: &Event) -> RuleResult {
     })
 }
 
-/// P5.1: a node adopts a higher term from a message, and can vote again.
+/// Paper 5.1: a node adopts a higher term from a message, and can vote again.
 fn adopts_term(state: &mut State, id: NodeId, from: NodeId, term: Term) -> RuleResult {
     let highest = state.nodes.get(&from).map(|node| node.highest);
     require(highest >= Some(term), TERM_EXISTS, || {
@@ -143,7 +146,8 @@ fn enter_term(state: &mut State, id: NodeId, term: Term, vote: Option<NodeId>) {
     node.disk.hard_state(HardState { term, vote });
 }
 
-/// P5.1, P5.2: the reason for becoming a follower must be consistent with the node's role and state.
+/// Paper 5.1, paper 5.2: the reason for becoming a follower must be consistent with the node's role
+/// and state.
 fn became_follower(state: &mut State, id: NodeId, was: Role, reason: FollowerReason) -> RuleResult {
     let role = state.node(id).role;
     require(role == was, ROLE, || format!("was {role:?}, not {was:?}"))?;
@@ -157,7 +161,8 @@ fn became_follower(state: &mut State, id: NodeId, was: Role, reason: FollowerRea
         }
         FollowerReason::VoteLost => is_campaigning,
         FollowerReason::Voted { to } => {
-            // After a failover hint, granting a pre-vote is enough to yield.
+            // A pre-candidate gives up when it votes for another node. If its host has reported
+            // that the leader stopped (a failover hint), granting a pre-vote is enough.
             let node = state.node(id);
             let mut pre_votes = state.pre_votes.range((node.term, id, to)..);
             let yields = pre_votes.any(|(_, voter, candidate)| (*voter, *candidate) == (id, to));
@@ -190,7 +195,7 @@ fn became_follower(state: &mut State, id: NodeId, was: Role, reason: FollowerRea
     Ok(())
 }
 
-/// P5.2: followers and candidates have an election timer, leaders do not.
+/// Paper 5.2: followers and candidates have an election timer, leaders do not.
 fn timed_out(state: &State, id: NodeId) -> RuleResult {
     let role = state.node(id).role;
     require(role != Role::Leader, LEADER_NEVER_CAMPAIGNS, || {
@@ -198,8 +203,8 @@ fn timed_out(state: &State, id: NodeId) -> RuleResult {
     })
 }
 
-/// T9.6: a pre-vote tests whether a campaign could succeed, and changes neither currentTerm nor
-/// votedFor.
+/// Thesis 9.6: a pre-vote tests whether a campaign could succeed, and changes neither currentTerm
+/// nor votedFor.
 fn started_pre_vote(state: &mut State, id: NodeId, proposed: Term, last: LogId) -> RuleResult {
     check_may_campaign(state, id, last, false)?;
     let term = state.node(id).term;
@@ -224,6 +229,7 @@ fn check_may_campaign(
     last: LogId,
     follows_pre_vote: bool,
 ) -> RuleResult {
+    // As for an election timeout, the node must not be a leader.
     timed_out(state, id)?;
     let node = state.node(id);
     require(last == node.last(), OWN_LOG, || {
@@ -232,7 +238,7 @@ fn check_may_campaign(
     let newest = state.membership(id);
     let is_voter = |members: &Members| members.is_voter(id);
     // A removed voter may campaign until its removal is committed, because no other node may have a log that
-    // can win (T4.2.2).
+    // can win (thesis 4.2.2).
     let is_uncommitted = newest.is_some_and(|(entry, _)| entry.index > node.commit);
     let before = state.membership_before(id).filter(|_| is_uncommitted);
     let is_voter_somewhere =
@@ -244,7 +250,7 @@ fn check_may_campaign(
     require(
         is_voter_somewhere || (has_blocked && is_unused),
         VOTER_CAMPAIGNS,
-        || format!("{id} is in no {newest:?}"),
+        || format!("{id} is not a voter in {newest:?}"),
     )?;
     if has_blocked && !follows_pre_vote {
         state.node_mut(id).has_campaigned = true;
@@ -252,7 +258,7 @@ fn check_may_campaign(
     Ok(())
 }
 
-/// P5.2: a candidate increments its term, votes for itself and sends RequestVote to its peers.
+/// Paper 5.2: a candidate increments its term, votes for itself and sends RequestVote to its peers.
 fn started_election(
     state: &mut State,
     id: NodeId,
@@ -279,7 +285,7 @@ fn started_election(
     Ok(())
 }
 
-/// T9.6: a campaign that follows a pre-vote needs a majority of granted pre-votes.
+/// Thesis 9.6: a campaign that follows a pre-vote needs a majority of granted pre-votes.
 fn pre_vote_won(state: &State, id: NodeId) -> RuleResult {
     let node = state.node(id);
     let has_granted = |voter: NodeId| node.votes.get(&voter) == Some(&true);
@@ -292,7 +298,7 @@ fn pre_vote_won(state: &State, id: NodeId) -> RuleResult {
     })
 }
 
-/// T3.10: a campaign for a leadership transfer needs a TimeoutNow for the same log.
+/// Thesis 3.10: a campaign for a leadership transfer needs a TimeoutNow for the same log.
 fn check_timeout_now(state: &State, id: NodeId, last: LogId) -> RuleResult {
     let leader_state = state.leader_states.get(&state.node(id).term);
     let is_expected = leader_state
@@ -300,7 +306,7 @@ fn check_timeout_now(state: &State, id: NodeId, last: LogId) -> RuleResult {
     require(is_expected, TIMEOUT_NOW, || format!("log ends at {last}"))
 }
 
-/// P5.2: a leader needs votes from a majority, so no other node can win the same term.
+/// Paper 5.2: a leader needs votes from a majority, so no other node can win the same term.
 fn became_leader(state: &mut State, id: NodeId, votes: &[NodeId]) -> RuleResult {
     let node = state.node(id);
     let term = node.term;
@@ -341,7 +347,7 @@ fn became_leader(state: &mut State, id: NodeId, votes: &[NodeId]) -> RuleResult 
     Ok(())
 }
 
-/// P5.2: a follower learns the leader of its term.
+/// Paper 5.2: a follower learns the leader of its term.
 fn found_leader(state: &State, id: NodeId, leader: NodeId) -> RuleResult {
     let role = state.node(id).role;
     require(role == Role::Follower, ROLE, || format!("{role:?}"))?;
@@ -360,7 +366,7 @@ pub(super) fn check_leader(state: &State, id: NodeId, leader: NodeId) -> RuleRes
     })
 }
 
-/// P5.1: a message that is ignored as stale must have an older term.
+/// Paper 5.1: a message that is ignored as stale must have an older term.
 fn ignored(state: &State, id: NodeId, reason: &IgnoreReason) -> RuleResult {
     let term = state.node(id).term;
     match reason {

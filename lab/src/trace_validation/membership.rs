@@ -1,4 +1,4 @@
-//! Membership changes and leadership transfer (P6; T4.1 to T4.3, T3.10).
+//! Membership changes and leadership transfer (paper 6; thesis 4.1 to thesis 4.3, thesis 3.10).
 
 use super::replication::appended;
 use super::state::{State, contains};
@@ -38,6 +38,7 @@ const ONE_TRANSFER: Rule = Rule {
 };
 
 /// The membership and leadership transfer rules.
+/// In their `section`, "P" stands for the Raft paper and "T" for the Raft thesis.
 pub(super) const RULES: &[Rule] = &[
     LEADER_CHANGES,
     ONE_AT_A_TIME,
@@ -79,10 +80,13 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
             Ok(())
         }
         // Only a leader emits these events, which change no state that the machine tracks.
+        // The leader's autopilot has decided to change the membership.
         Kind::Decided { .. }
         | Kind::ChangeStarted { .. }
         | Kind::LearnerCaughtUp { .. }
+        // A non-member has asked the leader for its vote.
         | Kind::MetOutsider { .. }
+        // The leader has stopped replicating to a removed peer.
         | Kind::Parted { .. } => {
             require(state.leader_state_of(id).is_some(), LEADER_CHANGES, || {
                 format!("{id} does not lead")
@@ -92,8 +96,8 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
     }
 }
 
-/// T4.1, and the single-server change bug of 2015: no other change may be in progress, and the leader must
-/// have committed an entry of its own term.
+/// Thesis 4.1, and the single-server change bug of 2015: no other change may be in progress, and
+/// the leader must have committed an entry of its own term.
 fn membership_appended(state: &mut State, id: NodeId, entry: LogId, step: Step) -> RuleResult {
     let commit = state.node(id).commit;
     let before = state.membership(id).map(|(entry, _)| entry.index);
@@ -113,8 +117,8 @@ fn membership_appended(state: &mut State, id: NodeId, entry: LogId, step: Step) 
     Ok(())
 }
 
-/// P6: a node uses the newest membership in its log. On a follower, the entry may be part of the append that
-/// it is currently accepting.
+/// Paper 6: a node uses the newest membership in its log. On a follower, the entry may be part of
+/// the append that it is currently accepting.
 fn membership_activated(
     state: &mut State,
     id: NodeId,
@@ -157,8 +161,8 @@ fn reset_new_peers(state: &mut State, id: NodeId, members: &Members) {
     node.matched.retain(|peer, _| keeps_match_index(peer));
 }
 
-/// T4.1: a single-server change adds or removes one voter. P6, T4.3: any other change goes through joint
-/// consensus before the new voter set decides alone.
+/// Thesis 4.1: a single-server change adds or removes one voter. paper 6, thesis 4.3: any other
+/// change goes through joint consensus before the new voter set decides alone.
 fn check_overlap(before: &Members, after: &Members, step: Step) -> RuleResult {
     let old = &before.voters;
     let new = &after.voters;
@@ -177,7 +181,7 @@ fn check_overlap(before: &Members, after: &Members, step: Step) -> RuleResult {
     })
 }
 
-/// T3.10: a leader transfers leadership to one other voter at a time.
+/// Thesis 3.10: a leader transfers leadership to one other voter at a time.
 fn transfer_started(state: &mut State, id: NodeId, to: NodeId) -> RuleResult {
     let is_voter = state
         .membership(id)
@@ -193,7 +197,7 @@ fn transfer_started(state: &mut State, id: NodeId, to: NodeId) -> RuleResult {
     Ok(())
 }
 
-/// T3.10: the target of TimeoutNow must have the full log.
+/// Thesis 3.10: the target of TimeoutNow must have the full log.
 fn sent_timeout_now(state: &mut State, id: NodeId, to: NodeId, last: LogId) -> RuleResult {
     let node = state.node(id);
     let matched = node.matched.get(&to).copied().unwrap_or(Index(0));

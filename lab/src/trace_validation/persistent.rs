@@ -1,4 +1,5 @@
-//! Persistent state (P figure 2, "updated on stable storage before responding"; T3.8, T10.2.1).
+//! Persistent state (paper figure 2, "updated on stable storage before responding"; thesis 3.8,
+//! thesis 10.2.1).
 
 use super::disk::Disk;
 use super::state::{Log, Node, State, last};
@@ -42,6 +43,7 @@ const ACK_IS_DURABLE: Rule = Rule {
 };
 
 /// The persistence rules.
+/// In their `section`, "P" stands for the Raft paper and "T" for the Raft thesis.
 pub(super) const RULES: &[Rule] = &[
     RUNNING,
     FIRST_START,
@@ -61,7 +63,7 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
         Kind::Released { what: message } => released(state, id, message),
         Kind::Persisted { durable, .. } => persisted(state, id, durable),
         Kind::Fenced { .. } => {
-            // T3.8: a node that can no longer trust its state fences itself.
+            // Thesis 3.8: a node that can no longer trust its state fences itself.
             let node = state.node_mut(id);
             node.is_running = false;
             node.role = Role::Follower;
@@ -159,7 +161,8 @@ pub(super) fn booted(
     Ok(())
 }
 
-/// P figure 2: the log is initially empty. Here, an initial member usually starts with the membership entry.
+/// Paper figure 2: the log is initially empty. Here, an initial member usually starts with the
+/// membership entry.
 fn initial_log(
     state: &State,
     id: NodeId,
@@ -179,7 +182,7 @@ fn initial_log(
     Ok(log)
 }
 
-/// P figure 2: currentTerm and votedFor are on stable storage before anything relies on them.
+/// Paper figure 2: currentTerm and votedFor are on stable storage before anything relies on them.
 fn check_hard_state(before: &Node, hard_state: HardState) -> RuleResult {
     require(before.disk.may_hold(hard_state), HARD_STATE_KEPT, || {
         format!(
@@ -189,7 +192,7 @@ fn check_hard_state(before: &Node, hard_state: HardState) -> RuleResult {
     })
 }
 
-/// P figure 2: log entries are on stable storage before they are acknowledged.
+/// Paper figure 2: log entries are on stable storage before they are acknowledged.
 fn recover_log(before: &Node, last: LogId) -> Result<Log, RuleViolation> {
     // Corrupt entries were truncated. A suspect node that finds more corruption reports the lowest
     // index ever lost, which does not determine where its log now ends.
@@ -208,7 +211,7 @@ fn recover_log(before: &Node, last: LogId) -> Result<Log, RuleViolation> {
     })
 }
 
-/// T10.2.1: the durable index only advances, and never passes the end of the log.
+/// Thesis 10.2.1: the durable index only advances, and never passes the end of the log.
 fn persisted(state: &mut State, id: NodeId, durable: Index) -> RuleResult {
     let node = state.node_mut(id);
     let is_valid = durable >= node.durable && durable <= node.last().index;

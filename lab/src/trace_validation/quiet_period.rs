@@ -1,10 +1,10 @@
-//! The quiet period that leases rely on (T6.4.1). A node that has received a message from its
+//! The quiet period that leases rely on (thesis 6.4.1). A node that has received a message from its
 //! leader, or has voted, promises not to support another candidate for a while. A lease relies on
 //! every such promise, so each must be kept, even if breaking it would not lead to two leases.
 //!
 //! A restarted node may have made a promise just before its crash, so it starts a quiet period too.
-//! Only a leadership transfer overrides the promise (T3.10), because that leader has given up its
-//! lease. The promise is measured by the node's own clock, whose time each event carries.
+//! Only a leadership transfer overrides the promise (thesis 3.10), because that leader has given up
+//! its lease. The promise is measured by the node's own clock, whose time each event carries.
 //! Heartbeats that change nothing emit no event, so the machine does not see them.
 
 use super::state::State;
@@ -23,9 +23,11 @@ const BOUNDED: Rule = Rule {
 };
 
 /// The quiet period rules.
+/// In their `section`, "P" stands for the Raft paper and "T" for the Raft thesis.
 pub(super) const RULES: &[Rule] = &[PROMISE_KEPT, BOUNDED];
 
-/// Checks that an event does not break an earlier promise.
+/// Checks that a node does not vote or campaign during its quiet period: the election timeout after
+/// a start, a vote or contact with a leader. Leader leases rely on that promise.
 pub(super) fn validate(state: &State, event: &Event) -> RuleResult {
     let id = event.node;
     let at = event.at;
@@ -82,7 +84,8 @@ fn check_remaining(state: &State, id: NodeId, at: Time, left: Span) -> RuleResul
     })
 }
 
-/// Starts a new quiet period if the event implies a promise.
+/// Starts a new quiet period if the event calls for one. After a start, a vote or contact with a
+/// leader, a node promises not to help elect another leader for an election timeout.
 pub(super) fn record_promise(state: &mut State, event: &Event) {
     let makes_promise = matches!(
         event.kind,

@@ -42,6 +42,7 @@ pub(super) fn state(state: &State, map_id: IdMap<'_>) -> State {
     }
 }
 
+/// Copies a node's state, with `map_id` applied to every node ID in it.
 fn node(node: &Node, map_id: IdMap<'_>) -> Node {
     let mut disk = node.disk.clone();
     disk.rename_votes(|hard| HardState {

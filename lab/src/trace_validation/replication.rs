@@ -1,4 +1,4 @@
-//! Replicating the log (P5.3; P figure 2, "AppendEntries RPC", "Leaders").
+//! Replicating the log (paper 5.3; paper figure 2, "AppendEntries RPC", "Leaders").
 
 use super::election::check_leader;
 use super::state::{State, contains, last, match_index_of, term_at};
@@ -56,6 +56,7 @@ const NEXT_INDEX: Rule = Rule {
 };
 
 /// The replication rules.
+/// In their `section`, "P" stands for the Raft paper and "T" for the Raft thesis.
 pub(super) const RULES: &[Rule] = &[
     LEADER_APPENDS,
     APPEND_ONLY,
@@ -75,7 +76,10 @@ pub(super) const RULES: &[Rule] = &[
 pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult {
     match *kind {
         Kind::AppendedNoop { id: entry } => noop_appended(state, id, entry),
-        Kind::AppendedCommand { id: entry, .. } => appended(state, id, entry, true),
+        Kind::AppendedCommand { id: entry, .. } => {
+            let is_command = true;
+            appended(state, id, entry, is_command)
+        }
         Kind::AcceptedAppend {
             leader,
             prev,
@@ -101,7 +105,7 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
     }
 }
 
-/// P8: a leader starts its term with a no-op entry.
+/// Paper 8: a leader starts its term with a no-op entry.
 fn noop_appended(state: &mut State, id: NodeId, entry: LogId) -> RuleResult {
     let leader_state = state.leader_state_of(id);
     let is_first = leader_state.is_some_and(|leader_state| leader_state.noop.is_none());
@@ -115,7 +119,7 @@ fn noop_appended(state: &mut State, id: NodeId, entry: LogId) -> RuleResult {
     Ok(())
 }
 
-/// P5.3: a leader appends a command or membership entry, which must follow its no-op entry.
+/// Paper 5.3: a leader appends a command or membership entry, which must follow its no-op entry.
 pub(super) fn appended(
     state: &mut State,
     id: NodeId,
@@ -136,7 +140,7 @@ pub(super) fn appended(
     append(state, id, entry)
 }
 
-/// P5.3: only the leader creates entries, in its own term and at the end of its log.
+/// Paper 5.3: only the leader creates entries, in its own term and at the end of its log.
 fn append(state: &mut State, id: NodeId, entry: LogId) -> RuleResult {
     let node = state.node(id);
     require(state.leader_state_of(id).is_some(), LEADER_APPENDS, || {
@@ -156,7 +160,7 @@ fn append(state: &mut State, id: NodeId, entry: LogId) -> RuleResult {
     Ok(())
 }
 
-/// P figure 2, AppendEntries: if prevLogIndex and prevLogTerm match, append any new entries.
+/// Paper figure 2, AppendEntries: if prevLogIndex and prevLogTerm match, append any new entries.
 fn accepted(
     state: &mut State,
     id: NodeId,
@@ -202,7 +206,8 @@ fn check_follows(state: &State, id: NodeId, leader: NodeId) -> RuleResult {
         .map_err(|RuleViolation(_, detail)| RuleViolation(FOLLOWER_ACCEPTS, detail))
 }
 
-/// P figure 2, AppendEntries: reject if the log has no entry matching prevLogIndex and prevLogTerm.
+/// Paper figure 2, AppendEntries: reject if the log has no entry matching prevLogIndex and
+/// prevLogTerm.
 fn rejected(
     state: &State,
     id: NodeId,
@@ -225,7 +230,7 @@ fn rejected(
     )
 }
 
-/// P figure 2, AppendEntries: delete a conflicting entry and all that follow it.
+/// Paper figure 2, AppendEntries: delete a conflicting entry and all that follow it.
 fn truncated(
     state: &mut State,
     id: NodeId,
@@ -243,7 +248,8 @@ fn truncated(
     let local_term = term_at(&node.log, at);
     let conflict = local_term == Some(mine) && leader_term == Some(theirs) && mine != theirs;
     // The truncation must remove the whole suffix.
-    let removes_suffix = node.log.len() as u64 + 1 - at.0.min(node.log.len() as u64 + 1) == removed;
+    let suffix_len = (node.log.len() as u64 + 1).saturating_sub(at.0);
+    let removes_suffix = removed == suffix_len;
     let is_follower = node.role == Role::Follower;
     require(
         conflict && removes_suffix && is_follower,
@@ -258,7 +264,8 @@ fn truncated(
     Ok(())
 }
 
-/// P figure 2: matchIndex covers only entries that are replicated, and on the peer's disk (T10.2.1).
+/// Paper figure 2: matchIndex covers only entries that are replicated, and on the peer's disk
+/// (thesis 10.2.1).
 fn matched(state: &mut State, id: NodeId, peer: NodeId, to: Index) -> RuleResult {
     require(state.leader_state_of(id).is_some(), MATCH_INDEX, || {
         format!("{id} does not lead")
@@ -280,7 +287,7 @@ fn matched(state: &mut State, id: NodeId, peer: NodeId, to: Index) -> RuleResult
     Ok(())
 }
 
-/// P5.3: nextIndex decreases until the logs match, but stays above matchIndex.
+/// Paper 5.3: nextIndex decreases until the logs match, but stays above matchIndex.
 fn next_index(state: &State, id: NodeId, peer: NodeId, next: Index) -> RuleResult {
     let matched = state.node(id).matched.get(&peer).copied();
     let is_leader = state.leader_state_of(id).is_some();

@@ -1,4 +1,4 @@
-//! Snapshots (P7, P figure 13; T5.1).
+//! Snapshots (paper 7, paper figure 13; thesis 5.1).
 
 use super::state::{Log, State, contains, last, match_index_of, term_at};
 use super::{Rule, RuleResult, require};
@@ -31,6 +31,7 @@ const ON_DISK_FIRST: Rule = Rule {
 };
 
 /// The snapshot rules.
+/// In their `section`, "P" stands for the Raft paper and "T" for the Raft thesis.
 pub(super) const RULES: &[Rule] = &[
     COVERS_APPLIED,
     COMMITTED_ONLY,
@@ -67,7 +68,7 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
     }
 }
 
-/// P7: a node's own snapshot covers only applied entries.
+/// Paper 7: a node's own snapshot covers only applied entries.
 fn taken(state: &mut State, id: NodeId, last: LogId) -> RuleResult {
     let node = state.node_mut(id);
     let is_valid = last.index <= node.applied && contains(&node.log, last);
@@ -87,7 +88,7 @@ pub(super) fn record_durable_snapshot(
     snapshots.insert(end);
 }
 
-/// P7: entries covered by a snapshot may be compacted.
+/// Paper 7: entries covered by a snapshot may be compacted.
 fn trimmed(state: &State, id: NodeId, base: LogId) -> RuleResult {
     let node = state.node(id);
     let newest = node.snapshots.last().copied().unwrap_or_default();
@@ -97,7 +98,7 @@ fn trimmed(state: &State, id: NodeId, base: LogId) -> RuleResult {
     })
 }
 
-/// P figure 13: a received snapshot may be ignored only if the node does not need it.
+/// Paper figure 13: a received snapshot may be ignored only if the node does not need it.
 fn ignored(state: &State, id: NodeId, end: LogId, reason: SnapshotUseless) -> RuleResult {
     let node = state.node(id);
     let is_valid = match reason {
@@ -111,7 +112,7 @@ fn ignored(state: &State, id: NodeId, end: LogId, reason: SnapshotUseless) -> Ru
     })
 }
 
-/// T5.1: a leader sends its snapshot to a peer that needs compacted entries.
+/// Thesis 5.1: a leader sends its snapshot to a peer that needs compacted entries.
 fn sent(state: &State, id: NodeId, end: LogId) -> RuleResult {
     let node = state.node(id);
     // The trace may not have revealed the node's startup snapshot yet.
@@ -125,7 +126,7 @@ fn sent(state: &State, id: NodeId, end: LogId) -> RuleResult {
     )
 }
 
-/// P figure 13: a snapshot replaces a log that ends before it or conflicts with it.
+/// Paper figure 13: a snapshot replaces a log that ends before it or conflicts with it.
 fn installing(state: &mut State, id: NodeId, end: LogId, reason: InstallReason) -> RuleResult {
     require(contains(&state.committed, end), COMMITTED_ONLY, || {
         format!("{end}, committed up to {}", last(&state.committed))
@@ -155,7 +156,7 @@ fn installing(state: &mut State, id: NodeId, end: LogId, reason: InstallReason) 
     Ok(())
 }
 
-/// P figure 13: reset the state machine from the snapshot.
+/// Paper figure 13: reset the state machine from the snapshot.
 fn installed(state: &mut State, id: NodeId, end: LogId) -> RuleResult {
     let node = state.node_mut(id);
     let is_valid = node.installing.take() == Some(end) && node.durable >= end.index;

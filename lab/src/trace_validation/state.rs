@@ -10,7 +10,7 @@ use std::sync::Arc;
 /// The term of each entry, starting at index 1.
 pub(super) type Log = Vec<Term>;
 
-/// A node (P figure 2, "State").
+/// A node (paper figure 2, "State").
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Node {
     /// Whether the node has started and is not fenced.
@@ -157,7 +157,7 @@ impl State {
         self.leader_states.get_mut(&term).map(Arc::make_mut)
     }
 
-    /// A node's active membership: the latest in its log (T4.1).
+    /// A node's active membership: the latest in its log (thesis 4.1).
     pub fn membership(&self, id: NodeId) -> Option<(LogId, &Members)> {
         let log = &self.node(id).log;
         let newest_first = self.memberships.iter().rev();
@@ -213,6 +213,7 @@ impl Node {
 
     /// Records a snapshot that may or may not be active on disk yet.
     pub fn add_possible_snapshot(&mut self, end: Index) {
+        // Index 0 stands for the possibility that the disk has no snapshot at all.
         if self.snapshots.is_empty() {
             self.snapshots.insert(Index(0));
         }
@@ -253,7 +254,8 @@ pub(super) fn contains(log: &Log, id: LogId) -> bool {
     term_at(log, id.index) == Some(id.term)
 }
 
-/// The last index at which two logs match. Equal terms at an index imply equal prefixes (P5.3).
+/// The last index at which two logs match. Equal terms at an index imply equal prefixes (paper
+/// 5.3).
 pub(super) fn match_index_of(a: &Log, b: &Log) -> Index {
     let mut index = a.len().min(b.len());
     while index > 0 && a[index - 1] != b[index - 1] {
@@ -262,7 +264,8 @@ pub(super) fn match_index_of(a: &Log, b: &Log) -> Index {
     Index(index as u64)
 }
 
-/// Whether the nodes selected by `is_counted` are a majority of each voter set (P5.2, P6).
+/// Whether the nodes selected by `is_counted` are a majority of each voter set (paper 5.2, paper
+/// 6).
 pub(super) fn is_majority(members: &Members, is_counted: impl Fn(NodeId) -> bool) -> bool {
     let voter_sets = [&members.voters, &members.outgoing];
     let mut voter_sets = voter_sets.into_iter().filter(|voters| !voters.is_empty());

@@ -26,10 +26,12 @@ const RESTARTS_REPLICATION: Rule = Rule {
 };
 
 /// The corruption recovery rules.
+/// In their `section`, "P" stands for the Raft paper and "T" for the Raft thesis.
 pub(super) const RULES: &[Rule] = &[FOUND_AT_START, ABSTAINS, TRUSTED, RESTARTS_REPLICATION];
 
 /// Records the corruption that a starting node has detected. It takes effect at the next `Booted`.
 pub(super) fn corruption_found(state: &mut State, id: NodeId, suspicion: Suspicion) -> RuleResult {
+    // Only a node that has run before has a log to lose, and it reports corruption once per start.
     let node = state
         .nodes
         .get_mut(&id)
@@ -42,7 +44,8 @@ pub(super) fn corruption_found(state: &mut State, id: NodeId, suspicion: Suspici
     require(has_started, FOUND_AT_START, || format!("{suspicion:?}"))
 }
 
-/// Checks that a suspect node does not vote, campaign or take part in a quorum read.
+/// A suspect node has lost log entries to corruption. Checks that it does not vote, campaign or
+/// take part in a quorum read.
 pub(super) fn check_abstains(state: &State, id: NodeId, kind: &Kind) -> RuleResult {
     // `ToldMark` is a response to a quorum read, with the node's last log index.
     let participates = match kind {
@@ -89,9 +92,11 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
 fn trusted(state: &mut State, id: NodeId, reason: TrustReason, durable: Index) -> RuleResult {
     let node = state.node(id);
     let is_repaired = |suspicion: Suspicion| match reason {
+        // The disk has an entry from a later term than the one in which the corruption was found.
         TrustReason::NewerTerm { since } => {
             since == suspicion.since && term_at(&node.log, durable) > Some(since)
         }
+        // The disk again has every index that the node may have acknowledged.
         TrustReason::Covered { to } => {
             let leaders = state.leader_states.range(suspicion.since..=node.term);
             let mut logs = leaders.map(|(_, leader_state)| &leader_state.log);

@@ -1,4 +1,5 @@
-//! Granting and counting votes (P5.2, P5.4.1; P figure 2, "RequestVote RPC"; T9.6, T4.2.3).
+//! Granting and counting votes (paper 5.2, paper 5.4.1; paper figure 2, "RequestVote RPC"; thesis
+//! 9.6, thesis 4.2.3).
 
 use super::state::{Node, State};
 use super::{Rule, RuleResult, require};
@@ -44,6 +45,7 @@ const VOTE_COUNT: Rule = Rule {
 };
 
 /// The voting rules.
+/// In their `section`, "P" stands for the Raft paper and "T" for the Raft thesis.
 pub(super) const RULES: &[Rule] = &[
     ONE_VOTE,
     OWN_TERM,
@@ -85,7 +87,10 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
             granted,
             yes,
             need,
-        } => counted(state, id, from, pre, granted, (yes, need)),
+        } => {
+            let votes_and_quorum_size = (yes, need);
+            counted(state, id, from, pre, granted, votes_and_quorum_size)
+        }
         _ => Ok(()),
     }
 }
@@ -97,7 +102,7 @@ fn check_own_last(node: &Node, mine: LogId) -> RuleResult {
     })
 }
 
-/// P figure 2, RequestVote: grant if votedFor is null or the candidate, and its log is at least
+/// Paper figure 2, RequestVote: grant if votedFor is null or the candidate, and its log is at least
 /// as up-to-date.
 fn granted(state: &mut State, id: NodeId, to: NodeId, proposed: Term, theirs: LogId) -> RuleResult {
     let node = state.node(id);
@@ -122,7 +127,7 @@ fn granted(state: &mut State, id: NodeId, to: NodeId, proposed: Term, theirs: Lo
     Ok(())
 }
 
-/// T9.6: a pre-vote uses the same log comparison, but does not bind the voter.
+/// Thesis 9.6: a pre-vote uses the same log comparison, but does not bind the voter.
 fn granted_pre_vote(
     state: &mut State,
     id: NodeId,
@@ -144,7 +149,7 @@ fn granted_pre_vote(
     Ok(())
 }
 
-/// P5.4.1: the later last term wins, then the longer log.
+/// Paper 5.4.1: the later last term wins, then the longer log.
 fn check_up_to_date(node: &Node, theirs: LogId) -> RuleResult {
     let mine = node.last();
     let is_valid = (theirs.term, theirs.index) >= (mine.term, mine.index);
@@ -153,7 +158,7 @@ fn check_up_to_date(node: &Node, theirs: LogId) -> RuleResult {
     })
 }
 
-/// P5.2, P5.4.1: the reason given for a rejection must be true.
+/// Paper 5.2, paper 5.4.1: the reason given for a rejection must be true.
 fn rejected(
     state: &mut State,
     id: NodeId,
@@ -182,7 +187,9 @@ fn rejected(
         // `quiet_period` checks the quiet period.
         VoteRefusal::Silent { .. } => true,
     };
-    // A learner that blocks a candidate with a newer membership may campaign once itself.
+    // A learner's log may be ahead of a candidate whose last entry is newer than the learner's
+    // membership entry. That candidate may need the learner's vote, so the learner may campaign
+    // once.
     if let VoteRefusal::LogBehind { theirs, .. } = reason
         && let Some((entry, members)) = state.membership(id)
         && members.learners.contains(&id)
@@ -198,7 +205,7 @@ fn rejected(
     })
 }
 
-/// P5.2: a response counts only in the campaign that requested it, and only once per voter.
+/// Paper 5.2: a response counts only in the campaign that requested it, and only once per voter.
 fn counted(
     state: &mut State,
     id: NodeId,

@@ -1,12 +1,23 @@
 //! Example histories for the linearizability checker.
 //!
-//! The helpers take a client ID and an action, followed by the call time and the response time in
-//! microseconds. All operations use the key `x`.
+//! All operations use the key `x`.
 
 use raftwerk_lab::linear::{
     Action, Expect, Limit, NotLinearizable, Observation, Operation, Outcome, Payload, Response,
     Verdict, check,
 };
+
+/// A client's ID.
+#[derive(Clone, Copy)]
+pub struct Client(pub u64);
+
+/// When the client sent its request, in microseconds.
+#[derive(Clone, Copy)]
+pub struct CalledAt(pub u64);
+
+/// When the client received the response, in microseconds.
+#[derive(Clone, Copy)]
+pub struct ReturnedAt(pub u64);
 
 pub fn bytes(text: &str) -> Payload {
     text.as_bytes().into()
@@ -24,7 +35,12 @@ pub fn cas(expect: Option<&str>, value: &str) -> Action {
 }
 
 /// An operation on the key `x`, called at time `called`.
-pub fn operation(client: u64, action: Action, called: u64, outcome: Outcome) -> Operation {
+pub fn operation(
+    Client(client): Client,
+    action: Action,
+    CalledAt(called): CalledAt,
+    outcome: Outcome,
+) -> Operation {
     Operation {
         client,
         key: bytes("x"),
@@ -35,7 +51,12 @@ pub fn operation(client: u64, action: Action, called: u64, outcome: Outcome) -> 
 }
 
 /// A completed operation whose response does not show the key.
-pub fn completed(client: u64, action: Action, called: u64, at: u64) -> Operation {
+pub fn completed(
+    client: Client,
+    action: Action,
+    called: CalledAt,
+    ReturnedAt(at): ReturnedAt,
+) -> Operation {
     let response = Response {
         succeeded: true,
         observed: Observation::Unknown,
@@ -45,7 +66,12 @@ pub fn completed(client: u64, action: Action, called: u64, at: u64) -> Operation
 }
 
 /// A compare-and-set whose comparison failed.
-pub fn failed_cas(client: u64, action: Action, called: u64, at: u64) -> Operation {
+pub fn failed_cas(
+    client: Client,
+    action: Action,
+    called: CalledAt,
+    ReturnedAt(at): ReturnedAt,
+) -> Operation {
     let response = Response {
         succeeded: false,
         observed: Observation::Unknown,
@@ -55,7 +81,12 @@ pub fn failed_cas(client: u64, action: Action, called: u64, at: u64) -> Operatio
 }
 
 /// A completed read that returned `value`.
-pub fn read(client: u64, value: Option<&str>, called: u64, at: u64) -> Operation {
+pub fn read(
+    client: Client,
+    value: Option<&str>,
+    called: CalledAt,
+    ReturnedAt(at): ReturnedAt,
+) -> Operation {
     let response = Response {
         succeeded: true,
         observed: Observation::value(value.map(str::as_bytes)),
@@ -70,8 +101,13 @@ pub fn read(client: u64, value: Option<&str>, called: u64, at: u64) -> Operation
 }
 
 /// An operation that never got a response.
-pub fn unknown(client: u64, action: Action, called: u64) -> Operation {
+pub fn unknown(client: Client, action: Action, called: CalledAt) -> Operation {
     operation(client, action, called, Outcome::Unknown)
+}
+
+/// The index in the history of the operation that cannot be linearized.
+pub fn violating_index(history: &[Operation]) -> usize {
+    violation_in(history).operation
 }
 
 pub fn is_linearizable(history: &[Operation]) -> bool {
@@ -93,18 +129,26 @@ fn an_empty_history_is_linearizable() {
 
 #[test]
 fn one_pending_operation_is_linearizable() {
-    assert!(is_linearizable(&[unknown(1, put("1"), 5)]));
-    assert!(is_linearizable(&[unknown(1, Action::Get, 5)]));
+    assert!(is_linearizable(&[unknown(
+        Client(1),
+        put("1"),
+        CalledAt(5)
+    )]));
+    assert!(is_linearizable(&[unknown(
+        Client(1),
+        Action::Get,
+        CalledAt(5)
+    )]));
 }
 
 /// Client 2 reads 1 (from time 25 to 30), although the write of 2 completed at time 20.
 #[test]
 fn stale_read_is_rejected() {
     let history = [
-        completed(1, put("1"), 0, 10),
-        completed(1, put("2"), 12, 20),
-        read(2, Some("1"), 25, 30),
-        read(2, Some("2"), 31, 35),
+        completed(Client(1), put("1"), CalledAt(0), ReturnedAt(10)),
+        completed(Client(1), put("2"), CalledAt(12), ReturnedAt(20)),
+        read(Client(2), Some("1"), CalledAt(25), ReturnedAt(30)),
+        read(Client(2), Some("2"), CalledAt(31), ReturnedAt(35)),
     ];
     let found = violation_in(&history);
     assert_eq!(found.operation, 2);
@@ -120,60 +164,72 @@ fn stale_read_is_rejected() {
 #[test]
 fn reads_must_not_go_back_in_time() {
     let history = [
-        completed(1, put("1"), 0, 10),
-        completed(1, put("2"), 20, 90),
-        read(2, Some("2"), 30, 40),
-        read(3, Some("1"), 50, 60),
+        completed(Client(1), put("1"), CalledAt(0), ReturnedAt(10)),
+        completed(Client(1), put("2"), CalledAt(20), ReturnedAt(90)),
+        read(Client(2), Some("2"), CalledAt(30), ReturnedAt(40)),
+        read(Client(3), Some("1"), CalledAt(50), ReturnedAt(60)),
     ];
-    assert_eq!(violation_in(&history).operation, 3);
+    assert_eq!(violating_index(&history), 3);
 }
 
 #[test]
 fn lost_write_is_rejected() {
     assert_eq!(
-        violation_in(&[completed(1, put("1"), 0, 10), read(2, None, 11, 12)]).operation,
+        violating_index(&[
+            completed(Client(1), put("1"), CalledAt(0), ReturnedAt(10)),
+            read(Client(2), None, CalledAt(11), ReturnedAt(12))
+        ]),
         1
     );
 }
 
 #[test]
 fn read_of_unwritten_value_is_rejected() {
-    let history = [completed(1, put("1"), 0, 10), read(2, Some("7"), 11, 12)];
-    assert_eq!(violation_in(&history).operation, 1);
+    let history = [
+        completed(Client(1), put("1"), CalledAt(0), ReturnedAt(10)),
+        read(Client(2), Some("7"), CalledAt(11), ReturnedAt(12)),
+    ];
+    assert_eq!(violating_index(&history), 1);
     // A write that began only afterwards cannot explain it either.
-    let history = [read(2, Some("7"), 11, 12), completed(1, put("7"), 13, 20)];
-    assert_eq!(violation_in(&history).operation, 0);
+    let history = [
+        read(Client(2), Some("7"), CalledAt(11), ReturnedAt(12)),
+        completed(Client(1), put("7"), CalledAt(13), ReturnedAt(20)),
+    ];
+    assert_eq!(violating_index(&history), 0);
 }
 
 /// A write without a response is called at time 0, and first seen by the read from time 50 to 60.
 #[test]
 fn an_unknown_write_may_appear_later() {
     let history = [
-        unknown(1, put("1"), 0),
-        read(2, None, 10, 20),
-        read(2, None, 30, 40),
-        read(2, Some("1"), 50, 60),
+        unknown(Client(1), put("1"), CalledAt(0)),
+        read(Client(2), None, CalledAt(10), ReturnedAt(20)),
+        read(Client(2), None, CalledAt(30), ReturnedAt(40)),
+        read(Client(2), Some("1"), CalledAt(50), ReturnedAt(60)),
     ];
     assert!(is_linearizable(&history));
     // But not before it is called, and not twice.
-    let early = [read(2, Some("1"), 0, 10), unknown(1, put("1"), 11)];
-    assert_eq!(violation_in(&early).operation, 0);
-    let twice = [
-        unknown(1, put("1"), 0),
-        read(2, Some("1"), 10, 20),
-        completed(3, Action::Delete, 21, 22),
-        read(2, Some("1"), 30, 40),
+    let early = [
+        read(Client(2), Some("1"), CalledAt(0), ReturnedAt(10)),
+        unknown(Client(1), put("1"), CalledAt(11)),
     ];
-    assert_eq!(violation_in(&twice).operation, 3);
+    assert_eq!(violating_index(&early), 0);
+    let twice = [
+        unknown(Client(1), put("1"), CalledAt(0)),
+        read(Client(2), Some("1"), CalledAt(10), ReturnedAt(20)),
+        completed(Client(3), Action::Delete, CalledAt(21), ReturnedAt(22)),
+        read(Client(2), Some("1"), CalledAt(30), ReturnedAt(40)),
+    ];
+    assert_eq!(violating_index(&twice), 3);
 }
 
 #[test]
 fn an_unknown_write_may_never_appear() {
     let history = [
-        unknown(1, put("1"), 0),
-        read(2, None, 10, 20),
-        completed(2, put("2"), 21, 25),
-        read(2, Some("2"), 30, 40),
+        unknown(Client(1), put("1"), CalledAt(0)),
+        read(Client(2), None, CalledAt(10), ReturnedAt(20)),
+        completed(Client(2), put("2"), CalledAt(21), ReturnedAt(25)),
+        read(Client(2), Some("2"), CalledAt(30), ReturnedAt(40)),
     ];
     assert!(is_linearizable(&history));
 }
@@ -181,8 +237,8 @@ fn an_unknown_write_may_never_appear() {
 #[test]
 fn unknown_write_may_explain_an_overlapping_read() {
     assert!(is_linearizable(&[
-        read(2, Some("1"), 0, 10),
-        unknown(1, put("1"), 10)
+        read(Client(2), Some("1"), CalledAt(0), ReturnedAt(10)),
+        unknown(Client(1), put("1"), CalledAt(10))
     ]));
 }
 
@@ -190,125 +246,133 @@ fn unknown_write_may_explain_an_overlapping_read() {
 #[test]
 fn unknown_writes_apply_in_any_order_but_once() {
     let mut history = vec![
-        unknown(1, put("1"), 0),
-        unknown(2, put("2"), 1),
-        read(3, Some("2"), 10, 11),
-        read(3, Some("1"), 12, 13),
+        unknown(Client(1), put("1"), CalledAt(0)),
+        unknown(Client(2), put("2"), CalledAt(1)),
+        read(Client(3), Some("2"), CalledAt(10), ReturnedAt(11)),
+        read(Client(3), Some("1"), CalledAt(12), ReturnedAt(13)),
     ];
     assert!(is_linearizable(&history));
-    history.push(read(3, Some("2"), 14, 15));
-    assert_eq!(violation_in(&history).operation, 4);
+    history.push(read(Client(3), Some("2"), CalledAt(14), ReturnedAt(15)));
+    assert_eq!(violating_index(&history), 4);
 }
 
 #[test]
 fn a_definite_failure_has_no_effect() {
     let history = [
-        operation(1, put("1"), 0, Outcome::Failed),
-        read(2, Some("1"), 10, 20),
+        operation(Client(1), put("1"), CalledAt(0), Outcome::Failed),
+        read(Client(2), Some("1"), CalledAt(10), ReturnedAt(20)),
     ];
-    assert_eq!(violation_in(&history).operation, 1);
+    assert_eq!(violating_index(&history), 1);
     let history = [
-        operation(1, put("1"), 0, Outcome::Failed),
-        read(2, None, 10, 20),
+        operation(Client(1), put("1"), CalledAt(0), Outcome::Failed),
+        read(Client(2), None, CalledAt(10), ReturnedAt(20)),
     ];
     assert!(is_linearizable(&history));
 }
 
-/// Two clients concurrently try to replace the value 0. The last two numbers of an operation are
-/// its call and response times.
+/// Two clients concurrently try to replace the value 0.
 #[test]
 fn only_one_racing_cas_succeeds() {
     let race = |second: Operation| {
         [
-            completed(1, put("0"), 0, 5),
-            completed(1, cas(Some("0"), "1"), 10, 30),
+            completed(Client(1), put("0"), CalledAt(0), ReturnedAt(5)),
+            completed(Client(1), cas(Some("0"), "1"), CalledAt(10), ReturnedAt(30)),
             second,
         ]
     };
-    let loses = race(failed_cas(2, cas(Some("0"), "2"), 10, 20));
+    let loses = race(failed_cas(
+        Client(2),
+        cas(Some("0"), "2"),
+        CalledAt(10),
+        ReturnedAt(20),
+    ));
     assert!(is_linearizable(&loses));
-    let wins_too = race(completed(2, cas(Some("0"), "2"), 10, 20));
+    let wins_too = race(completed(
+        Client(2),
+        cas(Some("0"), "2"),
+        CalledAt(10),
+        ReturnedAt(20),
+    ));
     // The value 0 was written only once, so only one of the two comparisons can succeed.
-    assert_eq!(violation_in(&wins_too).operation, 2);
+    assert_eq!(violating_index(&wins_too), 2);
     let fails_without_race = [
-        completed(1, put("0"), 0, 5),
-        failed_cas(2, cas(Some("0"), "2"), 10, 20),
+        completed(Client(1), put("0"), CalledAt(0), ReturnedAt(5)),
+        failed_cas(Client(2), cas(Some("0"), "2"), CalledAt(10), ReturnedAt(20)),
     ];
-    assert_eq!(violation_in(&fails_without_race).operation, 1);
+    assert_eq!(violating_index(&fails_without_race), 1);
 }
 
 #[test]
 fn an_unknown_comparison_may_explain_a_lost_race() {
     let history = [
-        completed(1, put("0"), 0, 5),
-        unknown(1, cas(Some("0"), "1"), 6),
-        failed_cas(2, cas(Some("0"), "2"), 10, 20),
-        read(3, Some("1"), 30, 40),
+        completed(Client(1), put("0"), CalledAt(0), ReturnedAt(5)),
+        unknown(Client(1), cas(Some("0"), "1"), CalledAt(6)),
+        failed_cas(Client(2), cas(Some("0"), "2"), CalledAt(10), ReturnedAt(20)),
+        read(Client(3), Some("1"), CalledAt(30), ReturnedAt(40)),
     ];
     assert!(is_linearizable(&history));
     // It can only happen while the key has the expected value.
     let history = [
-        completed(1, put("0"), 0, 5),
-        completed(3, put("9"), 6, 7),
-        unknown(1, cas(Some("0"), "1"), 8),
-        read(3, Some("1"), 30, 40),
+        completed(Client(1), put("0"), CalledAt(0), ReturnedAt(5)),
+        completed(Client(3), put("9"), CalledAt(6), ReturnedAt(7)),
+        unknown(Client(1), cas(Some("0"), "1"), CalledAt(8)),
+        read(Client(3), Some("1"), CalledAt(30), ReturnedAt(40)),
     ];
-    assert_eq!(violation_in(&history).operation, 3);
+    assert_eq!(violating_index(&history), 3);
 }
 
-/// A read after a completed delete must find no key. The last two numbers of an operation are its
-/// call and response times.
+/// A read after a completed delete must find no key.
 #[test]
 fn a_delete_is_visible() {
     let history = [
-        completed(1, put("1"), 0, 5),
-        completed(1, Action::Delete, 6, 10),
-        read(2, None, 11, 12),
-        completed(1, cas(None, "2"), 13, 14),
-        read(2, Some("2"), 15, 16),
+        completed(Client(1), put("1"), CalledAt(0), ReturnedAt(5)),
+        completed(Client(1), Action::Delete, CalledAt(6), ReturnedAt(10)),
+        read(Client(2), None, CalledAt(11), ReturnedAt(12)),
+        completed(Client(1), cas(None, "2"), CalledAt(13), ReturnedAt(14)),
+        read(Client(2), Some("2"), CalledAt(15), ReturnedAt(16)),
     ];
     assert!(is_linearizable(&history));
     let mut resurrected = history.to_vec();
-    resurrected[2] = read(2, Some("1"), 11, 12);
-    assert_eq!(violation_in(&resurrected).operation, 2);
+    resurrected[2] = read(Client(2), Some("1"), CalledAt(11), ReturnedAt(12));
+    assert_eq!(violating_index(&resurrected), 2);
 }
 
 #[test]
 fn call_and_response_at_the_same_time_are_concurrent() {
     let tied = [
-        completed(1, put("1"), 0, 10),
-        completed(1, put("2"), 10, 20),
-        read(2, Some("1"), 20, 20),
+        completed(Client(1), put("1"), CalledAt(0), ReturnedAt(10)),
+        completed(Client(1), put("2"), CalledAt(10), ReturnedAt(20)),
+        read(Client(2), Some("1"), CalledAt(20), ReturnedAt(20)),
     ];
     assert!(is_linearizable(&tied));
     let mut after = tied.to_vec();
-    after[2] = read(2, Some("1"), 21, 21);
+    after[2] = read(Client(2), Some("1"), CalledAt(21), ReturnedAt(21));
     // The first write may be linearized second, in the microsecond that both share.
     assert!(is_linearizable(&after));
-    after[1] = completed(1, put("2"), 11, 20);
-    assert_eq!(violation_in(&after).operation, 2);
+    after[1] = completed(Client(1), put("2"), CalledAt(11), ReturnedAt(20));
+    assert_eq!(violating_index(&after), 2);
 }
 
 #[test]
 fn everything_in_one_microsecond_is_concurrent() {
     let history = [
-        read(1, Some("3"), 7, 7),
-        completed(2, put("2"), 7, 7),
-        read(3, Some("2"), 7, 7),
-        completed(4, put("3"), 7, 7),
-        read(5, None, 7, 7),
+        read(Client(1), Some("3"), CalledAt(7), ReturnedAt(7)),
+        completed(Client(2), put("2"), CalledAt(7), ReturnedAt(7)),
+        read(Client(3), Some("2"), CalledAt(7), ReturnedAt(7)),
+        completed(Client(4), put("3"), CalledAt(7), ReturnedAt(7)),
+        read(Client(5), None, CalledAt(7), ReturnedAt(7)),
     ];
     assert!(is_linearizable(&history));
 }
 
 #[test]
 fn keys_are_checked_independently() {
-    let mut other = read(2, Some("7"), 3, 4);
+    let mut other = read(Client(2), Some("7"), CalledAt(3), ReturnedAt(4));
     other.key = bytes("y");
     let history = [
-        completed(1, put("1"), 0, 5),
+        completed(Client(1), put("1"), CalledAt(0), ReturnedAt(5)),
         other,
-        read(1, Some("1"), 6, 7),
+        read(Client(1), Some("1"), CalledAt(6), ReturnedAt(7)),
     ];
     let found = violation_in(&history);
     assert_eq!((found.operation, &*found.key), (1, b"y".as_slice()));
@@ -321,11 +385,16 @@ fn a_search_over_its_limit_is_inconclusive() {
     // search must try every subset of the comparisons.
     let toggle = |client: u64| {
         let (from, to) = if client < 8 { ("0", "1") } else { ("1", "0") };
-        completed(client, cas(Some(from), to), 10, 100)
+        completed(
+            Client(client),
+            cas(Some(from), to),
+            CalledAt(10),
+            ReturnedAt(100),
+        )
     };
-    let mut history = vec![completed(30, put("0"), 0, 5)];
+    let mut history = vec![completed(Client(30), put("0"), CalledAt(0), ReturnedAt(5))];
     history.extend((0..16).map(toggle));
-    history.push(read(31, Some("2"), 200, 201));
+    history.push(read(Client(31), Some("2"), CalledAt(200), ReturnedAt(201)));
     let limit = Limit {
         states: 500,
         bytes: 1 << 20,

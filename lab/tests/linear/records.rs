@@ -1,10 +1,31 @@
 //! Example histories whose responses contain versions and revisions.
 
-use super::by_hand::{bytes, is_linearizable, operation, put, read, unknown, violation_in};
+use super::by_hand::{
+    CalledAt, Client, ReturnedAt, bytes, is_linearizable, operation, put, read, unknown,
+    violating_index, violation_in,
+};
 use raftwerk_lab::linear::{Action, Expect, Observation, Operation, Outcome, Record, Response};
 
+#[derive(Clone, Copy)]
+struct Version(u64);
+
+#[derive(Clone, Copy)]
+struct CreateRevision(u64);
+
+#[derive(Clone, Copy)]
+struct ModRevision(u64);
+
+/// The store's revision after an operation, as its response reports it.
+#[derive(Clone, Copy)]
+struct StoreRevision(u64);
+
 /// An observation of the key with its version, create revision and mod revision.
-fn record(value: &str, version: u64, created: u64, modified: u64) -> Observation {
+fn record(
+    value: &str,
+    Version(version): Version,
+    CreateRevision(created): CreateRevision,
+    ModRevision(modified): ModRevision,
+) -> Observation {
     Observation::Present(Record {
         value: bytes(value),
         version: Some(version),
@@ -13,22 +34,21 @@ fn record(value: &str, version: u64, created: u64, modified: u64) -> Observation
     })
 }
 
-/// A completed operation. `times` are its call and response times, and a `revision` of 0 means that
-/// the response has none.
+/// A completed operation whose response shows the key as `observed`.
 fn response(
-    client: u64,
+    client: Client,
     action: Action,
-    times: (u64, u64),
+    called: CalledAt,
+    ReturnedAt(at): ReturnedAt,
     observed: Observation,
-    revision: u64,
+    revision: Option<StoreRevision>,
 ) -> Operation {
     let response = Response {
         succeeded: true,
         observed,
-        revision: (revision > 0).then_some(revision),
+        revision: revision.map(|StoreRevision(revision)| revision),
     };
-    let at = times.1;
-    operation(client, action, times.0, Outcome::Completed { at, response })
+    operation(client, action, called, Outcome::Completed { at, response })
 }
 
 /// Two puts succeed at revisions 2 and 5. A later read must report version 2, create revision 2 and
@@ -37,14 +57,34 @@ fn response(
 fn versions_and_revisions_in_responses_are_checked() {
     let history = |version, created, modified| {
         [
-            response(1, put("1"), (0, 5), Observation::Absent, 2),
-            response(1, put("1"), (6, 9), record("1", 1, 2, 2), 5),
             response(
-                2,
+                Client(1),
+                put("1"),
+                CalledAt(0),
+                ReturnedAt(5),
+                Observation::Absent,
+                Some(StoreRevision(2)),
+            ),
+            response(
+                Client(1),
+                put("1"),
+                CalledAt(6),
+                ReturnedAt(9),
+                record("1", Version(1), CreateRevision(2), ModRevision(2)),
+                Some(StoreRevision(5)),
+            ),
+            response(
+                Client(2),
                 Action::Get,
-                (10, 12),
-                record("1", version, created, modified),
-                0,
+                CalledAt(10),
+                ReturnedAt(12),
+                record(
+                    "1",
+                    Version(version),
+                    CreateRevision(created),
+                    ModRevision(modified),
+                ),
+                None,
             ),
         ]
     };
@@ -53,7 +93,7 @@ fn versions_and_revisions_in_responses_are_checked() {
     assert_eq!(too_many.operation, 2);
     let wrong_version = violation_in(&history(1, 2, 5));
     assert_eq!(wrong_version.operation, 2);
-    assert_eq!(violation_in(&history(2, 3, 5)).operation, 2);
+    assert_eq!(violating_index(&history(2, 3, 5)), 2);
     let stale = violation_in(&history(2, 2, 4));
     assert_eq!(stale.operation, 2);
     assert!(stale.report.contains("changed at revision 5"), "{stale}");
@@ -65,25 +105,60 @@ fn versions_and_revisions_in_responses_are_checked() {
 fn unreported_revision_is_between_its_neighbors() {
     let history = |modified| {
         [
-            response(1, put("1"), (0, 5), Observation::Absent, 4),
-            unknown(2, put("2"), 1),
-            response(1, Action::Get, (6, 9), record("2", 2, 4, modified), 0),
-            response(1, put("3"), (10, 11), Observation::Unknown, 9),
+            response(
+                Client(1),
+                put("1"),
+                CalledAt(0),
+                ReturnedAt(5),
+                Observation::Absent,
+                Some(StoreRevision(4)),
+            ),
+            unknown(Client(2), put("2"), CalledAt(1)),
+            response(
+                Client(1),
+                Action::Get,
+                CalledAt(6),
+                ReturnedAt(9),
+                record("2", Version(2), CreateRevision(4), ModRevision(modified)),
+                None,
+            ),
+            response(
+                Client(1),
+                put("3"),
+                CalledAt(10),
+                ReturnedAt(11),
+                Observation::Unknown,
+                Some(StoreRevision(9)),
+            ),
         ]
     };
     for modified in 5..9 {
         assert!(is_linearizable(&history(modified)));
     }
-    assert_eq!(violation_in(&history(4)).operation, 2);
-    assert_eq!(violation_in(&history(9)).operation, 3);
+    assert_eq!(violating_index(&history(4)), 2);
+    assert_eq!(violating_index(&history(9)), 3);
 }
 
 /// Two consecutive puts both report revision 7.
 #[test]
 fn put_must_increase_the_revision() {
     let history = [
-        response(1, put("1"), (0, 5), Observation::Unknown, 7),
-        response(1, put("2"), (6, 9), Observation::Unknown, 7),
+        response(
+            Client(1),
+            put("1"),
+            CalledAt(0),
+            ReturnedAt(5),
+            Observation::Unknown,
+            Some(StoreRevision(7)),
+        ),
+        response(
+            Client(1),
+            put("2"),
+            CalledAt(6),
+            ReturnedAt(9),
+            Observation::Unknown,
+            Some(StoreRevision(7)),
+        ),
     ];
     let found = violation_in(&history);
     assert_eq!(found.operation, 1);
@@ -99,36 +174,64 @@ fn a_comparison_with_a_revision_needs_that_revision() {
     };
     let history = |revision| {
         [
-            response(1, put("1"), (0, 5), Observation::Unknown, 7),
             response(
-                1,
-                delete_if_revision(revision),
-                (6, 9),
-                Observation::Absent,
-                8,
+                Client(1),
+                put("1"),
+                CalledAt(0),
+                ReturnedAt(5),
+                Observation::Unknown,
+                Some(StoreRevision(7)),
             ),
-            read(1, None, 10, 11),
+            response(
+                Client(1),
+                delete_if_revision(revision),
+                CalledAt(6),
+                ReturnedAt(9),
+                Observation::Absent,
+                Some(StoreRevision(8)),
+            ),
+            read(Client(1), None, CalledAt(10), ReturnedAt(11)),
         ]
     };
     assert!(is_linearizable(&history(7)));
-    assert_eq!(violation_in(&history(6)).operation, 1);
-    assert_eq!(violation_in(&history(0)).operation, 1);
+    assert_eq!(violating_index(&history(6)), 1);
+    assert_eq!(violating_index(&history(0)), 1);
 }
 
 /// Each version needs a write, even if no client ever sees its value.
 #[test]
 fn a_version_counts_the_unknown_writes_that_happened() {
     let history = |version| {
-        let hidden = |number: u64| unknown(number, put(&format!("hidden {number}")), number);
+        let hidden = |number: u64| {
+            unknown(
+                Client(number),
+                put(&format!("hidden {number}")),
+                CalledAt(number),
+            )
+        };
         let mut history: Vec<Operation> = (1..=60).map(hidden).collect();
-        history.extend((61..=80).map(|number| unknown(number, Action::Delete, number)));
-        history.push(unknown(81, put("seen"), 81));
-        let observed = record("seen", version, 2, 500);
-        history.push(response(82, Action::Get, (90, 91), observed, 0));
+        history.extend(
+            (61..=80).map(|number| unknown(Client(number), Action::Delete, CalledAt(number))),
+        );
+        history.push(unknown(Client(81), put("seen"), CalledAt(81)));
+        let observed = record(
+            "seen",
+            Version(version),
+            CreateRevision(2),
+            ModRevision(500),
+        );
+        history.push(response(
+            Client(82),
+            Action::Get,
+            CalledAt(90),
+            ReturnedAt(91),
+            observed,
+            None,
+        ));
         history
     };
     // There are 61 puts in total, so no higher version is possible.
     assert!(is_linearizable(&history(30)));
     assert!(is_linearizable(&history(61)));
-    assert_eq!(violation_in(&history(62)).operation, 81);
+    assert_eq!(violating_index(&history(62)), 81);
 }

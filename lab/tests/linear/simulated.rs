@@ -30,7 +30,10 @@ fn random_histories_are_linearizable() {
             }
         }
     }
-    assert!(operations > 1_000 && unknown > 10, "{operations} {unknown}");
+    assert!(
+        operations > 1_000 && unknown > 10,
+        "too few operations to check: {operations}, of which {unknown} have an unknown outcome"
+    );
 }
 
 fn run_for(world: &mut World, recorder: &mut Recorder, micros: u64) {
@@ -58,7 +61,10 @@ fn execute(world: &mut World, recorder: &mut Recorder, op: Op) {
 /// All nodes restart and lose an acknowledged write, so the following read finds nothing.
 #[test]
 fn a_write_lost_by_lying_disks_is_detected() {
-    let mut setup = Setup::playground(3, 11);
+    let nodes = 3;
+    let seed = 11;
+    let mut setup = Setup::playground(nodes, seed);
+    // Each disk acknowledges its last two fsyncs from a cache that a crash loses.
     setup.disk.volatile_syncs = 2;
     let mut world = World::new(&setup);
     let mut recorder = Recorder::default();

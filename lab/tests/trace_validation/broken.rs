@@ -25,8 +25,8 @@ const S3: u64 = 3;
 /// A node that never starts.
 const S9: u64 = 9;
 
-/// These Raft guarantees follow from the other rules (P5.4.3). A trace that violates one of them also
-/// violates another rule, which is reported instead.
+/// These Raft guarantees follow from the other rules (paper 5.4.3). A trace that violates one of
+/// them also violates another rule, which is reported instead.
 const IMPLIED: [&str; 2] = [
     "a term has at most one leader",
     "a committed entry is the same on every node, and never changes",
@@ -64,10 +64,10 @@ impl TraceBuilder {
         trace.assert_rejects(
             S1,
             Term(3),
-            booted(3, None, log_id(0, 1)),
+            booted(Term(3), None, INITIAL_ENTRY),
             "a new node has no term, no vote, and at most the initial",
         );
-        (1..=3).for_each(|node| trace.accept(node, Term(0), booted(0, None, log_id(0, 1))));
+        (1..=3).for_each(|node| trace.accept(node, Term(0), booted(Term(0), None, INITIAL_ENTRY)));
         trace
     }
 
@@ -99,38 +99,48 @@ impl TraceBuilder {
 
     /// `node` campaigns in `term` with last entry `last`, and wins the vote of `voter`, whose last
     /// entry is `voter_last`.
-    fn campaign(&mut self, node: u64, term: u64, voter: u64, last: LogId, voter_last: LogId) {
+    fn campaign(&mut self, node: u64, term: Term, voter: u64, last: LogId, voter_last: LogId) {
         let before = self
             .machine
             .node_state(NodeId(voter))
             .expect("the voter has started");
-        self.accept(node, Term(term), started_election(last));
-        self.accept(node, Term(term), released(Held::OwnVote));
-        self.accept(node, Term(term), counted_vote(node, 1));
+        self.accept(node, term, started_election(last));
+        self.accept(node, term, released(Held::OwnVote));
+        self.accept(node, term, counted_vote(node, VotesSoFar(1)));
         self.accept(
             voter,
-            Term(term),
-            saw_higher_term(before.role, node, before.term.0, term),
+            term,
+            saw_higher_term(before.role, node, before.term, term),
         );
-        self.accept(voter, Term(term), granted(node, term, last, voter_last));
-        self.accept(voter, Term(term), released(Held::Vote(NodeId(node))));
-        self.accept(node, Term(term), counted_vote(voter, 2));
+        self.accept(voter, term, granted(node, term, last, voter_last));
+        self.accept(voter, term, released(Held::Vote(NodeId(node))));
+        self.accept(node, term, counted_vote(voter, VotesSoFar(2)));
     }
 
     /// S1 leads term 1, and its no-op entry is on the disks of S1 and S2 and committed by S1.
     fn with_leader() -> TraceBuilder {
         let mut trace = TraceBuilder::new();
-        trace.campaign(S1, 1, S2, log_id(0, 1), log_id(0, 1));
+        trace.campaign(S1, Term(1), S2, INITIAL_ENTRY, INITIAL_ENTRY);
         trace.accept(S1, Term(1), became_leader(&[S1, S2]));
-        trace.accept(S1, Term(1), Kind::AppendedNoop { id: log_id(1, 2) });
-        trace.accept(S1, Term(1), persisted(2));
-        trace.accept(S2, Term(1), accepted(S1, log_id(0, 1), 2, 1));
-        trace.accept(S2, Term(1), persisted(2));
-        trace.accept(S1, Term(1), matched(S2, 2));
         trace.accept(
             S1,
             Term(1),
-            committed_by_quorum(0, 2, &[(S1, 2), (S2, 2), (S3, 0)]),
+            Kind::AppendedNoop {
+                id: log_id(Term(1), Index(2)),
+            },
+        );
+        trace.accept(S1, Term(1), persisted(Index(2)));
+        trace.accept(
+            S2,
+            Term(1),
+            accepted(S1, INITIAL_ENTRY, Index(2), NewEntries(1)),
+        );
+        trace.accept(S2, Term(1), persisted(Index(2)));
+        trace.accept(S1, Term(1), matched(S2, Index(2)));
+        trace.accept(
+            S1,
+            Term(1),
+            committed_by_quorum(Index(0), Index(2), &[(S1, 2), (S2, 2), (S3, 0)]),
         );
         trace
     }

@@ -1,4 +1,4 @@
-//! Shorthand constructors for trace events, which take plain integers for node IDs, terms and indexes.
+//! Shorthand constructors for trace events, which take plain integers for node IDs.
 
 use raftwerk_core::trace::{
     Cause, CommitReason, ElectionReason, Event, FollowerReason, Held, InstallReason, Kind, Role,
@@ -6,8 +6,22 @@ use raftwerk_core::trace::{
 };
 use raftwerk_core::{Index, LogId, Members, NodeId, Span, Term, Ticket, Time, WriteSeq};
 
-pub fn log_id(term: u64, index: u64) -> LogId {
-    LogId::new(term, index)
+/// The entry that every log starts with. It holds the initial membership.
+pub const INITIAL_ENTRY: LogId = LogId {
+    term: Term(0),
+    index: Index(1),
+};
+
+/// The number of entries in an AppendEntries that the follower did not have yet.
+#[derive(Clone, Copy)]
+pub struct NewEntries(pub usize);
+
+/// The number of granted votes that a candidate has counted, including the latest.
+#[derive(Clone, Copy)]
+pub struct VotesSoFar(pub usize);
+
+pub fn log_id(term: Term, index: Index) -> LogId {
+    LogId { term, index }
 }
 
 pub fn event(node: u64, term: u64, kind: Kind) -> Event {
@@ -24,8 +38,7 @@ pub fn voters(ids: &[u64]) -> Members {
     Members::of_voters(ids.iter().copied().map(NodeId))
 }
 
-pub fn booted(term: u64, vote: Option<u64>, last: LogId) -> Kind {
-    let term = Term(term);
+pub fn booted(term: Term, vote: Option<u64>, last: LogId) -> Kind {
     let vote = vote.map(NodeId);
     Kind::Booted { term, vote, last }
 }
@@ -51,27 +64,25 @@ pub fn released(what: Held) -> Kind {
 }
 
 /// A node in role `was` steps down, because a message from `from` has a higher term.
-pub fn saw_higher_term(was: Role, from: u64, mine: u64, theirs: u64) -> Kind {
+pub fn saw_higher_term(was: Role, from: u64, mine: Term, theirs: Term) -> Kind {
     let from = NodeId(from);
-    let mine = Term(mine);
-    let theirs = Term(theirs);
     let reason = FollowerReason::HigherTerm { from, mine, theirs };
     Kind::BecameFollower { was, reason }
 }
 
 /// A vote for candidate `to`, after comparing its last entry with the voter's.
-pub fn granted(to: u64, proposed: u64, theirs: LogId, mine: LogId) -> Kind {
+pub fn granted(to: u64, proposed: Term, theirs: LogId, mine: LogId) -> Kind {
     Kind::GrantedVote {
         to: NodeId(to),
         pre: false,
-        proposed: Term(proposed),
+        proposed,
         theirs,
         mine,
     }
 }
 
 /// A candidate counts a granted vote, which brings its total to `yes`.
-pub fn counted_vote(from: u64, yes: usize) -> Kind {
+pub fn counted_vote(from: u64, VotesSoFar(yes): VotesSoFar) -> Kind {
     Kind::CountedVote {
         from: NodeId(from),
         pre: false,
@@ -86,17 +97,16 @@ pub fn became_leader(votes: &[u64]) -> Kind {
     Kind::BecameLeader { votes }
 }
 
-pub fn persisted(durable: u64) -> Kind {
+pub fn persisted(durable: Index) -> Kind {
     Kind::Persisted {
         seq: WriteSeq(1),
-        durable: Index(durable),
+        durable,
     }
 }
 
 /// A follower accepts an AppendEntries that ends at index `last` and has `new` new entries.
-pub fn accepted(leader: u64, prev: LogId, last: u64, new: usize) -> Kind {
+pub fn accepted(leader: u64, prev: LogId, last: Index, NewEntries(new): NewEntries) -> Kind {
     let leader = NodeId(leader);
-    let last = Index(last);
     Kind::AcceptedAppend {
         leader,
         prev,
@@ -105,32 +115,27 @@ pub fn accepted(leader: u64, prev: LogId, last: u64, new: usize) -> Kind {
     }
 }
 
-pub fn matched(peer: u64, to: u64) -> Kind {
+pub fn matched(peer: u64, to: Index) -> Kind {
     let peer = NodeId(peer);
-    let to = Index(to);
     Kind::Matched { peer, to }
 }
 
-pub fn committed(from: u64, to: u64, reason: CommitReason) -> Kind {
-    let from = Index(from);
-    let to = Index(to);
+pub fn committed(from: Index, to: Index, reason: CommitReason) -> Kind {
     Kind::Committed { from, to, reason }
 }
 
 /// A leader advances its commit index, given each voter's matchIndex.
-pub fn committed_by_quorum(from: u64, to: u64, matched: &[(u64, u64)]) -> Kind {
+pub fn committed_by_quorum(from: Index, to: Index, matched: &[(u64, u64)]) -> Kind {
     let copies = matched.iter().map(|(node, to)| (NodeId(*node), Index(*to)));
     let matched = copies.collect();
     committed(from, to, CommitReason::Quorum { matched })
 }
 
-pub fn committed_by_leader(from: u64, to: u64, leader: u64) -> Kind {
+pub fn committed_by_leader(from: Index, to: Index, leader: u64) -> Kind {
     committed(from, to, CommitReason::Leader(NodeId(leader)))
 }
 
-pub fn applying(from: u64, to: u64) -> Kind {
-    let from = Index(from);
-    let to = Index(to);
+pub fn applying(from: Index, to: Index) -> Kind {
     Kind::Applying { from, to }
 }
 
@@ -139,9 +144,8 @@ pub fn command(id: LogId) -> Kind {
     Kind::AppendedCommand { ticket, id }
 }
 
-pub fn refused_vote(to: u64, proposed: u64, reason: VoteRefusal) -> Kind {
+pub fn refused_vote(to: u64, proposed: Term, reason: VoteRefusal) -> Kind {
     let to = NodeId(to);
-    let proposed = Term(proposed);
     Kind::RefusedVote {
         to,
         pre: false,
@@ -150,16 +154,7 @@ pub fn refused_vote(to: u64, proposed: u64, reason: VoteRefusal) -> Kind {
     }
 }
 
-/// A follower truncates its log at index `from`, where its term conflicts with the leader's.
-pub fn truncated(from: u64, mine: u64, theirs: u64, removed: u64) -> Kind {
-    Kind::CutLog {
-        at: Index(from),
-        mine: Term(mine),
-        theirs: Term(theirs),
-        removed,
-    }
-}
-
+/// A leader appends a membership entry.
 pub fn appended(id: LogId, step: Step) -> Kind {
     Kind::AppendedMembership { id, step }
 }
@@ -188,12 +183,12 @@ pub fn transfer_started(to: u64) -> Kind {
 }
 
 /// A leader lowers a peer's nextIndex.
-pub fn backtracked(peer: u64, next: u64) -> Kind {
+pub fn backtracked(peer: u64, next: Index) -> Kind {
     Kind::Backtracked {
         peer: NodeId(peer),
-        probe: log_id(0, 1),
-        hint: log_id(0, 1),
-        next: Index(next),
+        probe: INITIAL_ENTRY,
+        hint: INITIAL_ENTRY,
+        next,
     }
 }
 

@@ -33,14 +33,14 @@ fn with_kind(event: &Event, kind: Kind) -> Option<Vec<Event>> {
 }
 
 /// Increments the event's term.
-fn term(event: &Event) -> Option<Vec<Event>> {
+fn increment_term(event: &Event) -> Option<Vec<Event>> {
     let mut event = event.clone();
     event.term.0 += 1;
     Some(vec![event])
 }
 
 /// Increments an index in the event.
-fn index(event: &Event) -> Option<Vec<Event>> {
+fn increment_index(event: &Event) -> Option<Vec<Event>> {
     let mut kind = event.kind.clone();
     let increment = |index: &mut Index| index.0 += 1;
     match &mut kind {
@@ -59,8 +59,9 @@ fn index(event: &Event) -> Option<Vec<Event>> {
 }
 
 /// Changes a vote's voter or candidate, or lets a leader win with only half of its votes.
-fn vote(event: &Event) -> Option<Vec<Event>> {
+fn falsify_vote(event: &Event) -> Option<Vec<Event>> {
     let mut kind = event.kind.clone();
+    // Pick another node: 1 becomes 2, 2 becomes 3, and 3 becomes 1.
     let change_node = |node: &mut NodeId| node.0 = node.0 % 3 + 1;
     match &mut kind {
         Kind::Booted {
@@ -79,7 +80,7 @@ fn vote(event: &Event) -> Option<Vec<Event>> {
 }
 
 /// Decrements an entry's term.
-fn entry(event: &Event) -> Option<Vec<Event>> {
+fn lower_entry_term(event: &Event) -> Option<Vec<Event>> {
     let mut kind = event.kind.clone();
     let older = |id: &mut LogId| id.term = Term(id.term.0.saturating_sub(1));
     match &mut kind {
@@ -93,7 +94,7 @@ fn entry(event: &Event) -> Option<Vec<Event>> {
 }
 
 /// Lets a leader commit without a quorum, or a follower commit on its own.
-fn commit(event: &Event) -> Option<Vec<Event>> {
+fn commit_without_quorum(event: &Event) -> Option<Vec<Event>> {
     let Kind::Committed { from, to, reason } = &event.kind else {
         return None;
     };
@@ -130,6 +131,7 @@ fn missing(event: &Event) -> Option<Vec<Event>> {
 
 /// Repeats an event that changes a node's state.
 fn twice(event: &Event) -> Option<Vec<Event>> {
+    // `missing` returns `None` for the events that change no state.
     let dropped = missing(event)?;
     debug_assert!(dropped.is_empty());
     // Accepting the same entries again is correct.
@@ -140,27 +142,27 @@ fn twice(event: &Event) -> Option<Vec<Event>> {
 const MUTATIONS: [Mutation; 7] = [
     Mutation {
         name: "another term",
-        apply: term,
+        apply: increment_term,
         min_rejected_percent: 95,
     },
     Mutation {
         name: "another index",
-        apply: index,
+        apply: increment_index,
         min_rejected_percent: 93,
     },
     Mutation {
         name: "another vote",
-        apply: vote,
+        apply: falsify_vote,
         min_rejected_percent: 90,
     },
     Mutation {
         name: "an entry of another term",
-        apply: entry,
+        apply: lower_entry_term,
         min_rejected_percent: 98,
     },
     Mutation {
         name: "a commit without copies",
-        apply: commit,
+        apply: commit_without_quorum,
         min_rejected_percent: 98,
     },
     Mutation {

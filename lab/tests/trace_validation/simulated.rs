@@ -76,6 +76,8 @@ fn random_traces_are_accepted() {
     let snapshot_counts = [taken, trimmed, installed];
     let seen = [accepted, restarts, truncations, changes, transfers];
     let seen: Vec<usize> = seen.into_iter().chain(snapshot_counts).collect();
+    // In the order of `seen`: all events, restarts, truncations, membership changes, transfers, and
+    // then snapshots taken, log compactions and snapshots installed.
     let minimums = [100_000, 400, 60, 100, 20, 1_000, 500, 40];
     let enough = seen
         .iter()
@@ -121,6 +123,7 @@ fn quiet_periods_are_respected() {
 fn restart_without_synced_entries_is_rejected() {
     for nodes in [1, 3, 5] {
         let mut setup = Setup::playground(nodes, 11);
+        // Each disk acknowledges its last two fsyncs from a cache that a crash loses.
         setup.disk.volatile_syncs = 2;
         let mut world = World::traced(&setup);
         let mut trace = trace(&mut world, 400);

@@ -124,6 +124,7 @@ mod tests {
         let seed = |checker| (0..10).find(|seed| catches(checker, mutant, *seed, 20_000));
         assert_eq!(seed("invariants"), Some(3));
         assert!(seed("trace").is_some());
+        // No checker has this name, so all of them are disabled.
         assert!(!catches("none", mutant, 3, 20_000));
     }
 }

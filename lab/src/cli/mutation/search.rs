@@ -148,6 +148,7 @@ mod tests {
         )
     }
 
+    /// The mutant survives seed 0, which the row records. Seed 3 is the first that catches it.
     #[test]
     fn a_stale_hint_is_replaced() {
         let outcome = check("e2-twice", |row| row.seed = Some(0));
@@ -155,6 +156,7 @@ mod tests {
         assert_eq!(outcome.mutant.seed, Some(3));
     }
 
+    /// Each row is changed to name the wrong check, so verification must fail.
     #[test]
     fn another_check_does_not_count() {
         let error = check("e2-twice", |row| row.check = "Commit rule")
@@ -174,6 +176,7 @@ mod tests {
         );
     }
 
+    /// Another mutant stays active throughout, so the control run fails too.
     #[test]
     fn failure_without_the_mutant_does_not_count() {
         let unrelated = Mutant::named("keys-old-revision").unwrap();

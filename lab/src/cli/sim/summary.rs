@@ -63,7 +63,8 @@ impl Total {
         if let more @ 1.. = self.violations + self.inconclusive - self.failures.len() {
             lines.push(format!("and {more} more"));
         }
-        // `--steps 1 --migrations 1` is a way to skip the classic profile.
+        // Without `--profile`, the `classic` profile always runs. Users who only want migrations
+        // cut it short with `--steps 1`, so it is not expected to commit anything.
         let is_skipped = self.seeds == 0 || (options.steps == 1 && options.migrations > 0);
         let is_too_short =
             !profile.is_cluster() && self.counters.get("run.commits_before_healing") == 0;
@@ -112,6 +113,7 @@ impl Total {
             let violation = outcome.violation.as_ref()?;
             Some(json!({ "seed": seed, "check": violation.check, "detail": violation.detail, "event": violation.event }))
         });
+        // Coverage counters are named `area.name`. A name without a dot counts a kind of fault.
         let (counters, faults): (BTreeMap<_, _>, _) = self
             .counters
             .iter()
@@ -147,7 +149,8 @@ impl Total {
 /// Formats the counters, with one line per prefix.
 pub fn coverage(counters: &Counters) -> impl Iterator<Item = String> {
     let mut areas: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    // Most profiles inject only some of the fault classes.
+    // A name without a dot counts a kind of fault. Omit the faults that this profile never
+    // injected.
     for (name, count) in counters
         .iter()
         .filter(|(name, count)| *count > 0 || name.contains('.'))

@@ -18,7 +18,8 @@ static LYING: Profile = Profile {
     plugins: &[],
 };
 
-/// The panic is outside the world, so a replay does not reproduce it.
+/// The panic is in the profile's driver and not in the simulated cluster, so a replay does not
+/// reproduce it.
 static PANICKING: Profile = Profile {
     name: "panicking",
     setup: Setup::random,
@@ -54,6 +55,7 @@ fn links(lines: &[String]) -> Vec<Run> {
 fn every_failure_has_a_link_and_the_first_is_shrunk() {
     let (total, lines) = run(&LYING, "8");
     assert!(total.violations > 1 && links(&lines).len() == total.violations);
+    // Only the first failure is shrunk. That result follows its description and replay command.
     assert_eq!(
         lines
             .iter()

@@ -54,8 +54,8 @@ fn leases(config: &mut Config) {
     config.timing.lease_safety = Span::millis(5);
 }
 
-/// A drift of two long steps in three is larger than two short steps in five, so the lease is valid for less
-/// than one long step.
+/// The configuration for `LONG_STEPS`. Clocks can drift further apart there than with `CLOCKS`, so
+/// the drift bound is higher. That shortens the lease to less than one step.
 fn long_steps(config: &mut Config) {
     leases(config);
     config.timing.drift_ppm = 320_000;
@@ -177,7 +177,8 @@ fn lease_transfer() -> Scope {
     }
 }
 
-/// A restarted node must honor a quiet period that it no longer remembers.
+/// A restarted node must not vote for an election timeout (its quiet period), because a leader's
+/// lease may rely on a promise that the node made before it crashed.
 fn lease_restart() -> Scope {
     Scope {
         budgets: Budgets {

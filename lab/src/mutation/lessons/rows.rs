@@ -13,7 +13,13 @@ pub(super) struct Row {
 }
 
 macro_rules! row {
-    ($number:literal, $rule:literal, $targets:expr, $failures:expr, $explanation:literal) => {
+    (
+        number: $number:literal,
+        mutant: $rule:literal,
+        target_checks: $targets:expr,
+        failing_checks_with_event_number: $failures:expr,
+        explanation: $explanation:literal
+    ) => {
         Row {
             number: $number,
             rule: $rule,
@@ -25,14 +31,13 @@ macro_rules! row {
     };
 }
 
-/// In the order of the web UI's cards. Each row has the lesson's number, its mutant, the checks that
-/// it is about, every failing check with its event number, and an explanation.
+/// In the order of the web UI's cards.
 pub(super) const ROWS: [Row; 14] = [
     row!(
-        1,
-        "e5-no-check",
-        ["Acknowledged writes survive"],
-        [
+        number: 1,
+        mutant: "e5-no-check",
+        target_checks: ["Acknowledged writes survive"],
+        failing_checks_with_event_number: [
             ("Votes for complete logs", 49),
             ("Leader completeness", 53),
             ("Committed on a majority of disks", 58),
@@ -41,14 +46,14 @@ pub(super) const ROWS: [Row; 14] = [
             ("Linearizable answers", 72),
             (LINEARIZABILITY, 72)
         ],
-        "The vote for an incomplete log is detected first, and then the leader that it elects. \
+        explanation: "The vote for an incomplete log is detected first, and then the leader that it elects. \
          That leader overwrites the committed entry, and a read misses it."
     ),
     row!(
-        2,
-        "r14-half",
-        ["Acknowledged writes survive"],
-        [
+        number: 2,
+        mutant: "r14-half",
+        target_checks: ["Acknowledged writes survive"],
+        failing_checks_with_event_number: [
             ("Node invariants", 22),
             ("Committed on a majority of disks", 52),
             ("Leader completeness", 61),
@@ -58,14 +63,14 @@ pub(super) const ROWS: [Row; 14] = [
             ("Linearizable answers", 100),
             (LINEARIZABILITY, 100)
         ],
-        "Two of four are not a majority: one half commits, and the other elects a leader \
+        explanation: "Two of four are not a majority: one half commits, and the other elects a leader \
          without that entry, which overwrites it. A read then misses it."
     ),
     row!(
-        3,
-        "d1-ack-early",
-        ["Acknowledged writes survive"],
-        [
+        number: 3,
+        mutant: "d1-ack-early",
+        target_checks: ["Acknowledged writes survive"],
+        failing_checks_with_event_number: [
             ("On disk before sent", 10),
             ("Committed on a majority of disks", 37),
             ("Leader completeness", 50),
@@ -74,56 +79,56 @@ pub(super) const ROWS: [Row; 14] = [
             ("Linearizable answers", 73),
             (LINEARIZABILITY, 73)
         ],
-        "The entry is acknowledged early, so it is committed while on only one disk. After the \
+        explanation: "The entry is acknowledged early, so it is committed while on only one disk. After the \
          crash, a leader without it is elected and overwrites it. A read then misses it."
     ),
     row!(
-        4,
-        "r13-old-term",
-        ["Committed entries stay"],
-        [
+        number: 4,
+        mutant: "r13-old-term",
+        target_checks: ["Committed entries stay"],
+        failing_checks_with_event_number: [
             ("Commit rule", 65),
             ("Leader completeness", 76),
             ("Committed on a majority of disks", 82),
             ("Committed entries stay", 84),
             ("Linearizable answers", 95)
         ],
-        "An entry from an earlier term is committed by counting its replicas. The next \
+        explanation: "An entry from an earlier term is committed by counting its replicas. The next \
          leader lacks the entry, a follower truncates it, and another entry is committed at its \
          index. A read then misses it."
     ),
     row!(
-        5,
-        "e1-vote",
-        ["Election safety"],
-        [
+        number: 5,
+        mutant: "e1-vote",
+        target_checks: ["Election safety"],
+        failing_checks_with_event_number: [
             ("On disk before sent", 6),
             ("Monotonic terms", 11),
             ("One vote per term", 19),
             ("Election safety", 21)
         ],
-        "The vote is sent before it is on disk. After the crash, the node is in an older term \
+        explanation: "The vote is sent before it is on disk. After the crash, the node is in an older term \
          and votes again, which elects a second leader."
     ),
     row!(
-        6,
-        "e1-term",
-        ["Monotonic terms", "Election safety"],
-        [
+        number: 6,
+        mutant: "e1-term",
+        target_checks: ["Monotonic terms", "Election safety"],
+        failing_checks_with_event_number: [
             ("On disk before sent", 4),
             ("Elected by a majority", 8),
             ("Monotonic terms", 10),
             ("One vote per term", 19),
             ("Election safety", 20)
         ],
-        "Votes are sent and counted before they are on disk, so the node votes again after \
+        explanation: "Votes are sent and counted before they are on disk, so the node votes again after \
          the crash."
     ),
     row!(
-        7,
-        "r1-cut-all",
-        ["Acknowledged writes survive"],
-        [
+        number: 7,
+        mutant: "r1-cut-all",
+        target_checks: ["Acknowledged writes survive"],
+        failing_checks_with_event_number: [
             ("Node invariants", 36),
             ("Committed on a majority of disks", 40),
             ("Leader completeness", 45),
@@ -132,68 +137,68 @@ pub(super) const ROWS: [Row; 14] = [
             ("Linearizable answers", 59),
             (LINEARIZABILITY, 59)
         ],
-        "S2 truncates an entry that it has acknowledged, which leaves a committed entry on only \
+        explanation: "S2 truncates an entry that it has acknowledged, which leaves a committed entry on only \
          one disk. S2 is elected without it, and a read misses it."
     ),
     row!(
-        8,
-        "l4-no-round",
-        [LINEARIZABILITY],
-        [("Read freshness", 58), (LINEARIZABILITY, 58)],
-        "Both checks catch the same stale read. One compares it with everything that had \
+        number: 8,
+        mutant: "l4-no-round",
+        target_checks: [LINEARIZABILITY],
+        failing_checks_with_event_number: [("Read freshness", 58), (LINEARIZABILITY, 58)],
+        explanation: "Both checks catch the same stale read. One compares it with everything that had \
          completed when it started, and the other uses only the clients' history."
     ),
     row!(
-        9,
-        "l1-no-own-entry",
-        [LINEARIZABILITY],
-        [("Read freshness", 61), (LINEARIZABILITY, 61)],
-        "Both checks catch the same stale read. One compares it with everything that had \
+        number: 9,
+        mutant: "l1-no-own-entry",
+        target_checks: [LINEARIZABILITY],
+        failing_checks_with_event_number: [("Read freshness", 61), (LINEARIZABILITY, 61)],
+        explanation: "Both checks catch the same stale read. One compares it with everything that had \
          completed when it started, and the other uses only the clients' history."
     ),
     row!(
-        10,
-        "l6-drift",
-        [LINEARIZABILITY],
-        [
+        number: 10,
+        mutant: "l6-drift",
+        target_checks: [LINEARIZABILITY],
+        failing_checks_with_event_number: [
             ("One lease at a time", 64),
             ("Read freshness", 82),
             (LINEARIZABILITY, 82)
         ],
-        "Two nodes believe that they hold the lease as soon as the second is elected. The stale \
+        explanation: "Two nodes believe that they hold the lease as soon as the second is elected. The stale \
          read follows."
     ),
     row!(
-        11,
-        "c1-no-sessions",
-        ["Session answers identical"],
-        [("Session answers identical", 72), (LINEARIZABILITY, 74)],
-        "The response reflects both executions, which no order of the client's requests explains."
+        number: 11,
+        mutant: "c1-no-sessions",
+        target_checks: ["Session answers identical"],
+        failing_checks_with_event_number: [("Session answers identical", 72), (LINEARIZABILITY, 74)],
+        explanation: "The response reflects both executions, which no order of the client's requests explains."
     ),
     row!(
-        12,
-        "s11-no-sessions",
-        ["State machine safety"],
-        [
+        number: 12,
+        mutant: "s11-no-sessions",
+        target_checks: ["State machine safety"],
+        failing_checks_with_event_number: [
             ("Snapshots hold the past", 44),
             ("State machine safety", 68)
         ],
-        "The missing sessions are detected when the snapshot is taken. A state machine loaded \
+        explanation: "The missing sessions are detected when the snapshot is taken. A state machine loaded \
          from it rejects the next request of the session, and differs from then on."
     ),
     row!(
-        13,
-        "m4-direct",
-        ["Election safety"],
-        [("Members one step at a time", 37), ("Election safety", 58)],
-        "The unsafe change is detected when it is proposed: the old and new majorities need not \
+        number: 13,
+        mutant: "m4-direct",
+        target_checks: ["Election safety"],
+        failing_checks_with_event_number: [("Members one step at a time", 37), ("Election safety", 58)],
+        explanation: "The unsafe change is detected when it is proposed: the old and new majorities need not \
          overlap."
     ),
     row!(
-        14,
-        "m1-no-own-entry",
-        ["Acknowledged writes survive"],
-        [
+        number: 14,
+        mutant: "m1-no-own-entry",
+        target_checks: ["Acknowledged writes survive"],
+        failing_checks_with_event_number: [
             ("Members one step at a time", 72),
             ("Leader completeness", 105),
             ("Committed entries stay", 118),
@@ -201,7 +206,7 @@ pub(super) const ROWS: [Row; 14] = [
             ("Read freshness", 129),
             (LINEARIZABILITY, 129)
         ],
-        "The unsafe change is detected when it is proposed. Two leaders then commit under \
+        explanation: "The unsafe change is detected when it is proposed. Two leaders then commit under \
          different configurations. The second lacks an acknowledged write, and a read misses it."
     ),
 ];

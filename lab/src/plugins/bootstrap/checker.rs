@@ -29,8 +29,9 @@ pub struct Checker {
     first_disks: BTreeMap<u64, u64>,
     /// The IDs that have followed a leader.
     pub active: BTreeSet<u64>,
-    /// The committed membership at index `committed`.
+    /// The newest committed membership.
     pub members: Members,
+    /// The cluster's commit index when `members` was last updated.
     committed: u64,
     /// All IDs so far, by the commit index of each membership change.
     used_ids: BTreeMap<u64, UsedIds>,

@@ -169,7 +169,8 @@ impl Hosts {
             .clone()?;
         if self.hosts[&host_id].flags == Flags::Expect && !self.checker.on_assignment(&assignment) {
             // The checker has recorded a violation. Drop the host, whose ID may be in use.
-            return self.hosts.remove(&host_id).map(drop);
+            self.hosts.remove(&host_id)?;
+            return Some(());
         }
         // Swap machines with any host that was waiting on the target machine.
         if let Some(waiting) = self.host_at(id) {
@@ -177,6 +178,7 @@ impl Hosts {
         }
         self.hosts.get_mut(&host_id)?.machine = id;
         self.last_machine = self.last_machine.max(id);
+        // Each new cluster assigns ID 1 exactly once.
         self.counters
             .add("bootstrap.clusters_created", (id == 1).into());
         Some(())
@@ -217,6 +219,8 @@ impl Hosts {
             }
             // A running node polls only to learn whether it was removed.
             (Message::Member(request, status), Some(incarnation)) => {
+                // The poll used the node's incarnation as its request ID. Comparing the status with
+                // itself tests whether the responder has committed its whole log.
                 let is_removed = request == incarnation
                     && has_removed(&status, machine)
                     && is_committed(&status, &status);
@@ -276,7 +280,9 @@ impl Hosts {
         })
     }
 
-    /// `POST /v1/cluster/ids`: a linearizable read, then a compare-and-swap of the settings.
+    /// Simulates `POST /v1/cluster/ids`, which reserves a node ID with a linearizable read and then
+    /// a compare-and-swap of the settings. The requester repeats its request with the same `round`,
+    /// and gets no response until both have completed.
     fn reserve_id(&mut self, world: &mut World, machine: u64, round: u64) -> Option<Message> {
         let reservation = self.reservations.entry(round).or_insert_with(|| {
             let path = Some(ReadPath::Follower);

@@ -181,8 +181,9 @@ impl Hosts {
             return None;
         }
         if !world.admission(to)?.is_open() {
-            // The node drops Raft messages itself, after recording their term.
-            return raft.map(drop);
+            // The receiver is not admitted yet. It still gets Raft messages, so that it can record
+            // their term before it discards them. All other messages are dropped here.
+            return raft.is_some().then_some(());
         }
         if let Some(Body::Append { entries, .. }) = raft.map(|message| &message.body) {
             let level = self.host_at(to)?.level;

@@ -250,11 +250,13 @@ impl Hosts {
             was_addition_lost = reason == Some(JoinRequest::Unconfirmed) && is_replaced;
             reason.is_some()
         });
-        // It stops requesting once its addition is committed.
+        // The node stops asking to be added once a committed membership includes it.
         let committed = view
             .membership()
             .filter(|membership| membership.index() <= view.commit());
-        *is_joining &= !committed.is_some_and(|membership| membership.members.contains(NodeId(id)));
+        if committed.is_some_and(|membership| membership.members.contains(NodeId(id))) {
+            *is_joining = false;
+        }
         let is_joining = *is_joining;
         let commit = view.commit().0;
         if world.now() >= node.next_tick {

@@ -42,11 +42,15 @@ pub fn actions(streams: &mut Streams) -> Schedule {
 
 /// Creates the hosts, and repairs the cluster after a disk loss. It must follow
 /// [`Bootstrap`](super::Bootstrap) in a profile.
-pub struct Operator(Stream);
+pub struct Operator {
+    rng: Stream,
+}
 
 impl Operator {
     pub fn new(streams: &mut Streams) -> Operator {
-        Operator(streams.claim(Source::HostOperator))
+        Operator {
+            rng: streams.claim(Source::HostOperator),
+        }
     }
 }
 
@@ -61,9 +65,13 @@ impl Plugin for Operator {
                 let (flags, level) = match has_ids {
                     false => (Flags::Expect, LEVEL),
                     true if hosts.initial_members.contains(&machine) => {
-                        (Flags::InitialMember, hosts.random_level(20))
+                        let percent_older = 20;
+                        (Flags::InitialMember, hosts.random_level(percent_older))
                     }
-                    true => (Flags::Join, hosts.random_level(60)),
+                    true => {
+                        let percent_older = 60;
+                        (Flags::Join, hosts.random_level(percent_older))
+                    }
                 };
                 hosts.add(machine, flags, level);
             }
@@ -93,7 +101,7 @@ impl Plugin for Operator {
         for _ in 0..DISASTER_TICKS {
             with_hosts(cx, Hosts::tick)?;
             for (machine, _) in Vec::from_iter(cx.cluster.nodes()) {
-                if self.0.below(80) == 0 {
+                if self.rng.below(80) == 0 {
                     cx.perform(Event::Start(machine));
                 }
             }
@@ -109,7 +117,8 @@ impl Plugin for Operator {
 /// Sends a membership change to `leader`, and ignores the reply.
 pub(super) fn change_members(world: &mut World, leader: u64, change: MemberChange) {
     let request = Request::Admin(AdminRequest::Change(change));
-    world.platform_call(leader, 0, Call::direct(MAIN, request));
+    let unused_call_id = 0;
+    world.platform_call(leader, unused_call_id, Call::direct(MAIN, request));
 }
 
 impl Hosts {
@@ -148,21 +157,28 @@ impl Hosts {
         let members = &world.raft(leader)?.view().membership()?.members;
         // Never remove a voter from a cluster of the minimum size.
         let is_needed = members.is_voter(NodeId(id)) && members.voters.len() <= MIN_NODES;
-        (action != HostAction::Remove || !is_needed).then(|| change_members(world, leader, change))
+        if action == HostAction::Remove && is_needed {
+            return None;
+        }
+        change_members(world, leader, change);
+        Some(())
     }
 
     /// Writes in a random older request format, which the leader upgrades if it can.
     fn write(&mut self, world: &mut World) -> Option<()> {
-        let put = raftwerk_kv::Request::tagged(u64::MAX, 1, Command::put("x", "1"));
+        let unknown_session = u64::MAX;
+        let sequence = 1;
+        let put = raftwerk_kv::Request::tagged(unknown_session, sequence, Command::put("x", "1"));
         let command = match self.rng.below(3) {
             0 => put.encode(),
             1 => put.encode_with(Detail::Revisions),
             _ => raftwerk_kv::Request::from(Command::Transaction(Transaction::default())).encode(),
         };
         let leader = self.any_leader(world)?;
+        let unused_call_id = 0;
         world.platform_call(
             leader,
-            0,
+            unused_call_id,
             Call::direct(MAIN, Request::Write(command.into())),
         );
         Some(())
@@ -233,7 +249,8 @@ impl Hosts {
             .map(|host| host.machine)
         {
             self.hosts.retain(|_, host| host.machine != old);
-            let level = self.random_level(60);
+            let percent_older = 60;
+            let level = self.random_level(percent_older);
             self.add(self.last_machine + 1, Flags::Join, level);
             return Some(());
         }
@@ -262,6 +279,7 @@ impl Hosts {
         };
         // One random host keeps its disk.
         lost.remove(self.rng.below(lost.len() as u64) as usize);
+        // All the other hosts lose their disks.
         for machine in lost {
             if self.erase(machine).is_none() {
                 // This initial member was replaced earlier. Its original host returns.

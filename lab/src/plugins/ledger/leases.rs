@@ -146,7 +146,8 @@ impl ExpectedLeases {
         // Advance by the most that any machine's clock has advanced since the last tick.
         let elapsed = (1..=main.setup().nodes).filter_map(|node| {
             let time = main.local_time(node, Time(cluster.now())).0;
-            Some(time - self.clocks.insert(node, time)?)
+            let previous = self.clocks.insert(node, time)?;
+            Some(time - previous)
         });
         self.now += elapsed.max().unwrap_or(0);
         for (observation, _, result) in clients.applied() {
@@ -266,7 +267,8 @@ fn stale_copy(cluster: &Cluster, range: &KeyRange) -> Option<(StaleCopy, u64)> {
     if is_migrating || main.raft(node)?.view().leader().is_none() {
         return None;
     }
-    // `main` records which of the leases with copies in several groups have ended.
+    // A migration can leave copies of one lease in several Raft groups. The `main` group records
+    // which of these shared leases have ended. Look for one that this range still has.
     let log = main.store(node)?.lease_log()?;
     let has_ended = |lease: &Lease| lease.shared().is_some_and(|shared| log.has_ended(shared));
     let copy = StaleCopy {

@@ -43,7 +43,8 @@ pub struct Handler {
     /// The handler takes steps between these times.
     pub starts_at: u64,
     stops_at: u64,
-    /// A cleanup is dangerous only if it arrives after a later call has acquired the lock.
+    /// How long after it stops the handler removes its waiter. The delay lets that cleanup arrive
+    /// after a later call has acquired the lock, whose key it must not delete.
     cleanup_delay: u64,
 }
 
@@ -169,7 +170,8 @@ impl Handler {
     /// Passes the response of a finished read or write to the waiter.
     fn complete_request(&mut self, cx: &mut Context) -> Option<Outcome> {
         // A read has a key range, and a write has none.
-        match (self.call.take()?.1, self.response.take()?) {
+        let (_, read_range) = self.call.take()?;
+        match (read_range, self.response.take()?) {
             (Some(range), Response::Read(store)) if store.check_keys(&range.keys).is_ok() => {
                 let items = store
                     .read(&range)
@@ -189,6 +191,8 @@ impl Handler {
                 self.notify_node(cx, LockInput::Wrote(revision));
                 match (&write.result, &self.job) {
                     (CommandResult::Rejected(StoreError::NoSuchLease), _) => Some(Outcome::NoLease),
+                    // An unlock is done if it deleted the key, or if the key that it targets is
+                    // gone.
                     (_, Job::Unlock(update))
                         if revision.is_some() || !update.is_same_acquisition() =>
                     {

@@ -30,7 +30,8 @@ pub struct SharedLeases {
     attempts: Vec<Attempt>,
 }
 
-/// A shared lease that Bob tries to revoke while the administrator attaches `key` to it.
+/// A lease with copies in several Raft groups. The unprivileged user Bob tries to revoke it while
+/// the administrator attaches `key` to it.
 struct Race {
     lease: SharedLease,
     key: String,
@@ -136,6 +137,8 @@ impl SharedLeases {
         self.unshared.remove(&lease.id);
         let all_groups = map.ranges.iter().map(|range| range.group).chain([MAIN]);
         // The administrator checks only `main` before its write, and Bob checks every group.
+        // Each attempt has a user, the key to attach (none for a revocation), and the groups to
+        // check.
         let attacher = (Caller::Supervisor, Some(key.clone()), [MAIN].into());
         for (user, key, unchecked) in [attacher, (bob, None, all_groups.collect())] {
             let id = cx.clients.next_id();
@@ -171,7 +174,8 @@ impl SharedLeases {
             let is_attached = stores
                 .values()
                 .any(|store| store.get(race.key.as_bytes()).is_some());
-            if is_attached && !std::mem::replace(&mut race.was_attached, true) {
+            if is_attached && !race.was_attached {
+                race.was_attached = true;
                 cx.count("permissions.shared_leases_attached", 1);
             }
             if has_ended && race.was_attached {
@@ -269,7 +273,8 @@ impl Attempt {
         let mut call = Call::new(group, request, RetryWindow::Short);
         call.guard = Some(Arc::new(guard));
         call.policy.executor = Executor::LocalLeader;
-        cx.send_call(cx.leader(group)?.1, call, TIMEOUT)
+        let (_, leader) = cx.leader(group)?;
+        cx.send_call(leader, call, TIMEOUT)
     }
 }
 

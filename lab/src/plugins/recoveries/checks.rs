@@ -23,6 +23,8 @@ impl PlannedStore {
             |store: &Store| store.revision() > item.mod_revision && store.get(&item.key).is_none();
         match self.items.iter().find(|restored| restored.key == item.key) {
             Some(restored) => restored.mod_revision >= item.mod_revision,
+            // A key may be missing only if it had a lease (ID 0 means none), and the surviving
+            // replica has since deleted it.
             None => item.lease != 0 && survivor.is_some_and(has_deleted),
         }
     }
@@ -87,7 +89,9 @@ impl PlannedStore {
             {
                 return Err(format!("a recovery recreates a lease: {lease:?}").into());
             }
-            // Unless it is another lease with the same ID, it must keep all anchors of the copy.
+            // A lease finds its copies in other groups through anchor keys. The restored lease must
+            // keep all anchors of this copy, unless different marks show that the two only share an
+            // ID.
             let is_related = lease.mark().is_none() || lease.mark() == copy.mark();
             if is_related
                 && copy

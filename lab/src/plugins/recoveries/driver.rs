@@ -147,7 +147,8 @@ impl Driver for Recovery {
         leases.filter(|lease| lease.copies.is_some()).collect()
     }
 
-    /// Half of the commands have `--yes`. Otherwise the view and the leases go stale at the prompt.
+    /// Simulates the confirmation prompt. Half of the commands skip it, as with `--yes`. The others
+    /// wait, so that the cluster state that they have read can become stale.
     async fn confirm(&mut self) -> Result<(), RecoveryAbort> {
         let wait = self.rng.below(2) * self.rng.below(MAX_PROMPT);
         let end = self.now().await + wait;
@@ -229,7 +230,9 @@ impl Driver for Recovery {
                 if store.is_some() {
                     content.check_survived(cluster, &view, store)?;
                 }
-                // Until the survivor has received the keys, it cannot have deleted any of them.
+                // A key that is migrating to this range may be missing if the surviving replica
+                // deleted it. That excuse does not apply if the replica never received the keys
+                // (`needs_source`).
                 content.check_arriving(cluster, &cx.expected, store.filter(|_| !needs_source))?;
             }
             // On the first attempt, remember which keys the lost group rejected as migrated.
@@ -370,6 +373,7 @@ pub fn replica_on(cluster: &Cluster, group: u32, node: u64) -> Option<(&Raft, &S
         _ => cluster.map().group(group)?.replica_on(node)?.id,
     };
     let world = cluster.group(group);
+    // A backup includes the entries that the replica has not applied, so those must be available.
     Unapplied::of(world.raft(id)?.view())?;
     world.raft(id).zip(world.store(id))
 }

@@ -16,7 +16,10 @@ type TickCallback = Box<dyn FnMut(&mut Context, &mut RangeState) -> bool>;
 
 /// A task's access to the simulation.
 #[derive(Clone, Default)]
-pub(super) struct Handle(Rc<Cell<Option<TickCallback>>>);
+pub(super) struct Handle {
+    /// The closure that the task is waiting for.
+    awaited: Rc<Cell<Option<TickCallback>>>,
+}
 
 impl Handle {
     /// Calls `step` now and then once per tick, until it returns a value.
@@ -26,7 +29,7 @@ impl Handle {
     ) -> T {
         let result = Rc::new(Cell::new(None::<T>));
         let slot = Rc::clone(&result);
-        self.0.set(Some(Box::new(move |cx, state| {
+        self.awaited.set(Some(Box::new(move |cx, state| {
             step(cx, state).map(|value| slot.set(Some(value))).is_some()
         })));
         poll_fn(|_| result.take().map_or(Poll::Pending, Poll::Ready)).await
@@ -56,9 +59,13 @@ impl Task {
     ) -> Poll<Result<(), CheckError>> {
         let mut waker = task::Context::from_waker(Waker::noop());
         while self.future.as_mut().poll(&mut waker)?.is_pending() {
-            let mut step = self.handle.0.take().expect("the task awaits its handle");
+            let mut step = self
+                .handle
+                .awaited
+                .take()
+                .expect("the task awaits its handle");
             if !step(cx, state) {
-                self.handle.0.set(Some(step));
+                self.handle.awaited.set(Some(step));
                 return Poll::Pending;
             }
         }

@@ -120,7 +120,9 @@ impl Disk {
             trim_to: None,
             must_sync: true,
         };
-        self.open_wal()?.0.append(&[(MAIN, first)])?;
+        let (mut wal, _) = self.open_wal()?;
+        wal.append(&[(MAIN, first)])?;
+        drop(wal);
         self.data_dir.create(APPLIED)?;
         Ok(self.data_dir.sync_dir()?)
     }
@@ -246,7 +248,9 @@ impl Disk {
                 (id, false, range.initial_entries(id))
             }
         };
-        let replica = *state.unsynced_replica.insert(Replica { id, destroyed });
+        let replica = Replica { id, destroyed };
+        // If the write fails, a restart may find either the old record or this one.
+        state.unsynced_replica = Some(replica);
         process.wal.set_replica(range.group, replica, entries)?;
         state.replica = state.unsynced_replica.take();
         process.replicas.remove(&range.group);
@@ -258,11 +262,11 @@ impl Disk {
     pub fn flush(&mut self, world: &mut World, counters: &mut Counters) -> Result<(), Failure> {
         let process = self.process.as_mut().expect("the process is running");
         let batch = process.take_batch(world);
-        let (Some(first), Some(last)) = (batch.first(), batch.last()) else {
+        let (Some((first_group, _)), Some((last_group, _))) = (batch.first(), batch.last()) else {
             return Ok(());
         };
         // The batch is sorted by group, so its ends show whether several groups share it.
-        counters.add("wal.shared_batches", (first.0 != last.0).into());
+        counters.add("wal.shared_batches", (first_group != last_group).into());
         counters.add(
             "wal.batches_on_reserve",
             process.wal.is_low_on_space().into(),
@@ -310,7 +314,8 @@ impl Disk {
             if let Some(applied) =
                 applied.filter(|applied| applied.index > recorded.unwrap_or_default().index)
             {
-                newer.insert(group, *recorded.insert(applied));
+                *recorded = Some(applied);
+                newer.insert(group, applied);
             }
         }
         if !newer.is_empty() {
@@ -335,6 +340,7 @@ impl Disk {
             .iter_mut()
             .try_for_each(|(group, replica)| {
                 let id = replica.id;
+                // The applied index that was on disk when this replica started.
                 let applied = replica.min_commit;
                 world.in_replica(*group, id, |world| {
                     if world
@@ -401,7 +407,8 @@ impl Disk {
 
     /// Simulates a process exit or a power cut, and records what the next start must find.
     pub fn crash(&mut self, world: &mut World, counters: &mut Counters) {
-        // Garbling a block that is shared, or that startup rewrites, would corrupt synced records.
+        // A power cut may garble the block that is being written. That must not hit synced records,
+        // which the block holds if batches share blocks, or if the process is still starting.
         let mut may_garble = false;
         if let Some(process) = self.process.take() {
             self.shares_blocks |= process.wal.is_low_on_space();
@@ -411,8 +418,8 @@ impl Disk {
                 self.groups.entry(group).or_default().expected = Some(expected);
             }
         }
-        // Kinds 0 and 1 exit the process. The others are power cuts that lose, garble or tear
-        // unsynced data.
+        // Of five equally likely kinds, 0 and 1 only exit the process. The others are power cuts,
+        // in which unsynced data is lost (2), garbled (3) or partly written (4).
         let kind = self.rng.below(5);
         let is_power_cut = kind > 1;
         let block = self.sizes.block as usize;

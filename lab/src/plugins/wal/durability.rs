@@ -20,7 +20,8 @@ impl Expected {
     }
 
     /// Checks the state that was loaded from the files: the hard state, the snapshot, that no
-    /// synced entry is lost, and that no unknown entry appears.
+    /// synced entry is lost, and that no unknown entry appears. An error message continues the
+    /// phrase "node N starts".
     pub fn check(&self, found: &Durable) -> Result<(), CheckError> {
         let Expected { synced, unsynced } = self;
         let mut pending_states = unsynced.iter().filter_map(|write| write.hard_state);

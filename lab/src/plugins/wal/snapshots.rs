@@ -35,7 +35,9 @@ impl SnapshotWriter {
         let newer = wanted
             .active
             .filter(|(meta, _)| Some(meta.last) != self.current);
-        // A snapshot that starts between two events may be complete when it is first seen here.
+        // Write the files of the replica's own snapshots: the one in progress (`wanted.local`), and
+        // a new active one that was not received from a leader. The latter may have been started
+        // and completed since the last call.
         let completed = newer.filter(|(meta, _)| !self.staged.contains(&meta.last));
         for (meta, state) in completed.into_iter().chain(wanted.local) {
             if self.local.replace(meta.last) != Some(meta.last) {

@@ -40,9 +40,11 @@ impl TrimChecker {
         let entries = wal.groups().flat_map(|(_, state)| &state.entries);
         let needed = entries.map(Entry::size).sum::<u64>();
         let used = files.used();
-        // The WAL's own limit is half of this. The rest allows for preallocated zeros.
+        // The WAL trims itself at twice the needed bytes plus some spare segments. Allow double
+        // that, because segment files are preallocated.
         let limit = 2 * (2 * needed + SPARE_SEGMENTS * sizes.segment) + reserve;
-        // On a full disk, copying is postponed.
+        // Trimming copies live entries out of the oldest segment, which the WAL postpones on a full
+        // disk. `free_space` is `Some` only while such a fault is injected.
         if used <= limit || files.free_space().is_some() {
             self.oldest = None;
             return Ok(());

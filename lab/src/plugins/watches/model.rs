@@ -76,8 +76,8 @@ impl Position {
             .skip(self.received)
     }
 
-    /// Checks that the watch does not pass a migration of its keys, which produces no event. A
-    /// watch may start at that revision, as it may at a compaction's.
+    /// Checks that the watch does not advance past a migration of its keys. A migration produces no
+    /// event, so it must cancel the watch. A new watch may start at the migration's revision.
     fn check_no_migration(&self, model: &Model, until: u64) -> Result<(), CheckError> {
         let first = self.request.progress() + 1;
         let mut passed = model

@@ -107,6 +107,7 @@ impl Watchers {
                     .iter_mut()
                     .flat_map(|client| &mut client.connection);
                 open.filter(|connection| connection.node == node)
+                    // From now on, the node may cancel these watches at any time.
                     .for_each(|connection| connection.cancelable_after = 0);
             }
             NodeEvent::Applied(
@@ -151,6 +152,7 @@ impl Watchers {
                 .iter()
                 .any(|part| part.overlap(&connection.watch.keys).is_some())
             {
+                // The watch covers migrating keys, so the node may now cancel it at any time.
                 connection.cancelable_after = 0;
             }
         }
@@ -175,7 +177,8 @@ impl Watchers {
                 connection.expect("only open watches are woken").is_idle = false;
             }
         }
-        // The minimum of two draws makes the last clients slow readers.
+        // The minimum of two draws favors low indexes, so the last clients run rarely and fall
+        // behind.
         let index = self.rng.below(CLIENTS).min(self.rng.below(CLIENTS)) as usize;
         self.step_client(index, world, access)
             .map_err(|problem| format!("a watch {problem}; {:?}", self.clients[index]).into())
@@ -343,6 +346,7 @@ fn request(rng: &mut Stream, revision: u64) -> Watch {
         _ => Keys::all(),
     };
     let mut watch = Watch::new(keys, rng.within(revision.saturating_sub(16), revision + 3));
+    // One watch in six omits puts, and another one in six omits deletes.
     let filter = rng.below(6);
     watch.puts = filter != 0;
     watch.deletes = filter != 1;

@@ -25,6 +25,7 @@ pub(super) fn setup(seed: u64) -> Setup {
             pause_min: 50_000,
             pause_max: 400_000,
             keys: 2,
+            // These are relative weights, so writes and reads are equally frequent.
             put: 1,
             read_leader: 1,
             ..Workload::default()
@@ -41,7 +42,8 @@ pub(super) fn idle(seed: u64) -> Setup {
     }
 }
 
-/// A follower is isolated for several election timeouts, and reconnects. The leader must not change (9.6).
+/// A follower is isolated for several election timeouts, and reconnects. The leader must not change
+/// (thesis 9.6).
 pub(super) fn follower_rejoins(world: &mut World) {
     let Some((leader, node, mut rng)) = await_leader(world) else {
         return;
@@ -52,7 +54,7 @@ pub(super) fn follower_rejoins(world: &mut World) {
     assert_leader_stays(world, leader, &format!("S{node} came back"));
 }
 
-/// One follower stops receiving the leader's messages. The leader must not change (4.2.3).
+/// One follower stops receiving the leader's messages. The leader must not change (thesis 4.2.3).
 pub(super) fn one_way_partition(world: &mut World) {
     let Some((leader, node, _)) = await_leader(world) else {
         return;
@@ -67,15 +69,17 @@ pub(super) fn one_way_partition(world: &mut World) {
     );
 }
 
-/// The leader is partitioned with a minority. It must soon step down (6.2), and the majority must
-/// elect a new leader.
+/// The leader is partitioned with a minority. It must soon step down (thesis 6.2), and the majority
+/// must elect a new leader.
 pub(super) fn minority_leader(world: &mut World) {
     let Some((leader, node, _)) = await_leader(world) else {
         return;
     };
     let nodes = world.setup().nodes;
     let mut minority = vec![leader];
-    minority.extend((nodes > 3).then_some(node));
+    if nodes > 3 {
+        minority.push(node);
+    }
     act(world, Action::Partition(vec![minority.clone()]));
     // Responses that were in flight still count, and the last one may answer a heartbeat.
     let timing = world.setup().timing;
@@ -102,6 +106,7 @@ pub(super) fn minority_leader(world: &mut World) {
 /// violation.
 pub(super) fn await_leader(world: &mut World) -> Option<(u64, u64, Stream)> {
     run_for(world, settle_time(world));
+    // The number only keeps this random stream apart from those of the other profiles.
     let mut rng = Stream::new(world.setup().seed, Purpose::Profile, 3);
     let nodes = world.setup().nodes;
     let leaders: Vec<u64> = world.leaders().map(|node| node.0).collect();

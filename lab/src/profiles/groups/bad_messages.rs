@@ -51,6 +51,7 @@ pub(super) fn late_response(world: &mut World) {
         knows_of_corruption(world, leader, node)
     });
     release(world, link);
+    // Process the released messages, without letting time pass.
     run_for(world, 0);
     // Cut the link, so that no later response corrects the leader.
     act(
@@ -153,7 +154,7 @@ pub(super) fn absurd_term(world: &mut World) {
     assert_leader_stays(
         world,
         leader,
-        &format!("a response from S{node} names a term that cannot be"),
+        &format!("a response from S{node} has an impossibly high term"),
     );
 }
 

@@ -55,7 +55,8 @@ pub(super) fn notice_before_entry(world: &mut World) {
     let index = world.committed();
     let applied = world.applied_everywhere(world.committed());
     if index <= before || !applied {
-        let detail = format!("S{node} heard that {index} is committed before it had the entry");
+        let detail =
+            format!("S{node} learned that index {index} is committed before it had the entry");
         world.report_unavailable(format!("{detail}, and has not applied it"));
     }
 }

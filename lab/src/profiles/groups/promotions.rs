@@ -23,6 +23,7 @@ pub(super) fn random(seed: u64) -> Setup {
         duration_max: rng.between(500_000, 2_000_000),
         max_down: 2,
         target_leader_per_million: 800_000,
+        // These are the relative weights of each kind of fault.
         crash: rng.below(4) as u32,
         isolate: 4,
         partition: 4,
@@ -31,6 +32,8 @@ pub(super) fn random(seed: u64) -> Setup {
     setup.faults.churn = Churn {
         pause_min: 5_000,
         pause_max: rng.between(20_000, 100_000),
+        // These are the relative weights of leadership transfers, and of membership changes that
+        // affect one node or several.
         transfer: 0,
         change_one: 4,
         change_many: rng.below(3) as u32,
@@ -72,6 +75,7 @@ pub(super) fn lost_promotion(world: &mut World) {
     };
     // The voter IDs 1, 2 and 3 add up to 6.
     let third = 6 - first - second;
+    // The third voter must not keep the new leader's entry, so it crashes before its fsync.
     act(world, Action::StallDisk(third));
     run_for(world, 100_000);
     act(world, Action::Crash(second));

@@ -42,10 +42,9 @@ pub(super) fn last_copy(world: &mut World) {
     let timeout = 20 * world.setup().timing.election_max.0;
     run_for(world, timeout);
     if world.leaders().next().is_none() {
-        let detail = format!("S{leader} is down, and only S{node} has the last entry, which");
-        world.report_unavailable(format!(
-            "{detail} removes it: no node leads after {timeout} us"
-        ));
+        let detail =
+            format!("S{leader} is down, and only S{node} has the last entry, which removes it");
+        world.report_unavailable(format!("{detail}: no node leads after {timeout} us"));
     }
 }
 
@@ -127,6 +126,7 @@ pub(super) fn lying_disk(world: &mut World) {
     let third = 6 - leader - node;
     act(world, Action::Isolate(third));
     act(world, Action::StallDisk(leader));
+    // The follower's disk now acknowledges its latest fsync from a cache that a crash loses.
     world.set_volatile_syncs(node, 1);
     put(world, leader, "late");
     let timing = world.setup().timing;
@@ -204,7 +204,7 @@ pub(super) fn outdated_snapshots(world: &mut World) {
     if installs > 1 || !world.applied_everywhere(world.committed()) {
         let detail = format!("S{node} has loaded {installs} snapshots, one after the other");
         world.report_unavailable(format!(
-            "{detail}: the log after each was gone when it came"
+            "{detail}: the entries after each snapshot were compacted before it arrived"
         ));
     }
 }
@@ -218,6 +218,7 @@ fn write_until_snapshot(world: &mut World, leader: u64) {
     let before = last_snapshot(world);
     for _ in 0..30 {
         put(world, leader, "x");
+        // Wait until client 1, which sent the write, has its response.
         run_until(world, 500_000, |world| world.is_idle(1));
         if last_snapshot(world) > before {
             return;

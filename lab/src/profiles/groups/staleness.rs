@@ -34,6 +34,7 @@ pub(super) fn joint_consensus(world: &mut World) {
     };
     put(world, leader, "x");
     run_for(world, 1_000_000);
+    // Nodes 4 and 5 are the learners.
     let voters = vec![leader, 4, 5];
     act(world, Action::Partition(vec![voters.clone()]));
     let learners = Vec::new();
@@ -46,6 +47,7 @@ pub(super) fn joint_consensus(world: &mut World) {
     let timing = world.setup().timing;
     let network = world.setup().network;
     run_for(world, timing.election_min.0 + 2 * network.delay_max);
+    // Make one of the outgoing voters win the election on the other side of the partition.
     let next = if leader == 1 { 2 } else { 1 };
     let is_leader = |world: &World| world.newest_leader() == Some(next);
     if !is_leader(world) {
@@ -55,6 +57,7 @@ pub(super) fn joint_consensus(world: &mut World) {
     put(world, next, "new");
     run_until(world, timing.election_min.0, |world| world.is_idle(1));
     run_for(world, 3 * timing.heartbeat.0);
+    // Client 1 sent the write. Another client now reads at the first leader.
     let client = 2;
     let node = leader;
     let op = Op::Get {

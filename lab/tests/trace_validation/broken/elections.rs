@@ -11,23 +11,23 @@ pub fn elections() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S1,
         Term(2),
-        started_election(log_id(0, 1)),
+        started_election(INITIAL_ENTRY),
         "currentTerm only increases",
     );
     trace.assert_rejects(
         S1,
         Term(1),
-        started_election(log_id(0, 2)),
+        started_election(log_id(Term(0), Index(2))),
         "a campaign advertises the candidate's last log entry",
     );
     trace.assert_rejects(
         S2,
         Term(1),
-        saw_higher_term(Role::Follower, S1, 0, 1),
+        saw_higher_term(Role::Follower, S1, Term(0), Term(1)),
         "a node sends only terms that it has reached",
     );
     // S1 runs a pre-vote, which it has not won yet.
-    let last = log_id(0, 1);
+    let last = INITIAL_ENTRY;
     let proposed = Term(2);
     trace.assert_rejects(
         S1,
@@ -55,7 +55,7 @@ pub fn elections() -> BTreeSet<&'static str> {
     let assert_s1_rejects =
         |kind, rule: &str, trace: &mut TraceBuilder| trace.assert_rejects(S1, Term(1), kind, rule);
     assert_s1_rejects(
-        counted_vote(S1, 1),
+        counted_vote(S1, VotesSoFar(1)),
         "a counted vote was granted, and was on disk before it was sent",
         &mut trace,
     );
@@ -67,15 +67,19 @@ pub fn elections() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S2,
         Term(1),
-        granted(S1, 1, last, last),
+        granted(S1, Term(1), last, last),
         "currentTerm only increases",
     );
     // S2 has moved to term 1, but S1 has not sent RequestVote yet.
-    trace.accept(S2, Term(1), saw_higher_term(Role::Follower, S1, 0, 1));
+    trace.accept(
+        S2,
+        Term(1),
+        saw_higher_term(Role::Follower, S1, Term(0), Term(1)),
+    );
     trace.assert_rejects(
         S2,
         Term(1),
-        granted(S1, 1, last, last),
+        granted(S1, Term(1), last, last),
         "a vote responds to a request from that candidate with that log",
     );
     // S1 has sent RequestVote. S2 must not grant it for another term, or after a wrong log
@@ -84,25 +88,25 @@ pub fn elections() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S2,
         Term(1),
-        granted(S1, 2, last, last),
+        granted(S1, Term(2), last, last),
         "a vote is for the voter's current term",
     );
     trace.assert_rejects(
         S2,
         Term(1),
-        granted(S1, 1, last, log_id(0, 2)),
+        granted(S1, Term(1), last, log_id(Term(0), Index(2))),
         "a vote compares the voter's real last log entry",
     );
     trace.assert_rejects(
         S2,
         Term(1),
-        granted(S1, 1, log_id(0, 0), last),
+        granted(S1, Term(1), log_id(Term(0), Index(0)), last),
         "a vote goes only to a candidate whose log is at least as up-",
     );
     // S2 has granted its vote, but not sent it yet.
-    trace.accept(S2, Term(1), granted(S1, 1, last, last));
+    trace.accept(S2, Term(1), granted(S1, Term(1), last, last));
     assert_s1_rejects(
-        counted_vote(S2, 1),
+        counted_vote(S2, VotesSoFar(1)),
         "a counted vote was granted, and was on disk before it was sent",
         &mut trace,
     );
@@ -118,25 +122,25 @@ pub fn elections() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S2,
         Term(1),
-        booted(1, None, last),
+        booted(Term(1), None, last),
         "term and vote survive a crash once another node relies on them",
     );
     trace.assert_rejects(
         S2,
         Term(1),
-        booted(1, Some(1), log_id(0, 0)),
+        booted(Term(1), Some(S1), log_id(Term(0), Index(0))),
         "the log reported as durable",
     );
     trace.assert_rejects(
         S2,
         Term(1),
-        counted_vote(S1, 1),
+        counted_vote(S1, VotesSoFar(1)),
         "only a candidate counts votes, and only a pre-candidate counts pre-votes",
     );
     // S1 has counted only its own vote. It must not miscount the next one, or win with one vote.
-    trace.accept(S1, Term(1), counted_vote(S1, 1));
+    trace.accept(S1, Term(1), counted_vote(S1, VotesSoFar(1)));
     assert_s1_rejects(
-        counted_vote(S2, 1),
+        counted_vote(S2, VotesSoFar(1)),
         "only voters are counted, each once, and a majority is more than half",
         &mut trace,
     );
@@ -146,16 +150,16 @@ pub fn elections() -> BTreeSet<&'static str> {
         &mut trace,
     );
     // S1 has a majority, and S3 campaigns in the same term.
-    trace.accept(S1, Term(1), counted_vote(S2, 2));
+    trace.accept(S1, Term(1), counted_vote(S2, VotesSoFar(2)));
     trace.accept(S3, Term(1), started_election(last));
     trace.accept(S3, Term(1), released(Held::OwnVote));
     trace.assert_rejects(
         S2,
         Term(1),
-        granted(S3, 1, last, last),
+        granted(S3, Term(1), last, last),
         "a node votes for at most one candidate in a term",
     );
-    let voted = |node| refused_vote(S3, 1, VoteRefusal::VotedFor(NodeId(node)));
+    let voted = |node| refused_vote(S3, Term(1), VoteRefusal::VotedFor(NodeId(node)));
     trace.assert_rejects(
         S2,
         Term(1),

@@ -10,7 +10,7 @@ pub fn members_and_transfer() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S2,
         Term(1),
-        sent_timeout_now(S3, log_id(1, 2)),
+        sent_timeout_now(S3, log_id(Term(1), Index(2))),
         "the target of TimeoutNow has the full log, all of which is committed",
     );
     trace.assert_rejects(
@@ -28,7 +28,7 @@ pub fn members_and_transfer() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S1,
         Term(1),
-        sent_timeout_now(S2, log_id(1, 2)),
+        sent_timeout_now(S2, log_id(Term(1), Index(2))),
         "leadership transfers to one voter at a time",
     );
     // S1 transfers leadership to S2.
@@ -36,16 +36,16 @@ pub fn members_and_transfer() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S1,
         Term(1),
-        command(log_id(1, 3)),
+        command(log_id(Term(1), Index(3))),
         "a leader accepts no commands during a leadership transfer",
     );
-    trace.accept(S1, Term(1), sent_timeout_now(S2, log_id(1, 2)));
+    trace.accept(S1, Term(1), sent_timeout_now(S2, log_id(Term(1), Index(2))));
     // Start over, and let S1 append a membership entry.
     let mut trace = TraceBuilder {
         tested: trace.tested,
         ..TraceBuilder::with_leader()
     };
-    let id = log_id(1, 3);
+    let id = log_id(Term(1), Index(3));
     trace.accept(S1, Term(1), appended(id, Step::Direct));
     trace.assert_rejects(
         S1,
@@ -56,7 +56,7 @@ pub fn members_and_transfer() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S1,
         Term(1),
-        membership_activated(log_id(1, 4), voters(&[1, 2])),
+        membership_activated(log_id(Term(1), Index(4)), voters(&[1, 2])),
         "the newest membership in the log",
     );
     // The entry removes S3, and is not committed yet.
@@ -64,7 +64,7 @@ pub fn members_and_transfer() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S1,
         Term(1),
-        appended(log_id(1, 4), Step::Direct),
+        appended(log_id(Term(1), Index(4)), Step::Direct),
         "a membership change starts only after the previous one and",
     );
     trace.assert_rejects(
@@ -74,19 +74,35 @@ pub fn members_and_transfer() -> BTreeSet<&'static str> {
         "a membership is committed with its entry",
     );
     // S3 accepts the entry and learns that its removal is committed, but campaigns anyway.
-    trace.accept(S3, Term(1), saw_higher_term(Role::Follower, S1, 0, 1));
-    trace.accept(S3, Term(1), accepted(S1, log_id(0, 1), 3, 2));
-    trace.accept(S1, Term(1), persisted(3));
-    trace.accept(S2, Term(1), accepted(S1, log_id(1, 2), 3, 1));
-    trace.accept(S2, Term(1), persisted(3));
-    trace.accept(S1, Term(1), matched(S2, 3));
-    trace.accept(S1, Term(1), committed_by_quorum(2, 3, &[(S1, 3), (S2, 3)]));
+    trace.accept(
+        S3,
+        Term(1),
+        saw_higher_term(Role::Follower, S1, Term(0), Term(1)),
+    );
+    trace.accept(
+        S3,
+        Term(1),
+        accepted(S1, INITIAL_ENTRY, Index(3), NewEntries(2)),
+    );
+    trace.accept(S1, Term(1), persisted(Index(3)));
+    trace.accept(
+        S2,
+        Term(1),
+        accepted(S1, log_id(Term(1), Index(2)), Index(3), NewEntries(1)),
+    );
+    trace.accept(S2, Term(1), persisted(Index(3)));
+    trace.accept(S1, Term(1), matched(S2, Index(3)));
+    trace.accept(
+        S1,
+        Term(1),
+        committed_by_quorum(Index(2), Index(3), &[(S1, 3), (S2, 3)]),
+    );
     trace.accept(S1, Term(1), Kind::MembershipCommitted { id });
-    trace.accept(S3, Term(1), committed_by_leader(0, 3, S1));
+    trace.accept(S3, Term(1), committed_by_leader(Index(0), Index(3), S1));
     trace.assert_rejects(
         S3,
         Term(2),
-        started_election(log_id(1, 3)),
+        started_election(log_id(Term(1), Index(3))),
         "only a voter campaigns",
     );
     trace.tested

@@ -9,11 +9,11 @@ pub fn snapshots() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S1,
         Term(1),
-        taken(log_id(1, 2)),
+        taken(log_id(Term(1), Index(2))),
         "a snapshot covers only applied entries",
     );
-    trace.accept(S1, Term(1), applying(1, 2));
-    trace.accept(S1, Term(1), taken(log_id(1, 2)));
+    trace.accept(S1, Term(1), applying(Index(1), Index(2)));
+    trace.accept(S1, Term(1), taken(log_id(Term(1), Index(2))));
     let sent = |last| Kind::SnapshotSent {
         peer: NodeId(3),
         last,
@@ -22,14 +22,18 @@ pub fn snapshots() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S1,
         Term(1),
-        sent(log_id(0, 1)),
+        sent(INITIAL_ENTRY),
         "only a leader sends a snapshot, and only one that it has",
     );
-    trace.accept(S1, Term(1), sent(log_id(1, 2)));
+    trace.accept(S1, Term(1), sent(log_id(Term(1), Index(2))));
     // S3 has only the initial entry, so it needs the snapshot.
-    trace.accept(S3, Term(1), saw_higher_term(Role::Follower, S1, 0, 1));
+    trace.accept(
+        S3,
+        Term(1),
+        saw_higher_term(Role::Follower, S1, Term(0), Term(1)),
+    );
     let ignored = |last, reason| Kind::SnapshotIgnored { last, why: reason };
-    let in_log = ignored(log_id(1, 2), SnapshotUseless::InLog);
+    let in_log = ignored(log_id(Term(1), Index(2)), SnapshotUseless::InLog);
     trace.assert_rejects(
         S3,
         Term(1),
@@ -39,32 +43,42 @@ pub fn snapshots() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S3,
         Term(1),
-        installing(log_id(1, 3), log_id(0, 1)),
+        installing(log_id(Term(1), Index(3)), INITIAL_ENTRY),
         "a received snapshot covers only committed entries",
     );
     trace.assert_rejects(
         S2,
         Term(1),
-        installing(log_id(1, 2), log_id(1, 2)),
+        installing(log_id(Term(1), Index(2)), log_id(Term(1), Index(2))),
         "a snapshot replaces only a log that ends before it or conflicts with it",
     );
     // S3 replaces its log, but the snapshot is not on disk yet.
-    trace.accept(S3, Term(1), installing(log_id(1, 2), log_id(0, 1)));
-    let installed = Kind::SnapshotInstalled { last: log_id(1, 2) };
+    trace.accept(
+        S3,
+        Term(1),
+        installing(log_id(Term(1), Index(2)), INITIAL_ENTRY),
+    );
+    let installed = Kind::SnapshotInstalled {
+        last: log_id(Term(1), Index(2)),
+    };
     trace.assert_rejects(
         S3,
         Term(1),
         installed.clone(),
         "the state machine loads a snapshot only after it has",
     );
-    trace.accept(S3, Term(1), persisted(2));
+    trace.accept(S3, Term(1), persisted(Index(2)));
     trace.accept(S3, Term(1), installed);
     // S1 restarts. It must start with its snapshot, or with nothing committed.
-    trace.accept(S1, Term(1), booted(1, Some(1), log_id(1, 2)));
+    trace.accept(
+        S1,
+        Term(1),
+        booted(Term(1), Some(S1), log_id(Term(1), Index(2))),
+    );
     trace.assert_rejects(
         S1,
         Term(1),
-        applying(2, 2),
+        applying(Index(2), Index(2)),
         "a node starts with commitIndex at 0, or at the end of its snapshot",
     );
     trace.tested
@@ -96,7 +110,7 @@ pub fn corruption() -> BTreeSet<&'static str> {
         "corruption is detected at startup, by a node that has a disk",
     );
     trace.accept(S2, Term(1), corruption_found(2));
-    trace.accept(S2, Term(1), booted(1, Some(1), log_id(0, 1)));
+    trace.accept(S2, Term(1), booted(Term(1), Some(S1), INITIAL_ENTRY));
     trace.assert_rejects(
         S1,
         Term(1),
@@ -108,13 +122,18 @@ pub fn corruption() -> BTreeSet<&'static str> {
         reason,
         durable: Index(durable),
     };
+    // S2 claims that its disk, which ends at `durable`, again holds everything up to index `to`.
     let covered = |to, durable| trusted(TrustReason::Covered { to: Index(to) }, durable);
     let trust_rule = "a suspect node is trusted once its disk matches a leader's";
     // S2 is not trusted again until the lost entry is back on its disk.
     trace.assert_rejects(S2, Term(1), covered(1, 1), trust_rule);
-    trace.accept(S2, Term(1), accepted(S1, log_id(0, 1), 2, 1));
+    trace.accept(
+        S2,
+        Term(1),
+        accepted(S1, INITIAL_ENTRY, Index(2), NewEntries(1)),
+    );
     trace.assert_rejects(S2, Term(1), covered(2, 2), trust_rule);
-    trace.accept(S2, Term(1), persisted(2));
+    trace.accept(S2, Term(1), persisted(Index(2)));
     trace.assert_rejects(
         S2,
         Term(1),
@@ -128,16 +147,21 @@ pub fn corruption() -> BTreeSet<&'static str> {
         trust_rule,
     );
     let abstain_rule = "a node that lost part of its log";
-    trace.assert_rejects(S2, Term(2), started_election(log_id(1, 2)), abstain_rule);
+    trace.assert_rejects(
+        S2,
+        Term(2),
+        started_election(log_id(Term(1), Index(2))),
+        abstain_rule,
+    );
     trace.accept(S2, Term(1), covered(2, 2));
-    trace.accept(S2, Term(2), started_election(log_id(1, 2)));
+    trace.accept(S2, Term(2), started_election(log_id(Term(1), Index(2))));
     trace.tested
 }
 
 /// Leases are enabled, with a quiet period of 100 microseconds.
 pub fn quiet_period() -> BTreeSet<&'static str> {
     let quiet_rule = "for an election timeout after leader contact";
-    let last = log_id(0, 1);
+    let last = INITIAL_ENTRY;
     let proposed = Term(1);
     let machine = Machine::new(&voters(&[1, 2, 3])).with_quiet_period(Some(Span(100)));
     let mut trace = TraceBuilder::of(machine);
@@ -151,7 +175,7 @@ pub fn quiet_period() -> BTreeSet<&'static str> {
     let reject_as_quiet = |left: u64| {
         let reason = Silence::Started;
         let left = Span(left);
-        refused_vote(S3, 1, VoteRefusal::Silent { why: reason, left })
+        refused_vote(S3, Term(1), VoteRefusal::Silent { why: reason, left })
     };
     let duration_rule = "a quiet period follows a promise, and lasts at most an election timeout";
     for left in [0, 49, 101] {
@@ -160,7 +184,7 @@ pub fn quiet_period() -> BTreeSet<&'static str> {
     trace.accept(S2, Term(0), reject_as_quiet(50));
     trace.now = Time(100);
     trace.assert_rejects(S2, Term(0), reject_as_quiet(0), duration_rule);
-    trace.campaign(S1, 1, S2, last, last);
+    trace.campaign(S1, Term(1), S2, last, last);
     // S2 has voted for S1; S3, which has not, campaigns.
     trace.now = Time(150);
     trace.accept(S3, Term(1), started_election(last));
@@ -168,13 +192,17 @@ pub fn quiet_period() -> BTreeSet<&'static str> {
     trace.accept(S3, Term(2), released(Held::OwnVote));
     let mut later = trace.clone();
     for trace in [&mut trace, &mut later] {
-        trace.accept(S2, Term(1), granted(S1, 1, last, last));
+        trace.accept(S2, Term(1), granted(S1, Term(1), last, last));
         trace.assert_rejects(S2, Term(1), pre_vote(Term(2)), quiet_rule);
-        trace.accept(S2, Term(2), saw_higher_term(Role::Follower, S3, 1, 2));
-        trace.assert_rejects(S2, Term(2), granted(S3, 2, last, last), quiet_rule);
+        trace.accept(
+            S2,
+            Term(2),
+            saw_higher_term(Role::Follower, S3, Term(1), Term(2)),
+        );
+        trace.assert_rejects(S2, Term(2), granted(S3, Term(2), last, last), quiet_rule);
     }
     later.now = Time(250);
-    later.accept(S2, Term(2), granted(S3, 2, last, last));
+    later.accept(S2, Term(2), granted(S3, Term(2), last, last));
     // S1 leads, then transfers leadership to S2. Both followers are in their quiet period, but S2 may
     // campaign and S3 may vote for it.
     let mut trace = TraceBuilder {
@@ -182,34 +210,57 @@ pub fn quiet_period() -> BTreeSet<&'static str> {
         ..TraceBuilder::of(Machine::new(&voters(&[1, 2, 3])).with_quiet_period(Some(Span(100))))
     };
     trace.now = Time(100);
-    trace.campaign(S1, 1, S2, last, last);
+    trace.campaign(S1, Term(1), S2, last, last);
     trace.accept(S1, Term(1), became_leader(&[S1, S2]));
-    trace.accept(S1, Term(1), Kind::AppendedNoop { id: log_id(1, 2) });
-    trace.accept(S1, Term(1), persisted(2));
-    trace.now = Time(180);
-    trace.accept(S2, Term(1), accepted(S1, last, 2, 1));
-    trace.accept(S2, Term(1), persisted(2));
-    trace.accept(S3, Term(1), saw_higher_term(Role::Follower, S1, 0, 1));
-    let leader = NodeId(1);
-    trace.accept(S3, Term(1), Kind::FoundLeader { leader });
-    trace.now = Time(250);
-    trace.assert_rejects(S2, Term(2), started_election(log_id(1, 2)), quiet_rule);
-    trace.assert_rejects(S3, Term(1), pre_vote(Term(2)), quiet_rule);
-    trace.accept(S1, Term(1), matched(S2, 2));
     trace.accept(
         S1,
         Term(1),
-        committed_by_quorum(0, 2, &[(S1, 2), (S2, 2), (S3, 0)]),
+        Kind::AppendedNoop {
+            id: log_id(Term(1), Index(2)),
+        },
+    );
+    trace.accept(S1, Term(1), persisted(Index(2)));
+    trace.now = Time(180);
+    trace.accept(S2, Term(1), accepted(S1, last, Index(2), NewEntries(1)));
+    trace.accept(S2, Term(1), persisted(Index(2)));
+    trace.accept(
+        S3,
+        Term(1),
+        saw_higher_term(Role::Follower, S1, Term(0), Term(1)),
+    );
+    let leader = NodeId(1);
+    trace.accept(S3, Term(1), Kind::FoundLeader { leader });
+    trace.now = Time(250);
+    trace.assert_rejects(
+        S2,
+        Term(2),
+        started_election(log_id(Term(1), Index(2))),
+        quiet_rule,
+    );
+    trace.assert_rejects(S3, Term(1), pre_vote(Term(2)), quiet_rule);
+    trace.accept(S1, Term(1), matched(S2, Index(2)));
+    trace.accept(
+        S1,
+        Term(1),
+        committed_by_quorum(Index(0), Index(2), &[(S1, 2), (S2, 2), (S3, 0)]),
     );
     trace.accept(S1, Term(1), transfer_started(S2));
-    trace.accept(S1, Term(1), sent_timeout_now(S2, log_id(1, 2)));
+    trace.accept(S1, Term(1), sent_timeout_now(S2, log_id(Term(1), Index(2))));
     trace.accept(
         S2,
         Term(2),
-        started_election_for(ElectionReason::TimeoutNow, log_id(1, 2)),
+        started_election_for(ElectionReason::TimeoutNow, log_id(Term(1), Index(2))),
     );
     trace.accept(S2, Term(2), released(Held::OwnVote));
-    trace.accept(S3, Term(2), saw_higher_term(Role::Follower, S2, 1, 2));
-    trace.accept(S3, Term(2), granted(S2, 2, log_id(1, 2), last));
+    trace.accept(
+        S3,
+        Term(2),
+        saw_higher_term(Role::Follower, S2, Term(1), Term(2)),
+    );
+    trace.accept(
+        S3,
+        Term(2),
+        granted(S2, Term(2), log_id(Term(1), Index(2)), last),
+    );
     trace.tested
 }

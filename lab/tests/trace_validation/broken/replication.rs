@@ -6,60 +6,71 @@ use super::*;
 /// Returns the rules that were tested.
 pub fn replication() -> BTreeSet<&'static str> {
     let mut trace = TraceBuilder::new();
-    trace.campaign(S1, 1, S2, log_id(0, 1), log_id(0, 1));
+    trace.campaign(S1, Term(1), S2, INITIAL_ENTRY, INITIAL_ENTRY);
     trace.accept(S1, Term(1), became_leader(&[S1, S2]));
     // S1 leads term 1, and has not appended its no-op entry yet.
     trace.assert_rejects(
         S2,
         Term(1),
-        Kind::AppendedNoop { id: log_id(1, 2) },
+        Kind::AppendedNoop {
+            id: log_id(Term(1), Index(2)),
+        },
         "the first entry of a term is a no-op",
     );
     trace.assert_rejects(
         S2,
         Term(1),
-        command(log_id(1, 2)),
+        command(log_id(Term(1), Index(2))),
         "only the leader of the term creates entries",
     );
     trace.assert_rejects(
         S1,
         Term(1),
-        command(log_id(1, 2)),
+        command(log_id(Term(1), Index(2))),
         "the first entry of a term is a no-op",
     );
     trace.assert_rejects(
         S1,
         Term(1),
-        Kind::AppendedNoop { id: log_id(1, 3) },
+        Kind::AppendedNoop {
+            id: log_id(Term(1), Index(3)),
+        },
         "a leader appends entries of its current term at the end of its log",
     );
-    trace.accept(S1, Term(1), Kind::AppendedNoop { id: log_id(1, 2) });
+    trace.accept(
+        S1,
+        Term(1),
+        Kind::AppendedNoop {
+            id: log_id(Term(1), Index(2)),
+        },
+    );
     trace.assert_rejects(
         S1,
         Term(1),
-        persisted(3),
+        persisted(Index(3)),
         "the durable index stays within the log, and decreases only by truncation",
     );
-    trace.accept(S1, Term(1), persisted(2));
+    trace.accept(S1, Term(1), persisted(Index(2)));
     // The no-op entry is on S1's disk, and S2 has not received it yet.
     trace.assert_rejects(
         S2,
         Term(1),
-        accepted(S3, log_id(0, 1), 2, 1),
+        accepted(S3, INITIAL_ENTRY, Index(2), NewEntries(1)),
         "only a follower accepts entries, and only from the leader of its term",
     );
     trace.assert_rejects(
         S2,
         Term(1),
-        accepted(S1, log_id(1, 2), 2, 0),
+        accepted(S1, log_id(Term(1), Index(2)), Index(2), NewEntries(0)),
         "entries are accepted only if prevLogIndex and prevLogTerm match",
     );
     trace.assert_rejects(
         S2,
         Term(1),
-        accepted(S1, log_id(0, 1), 3, 2),
+        accepted(S1, INITIAL_ENTRY, Index(3), NewEntries(2)),
         "after accepting entries, the log matches the leader's up to",
     );
+    // S2 tells S1 that it has received index 2, and that its disk holds the log up to `durable`.
     let ack = |durable| {
         let to = NodeId(1);
         let received = Index(2);
@@ -74,17 +85,21 @@ pub fn replication() -> BTreeSet<&'static str> {
         leader: NodeId(1),
         prev,
         mine: None,
-        hint: log_id(0, 1),
+        hint: INITIAL_ENTRY,
     };
     trace.assert_rejects(
         S2,
         Term(1),
-        rejected(log_id(0, 1)),
+        rejected(INITIAL_ENTRY),
         "entries are rejected only if",
     );
-    trace.accept(S2, Term(1), rejected(log_id(1, 2)));
+    trace.accept(S2, Term(1), rejected(log_id(Term(1), Index(2))));
     // S2 has the entry in memory, but not on disk.
-    trace.accept(S2, Term(1), accepted(S1, log_id(0, 1), 2, 1));
+    trace.accept(
+        S2,
+        Term(1),
+        accepted(S1, INITIAL_ENTRY, Index(2), NewEntries(1)),
+    );
     trace.assert_rejects(
         S2,
         Term(1),
@@ -94,31 +109,37 @@ pub fn replication() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S1,
         Term(1),
-        matched(S2, 2),
+        matched(S2, Index(2)),
         "a peer's disk matches the leader's log up to its matchIndex",
     );
     trace.assert_rejects(
         S2,
         Term(1),
-        truncated(2, 1, 1, 1),
+        Kind::CutLog {
+            at: Index(2),
+            mine: Term(1),
+            theirs: Term(1),
+            removed: 1,
+        },
         "a log is truncated only from an entry that conflicts with the leader's",
     );
     // S2 has the entry on disk and acknowledges it.
-    trace.accept(S2, Term(1), persisted(2));
+    trace.accept(S2, Term(1), persisted(Index(2)));
     trace.accept(S2, Term(1), ack(2));
     // S1 commits up to index 2, and reports each voter as a pair of node ID and matchIndex.
-    let commit_with = |s3_match| committed_by_quorum(0, 2, &[(S1, 2), (S2, 2), (S3, s3_match)]);
+    let commit_with =
+        |s3_match| committed_by_quorum(Index(0), Index(2), &[(S1, 2), (S2, 2), (S3, s3_match)]);
     trace.assert_rejects(
         S1,
         Term(1),
         commit_with(0),
         "the replicas that are counted are the voters, each up to its matchIndex",
     );
-    trace.accept(S1, Term(1), matched(S2, 2));
+    trace.accept(S1, Term(1), matched(S2, Index(2)));
     trace.assert_rejects(
         S1,
         Term(1),
-        backtracked(S2, 2),
+        backtracked(S2, Index(2)),
         "a peer's nextIndex is above its matchIndex",
     );
     trace.assert_rejects(
@@ -127,7 +148,7 @@ pub fn replication() -> BTreeSet<&'static str> {
         commit_with(2),
         "the replicas that are counted are the voters, each up to its matchIndex",
     );
-    let too_few = committed_by_quorum(0, 2, &[(S1, 2), (S2, 1), (S3, 0)]);
+    let too_few = committed_by_quorum(Index(0), Index(2), &[(S1, 2), (S2, 1), (S3, 0)]);
     trace.assert_rejects(
         S1,
         Term(1),
@@ -140,7 +161,7 @@ pub fn replication() -> BTreeSet<&'static str> {
         commit_with(0),
         "only a leader commits by counting replicas",
     );
-    let older = committed_by_quorum(0, 1, &[(S1, 2), (S2, 2), (S3, 0)]);
+    let older = committed_by_quorum(Index(0), Index(1), &[(S1, 2), (S2, 2), (S3, 0)]);
     trace.assert_rejects(
         S1,
         Term(1),
@@ -150,13 +171,13 @@ pub fn replication() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S2,
         Term(1),
-        committed_by_leader(0, 2, S1),
+        committed_by_leader(Index(0), Index(2), S1),
         "a follower commits only what a leader has committed",
     );
     trace.assert_rejects(
         S1,
         Term(1),
-        applying(1, 2),
+        applying(Index(1), Index(2)),
         "committed entries are applied in order",
     );
     // S1 commits the entry.
@@ -164,14 +185,19 @@ pub fn replication() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S1,
         Term(1),
-        committed_by_quorum(0, 2, &[]),
+        committed_by_quorum(Index(0), Index(2), &[]),
         "commitIndex advances from its previous value, and stays within the log",
     );
-    trace.accept(S2, Term(1), committed_by_leader(0, 2, S1));
+    trace.accept(S2, Term(1), committed_by_leader(Index(0), Index(2), S1));
     trace.assert_rejects(
         S2,
         Term(1),
-        truncated(2, 1, 1, 1),
+        Kind::CutLog {
+            at: Index(2),
+            mine: Term(1),
+            theirs: Term(1),
+            removed: 1,
+        },
         "a committed entry is never truncated",
     );
     // Reads. The no-op entry is at index 2, so a read index of 1 is too low.
@@ -190,7 +216,7 @@ pub fn replication() -> BTreeSet<&'static str> {
     );
     let quorum_read = |marks: &[(u64, u64)], index| Kind::ReadConfirmed {
         proof: ReadProof::Marks {
-            membership: log_id(0, 1),
+            membership: INITIAL_ENTRY,
             marks: marks
                 .iter()
                 .map(|(node, last)| (NodeId(*node), Index(*last)))
@@ -219,15 +245,23 @@ pub fn replication() -> BTreeSet<&'static str> {
         Kind::ReadServed { ticket, index },
         "a read is served only after its read index is applied",
     );
-    trace.accept(S1, Term(1), applying(1, 2));
+    trace.accept(S1, Term(1), applying(Index(1), Index(2)));
     trace.accept(S1, Term(1), Kind::ReadServed { ticket, index });
     // S3 accepts unsynced entries in term 1, then claims to restart with them in term 0.
-    trace.accept(S3, Term(1), saw_higher_term(Role::Follower, S1, 0, 1));
-    trace.accept(S3, Term(1), accepted(S1, log_id(0, 1), 2, 1));
+    trace.accept(
+        S3,
+        Term(1),
+        saw_higher_term(Role::Follower, S1, Term(0), Term(1)),
+    );
+    trace.accept(
+        S3,
+        Term(1),
+        accepted(S1, INITIAL_ENTRY, Index(2), NewEntries(1)),
+    );
     trace.assert_rejects(
         S3,
         Term(0),
-        booted(0, None, log_id(1, 2)),
+        booted(Term(0), None, log_id(Term(1), Index(2))),
         "no entry has a term above currentTerm",
     );
     trace.tested
