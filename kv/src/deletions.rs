@@ -102,11 +102,12 @@ impl Deletions {
         }
     }
 
-    /// Halves the summary by merging adjacent intervals. Boundaries that are long, or whose
-    /// neighbors share a long prefix, are dropped first. `kept` holds the indexes of the remaining
-    /// boundaries.
+    /// Halves the summary by dropping boundaries (start keys), which merges the adjacent intervals.
+    /// Long boundaries go first, as do those between keys with a long common prefix. Unrelated
+    /// prefixes thus stay apart.
     fn coarsen(&mut self) {
         let entries = Vec::from_iter(self.intervals.iter());
+        // The indexes of the boundaries to keep. Boundary 0 is the empty key, which always stays.
         let mut kept = Vec::from_iter(1..entries.len());
         // Rank each boundary by its size plus the prefix that its two neighbors share, and keep the
         // lowest ranks that fit in half of the limit.
@@ -153,6 +154,7 @@ impl Deletions {
         for _ in 0..from.number()? {
             let start: Arc<[u8]> = from.string()?.into();
             let last = intervals.keys().next_back();
+            // The first interval must start at the empty key, and the others must ascend.
             if !last.map_or(start.is_empty(), |last| *last < start) {
                 return Err(invalid);
             }

@@ -145,8 +145,8 @@ impl Store {
 
     /// Skips to this revision, or above the current one if that is higher.
     pub(crate) fn advance_origin(&mut self, revision: u64) {
-        // Advance by at least two. After a single revision, an up-to-date watch would miss nothing
-        // and would not be cancelled.
+        // Advance by at least two revisions. A watch may start at the compaction revision, so after
+        // a skip of only one, a watch that had caught up would continue instead of being cancelled.
         self.revision = revision.min(MAX_FIRST_REVISION).max(self.revision + 2);
         self.settings.get_or_insert_default();
         self.imports.get_or_insert_default().origin = self.revision;
@@ -177,7 +177,8 @@ impl Store {
         }
         let mut digest = Digest::new(self.digest);
         digest.number(self.origin());
-        // Above every index, and small enough for JavaScript.
+        // The ID lies between 2^51 and 2^52: above every log index, but still exact as a JavaScript
+        // number.
         (1 << 51) + (digest.finish() >> 14)
     }
 

@@ -31,6 +31,8 @@ pub enum LeaseCheckpoint {
 impl LeaseCheckpoint {
     /// The bytes of a log entry.
     pub fn encode(&self) -> Vec<u8> {
+        // The checkpoint travels in the lease list of a revocation that the store ignores. The list
+        // holds the checkpoint type, the applied index (0 if unused), and then the data.
         let leases = match self {
             LeaseCheckpoint::Renewed(leases) => [&[RENEWED, 0], &leases[..]].concat(),
             LeaseCheckpoint::RemainingTtls { applied, times } => {

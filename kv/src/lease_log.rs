@@ -167,6 +167,8 @@ impl LeaseLog {
 
     /// Appends a record unless the lease has ended or the expiry is stale. Returns whether it did.
     fn update(&mut self, lease: SharedLease, step: LeaseStep) -> bool {
+        // The sequence number of the last renewal. A lease without a record may have been renewed
+        // in the part of the log that was dropped.
         let renewed = match self.by_lease.get(&lease) {
             Some(ByLease(record)) if record.has_ended => return false,
             Some(ByLease(record)) => record.sequence,
@@ -210,6 +212,7 @@ impl Store {
         for lease in leases {
             succeeded &= log.update(lease, step);
         }
+        // Like a compare-and-set, the command reports only whether every update succeeded.
         CommandResult::Compared {
             succeeded,
             revision: self.revision,

@@ -35,8 +35,9 @@ pub struct Lease {
 pub struct Copies {
     /// Identical in all copies. Distinguishes them from unrelated leases with the same ID.
     pub mark: u64,
-    /// Sorted keys, which need not exist. The store that serves such a key has a copy, which may
-    /// know further anchors. To preserve this, migrating an anchor also copies the lease.
+    /// Sorted keys that only serve as addresses, and need not exist. The store that serves an
+    /// anchor has a copy of the lease, and that copy may list further anchors. To keep this true, a
+    /// migration that moves an anchor also copies the lease.
     pub anchors: Vec<Payload>,
 }
 
@@ -199,7 +200,8 @@ impl Leases {
 
     /// The first key under a lease that is not below `from`.
     pub fn key_from(&self, id: i64, from: &[u8]) -> Option<&Payload> {
-        // The lease itself has the empty key.
+        // The row with the empty key describes the lease itself. Skip it by starting at the
+        // smallest valid key, a single zero byte.
         let from = (id, from.max(&[0]));
         let index = self.0.rank(|(lease, key)| (*lease, &key[..]) < from);
         let (lease, key) = &self.0.at(index)?.id;

@@ -109,6 +109,7 @@ impl Store {
         versions.positions_after = self.revision;
         let intervals = Arc::make_mut(&mut migrated.intervals);
         for part in parts {
+            // Drop earlier intervals that `part` covers completely.
             intervals.retain(|(_, earlier)| !earlier.without(part).is_empty());
             intervals.push((self.revision, part.clone()));
         }
@@ -118,10 +119,13 @@ impl Store {
         }
     }
 
-    /// Compacts all keys up to an old migration, so that its interval need not be remembered.
+    /// Compacts all keys up to the revision of an old migration, so that its interval need not be
+    /// remembered.
     fn forget_migration(&mut self, revision: u64, keys: &Keys) {
         // An error means that it is compacted already.
         let _ = self.compact(revision);
+        // Record the interval as deleted, so that no watch of those keys resumes across the
+        // migration.
         let deletion = Deletion::at_most(self.oldest_revision());
         if let Some(summary) = self
             .imports

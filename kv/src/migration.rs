@@ -132,8 +132,9 @@ pub(crate) struct ActiveMigration {
     pub staged: Staged,
 }
 
-/// The revisions skipped by the last migration below request format 8. Only the keys in `parts`
-/// differ between `from` and `to`.
+/// The jump from revision `from` to revision `to` that the last migration made, in a store below
+/// request format 8. Only the keys in `parts` changed in between, so watches of other keys can
+/// continue.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RevisionSkip {
     pub from: u64,
@@ -202,8 +203,9 @@ impl Store {
                     state.received = id;
                     // Keys that once migrated away have returned, so stop rejecting them.
                     for part in &open.intervals {
-                        let gone = state.moved_away.iter().flat_map(|gone| gone.without(part));
-                        state.moved_away = gone.collect();
+                        let still_away =
+                            state.moved_away.iter().flat_map(|away| away.without(part));
+                        state.moved_away = still_away.collect();
                     }
                 }
                 state.open = None;
@@ -214,8 +216,8 @@ impl Store {
                 }
                 state.open = None;
             }
-            // The final step overtook `Seal` or `Receive`. Recording the ID rejects that step when
-            // it arrives.
+            // The step that ends this migration arrived before the `Seal` or `Receive` that starts
+            // it. Record the ID, so that the delayed first step is rejected.
             (MigrationStep::Activate { .. } | MigrationStep::Drop { .. }, None) if is_new => {
                 state.id = id
             }
@@ -245,8 +247,9 @@ impl Store {
             }
             (MigrationStep::Seal { .. } | MigrationStep::Receive { .. }, Some(_)) => {}
             (MigrationStep::Recover { moved_away }, _) => {
-                // A later migration may have started and been aborted while this step was in
-                // flight.
+                // This step applies only while the lost keys are imported into an empty store
+                // (revision 1). Keep a higher ID: a later migration may have started and been
+                // aborted while this step was in flight.
                 if self.is_importing() && self.revision == 1 && id > 0 {
                     state.id = id.max(state.id);
                     state.moved_away = moved_away;

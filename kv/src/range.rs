@@ -96,8 +96,10 @@ impl Keys {
         let Some(key) = key.filter(|key| !self.begins_after(key)) else {
             return self;
         };
+        // Appending a zero byte gives the smallest key after `key`.
         let next = [key, &[0]].concat().into();
         match self {
+            // `only` is at or before `key`, so this interval is deliberately empty.
             Keys::One(only) => Keys::Between(next, only),
             Keys::Between(_, end) => Keys::Between(next, end),
             Keys::From(_) => Keys::From(next),

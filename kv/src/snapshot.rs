@@ -150,8 +150,8 @@ impl Store {
         if version >= IMPORTS_VERSION {
             store.imports = Some(read_imports(&mut from, version)?);
         }
-        // Every entry makes at most one revision.
-        // They are counted from the origin, to which the last restore or migration skipped.
+        // Each applied entry adds at most one revision. Counting starts at revision 1, or at the
+        // revision to which the last restore or migration skipped (the origin).
         let first = store.origin().max(1);
         let revisions = first..=store.applied.saturating_add(first).min(MAX_REVISION);
         if !revisions.contains(&revision) {
@@ -311,6 +311,8 @@ fn read_sessions(
         let id = from.number()?;
         let last_sequence = from.number()?;
         let last_used = from.number()?;
+        // Until a restore or migration skips revisions, a session's ID is the index of the entry
+        // that opened it. Its last use cannot be earlier than that.
         let id_is_log_index = store.origin() == 0;
         if id <= previous_id || (id_is_log_index && last_used < id) || last_used > store.applied {
             return Err(DecodeError::Inconsistent("indexes of a session"));

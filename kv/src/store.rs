@@ -366,7 +366,9 @@ impl Store {
                 .unwrap_or_else(CommandResult::Rejected),
         };
         self.finish_batch(batch);
-        // Snapshots before version 3 cannot store positions, so all replicas must drop them.
+        // A position is a put's index within its revision. A store without settings writes a
+        // snapshot version that cannot hold the positions of compacted keys. Every replica must
+        // therefore forget them, or one that loaded a snapshot would differ.
         if let (None, HistoryState::Mvcc(versions)) = (&self.settings, &mut self.history) {
             versions.positions_after = versions.compacted();
         }
@@ -471,9 +473,11 @@ impl Store {
         let exists = |id| self.leases.get(id).is_some() || is_staged(id);
         let mut lease = id;
         if id == 0 {
-            // The log index is unique, but a client may have chosen the same ID. Adding the origin
-            // avoids the IDs of leases lost in a restore, which clients still renew. Adding the
-            // migration ID avoids the IDs of the source store.
+            // ID 0 asks the store to choose one. Start from the log index, with two offsets. The
+            // origin (the revision to which a restore skipped) avoids the IDs of leases that the
+            // restore lost and that clients still renew. The ID of the last received migration
+            // avoids the IDs that its source generated. A client may have chosen any ID, so then
+            // search for a free one.
             let received = self.migrations().map_or(0, |state| state.received << 32);
             let first = index.saturating_add(self.origin()).saturating_add(received);
             lease = i64::try_from(first).unwrap_or(i64::MAX);

@@ -87,8 +87,8 @@ impl<R: Row> Table<R> {
         }
     }
 
-    /// The index of the row with this key, or where it would be inserted. Unlike [`Table::rank`], this
-    /// uses the nodes' hints.
+    /// The index of the row with this key, or where it would be inserted. This is faster than
+    /// [`Table::rank`], because it first compares the key fragments (hints) that each node caches.
     pub fn search(&self, key: &R::Key) -> Result<usize, usize> {
         let mut node = &self.root;
         let mut rank = 0;

@@ -150,7 +150,8 @@ impl PastVersion {
 
     /// Like [`Record::bytes`], without touching the reference count.
     fn bytes(&self) -> u64 {
-        let (buffer, key) = self.id.1.parts();
+        let (_, key) = &self.id;
+        let (buffer, key) = key.parts();
         (buffer.len() - key.start) as u64
     }
 }
@@ -173,8 +174,9 @@ pub(crate) struct Versions {
     revisions: Table<Revision>,
     replaced: Table<PastVersion>,
     bookmarks: Table<Bookmark>,
-    /// Versions up to this revision count as having position 0: they precede a revision skip, or were
-    /// compacted while the snapshot format had no positions.
+    /// A version's position is the index of its put within its revision. Versions up to this
+    /// revision report position 0, because they precede a restore or migration, or were compacted
+    /// while snapshots could not store positions.
     pub positions_after: u64,
     /// All changes in `revisions`.
     changes: usize,
@@ -268,7 +270,7 @@ impl Versions {
         }
     }
 
-    /// Keeps a version that `until` has replaced or removed.
+    /// Keeps a version that revision `until` has overwritten, or deleted if `removed` is set.
     pub fn replace(&mut self, old: &Record, until: u64, removed: bool) {
         let has_bookmark = removed || old.header().version.is_multiple_of(BOOKMARK_INTERVAL);
         if has_bookmark {
@@ -347,7 +349,8 @@ impl Versions {
     fn release(&mut self, old: PastVersion) {
         self.bytes -= old.bytes();
         if old.has_bookmark {
-            self.bookmarks.remove(&(old.id.1, old.id.0));
+            let (end_revision, key) = old.id;
+            self.bookmarks.remove(&(key, end_revision));
         }
     }
 
@@ -381,8 +384,9 @@ impl Versions {
         }
     }
 
-    /// The version of a live key at a revision. Returns `None` for the keys that [`Versions::at`]
-    /// covers.
+    /// The version at `revision` of a key that exists now. Returns `None` if the key did not exist
+    /// then, or if it has a later bookmark (a history index entry), in which case [`Versions::at`]
+    /// finds it.
     pub fn get_without_bookmark(&self, current: &Record, revision: u64) -> Option<Record> {
         if current.mod_revision() <= revision {
             return Some(current.clone());
@@ -402,7 +406,8 @@ impl Versions {
         (*next.0 == *key).then_some(next)
     }
 
-    /// Walks back from the version that ended at `until`. `None`: the key was created after `revision`.
+    /// Finds a key's version at `revision`, by walking back from the version that ended at `until`.
+    /// Returns `None` if the key was created after `revision`.
     pub fn walk(&self, key: &Payload, until: u64, revision: u64) -> Option<Record> {
         let mut id = (until, key.clone());
         loop {

@@ -179,7 +179,8 @@ impl Watch {
         revision.map_or(0, |revision| revision.changes.len() - self.offset(store))
     }
 
-    /// How many changes of the next revision were read. A migration may have removed some of them since.
+    /// The index of the first unread change in the next revision. It is 0 unless the last update
+    /// was a fragment of that revision.
     fn offset(&self, store: &Store) -> usize {
         let (Some((position, key)), HistoryState::Mvcc(versions)) = (&self.unread, &store.history)
         else {
@@ -193,6 +194,8 @@ impl Watch {
         {
             return *position;
         }
+        // A migration has removed some changes of this revision since, so find the unread key
+        // again.
         let moved_to = changes.iter().position(|change| change.key == *key);
         moved_to.unwrap_or(0)
     }

@@ -84,6 +84,8 @@ mod tests {
         .encode();
         let delete = DecodedEntry::new(&delete);
 
+        // The delete touches three keys. A budget of seven fits it twice per iteration, and a
+        // budget of two never fits it.
         let mut budget = ApplyBudget::new(7);
         let executions = [(); 3].map(|()| budget.schedule(&store, &delete));
         assert_eq!(

@@ -21,7 +21,8 @@ pub struct BackupRounds {
     deadline: Time,
     /// The revisions of the last round.
     last: Vec<u64>,
-    /// When the last write hold began, and whether a second round has run under it.
+    /// When the leaders last began to hold writes back, and whether a second round has run since.
+    /// Only two rounds under the same hold are likely to agree.
     hold: Option<(Time, bool)>,
 }
 
@@ -64,7 +65,8 @@ impl BackupRounds {
         }
     }
 
-    /// How a round reads each group. Two stale reads (`None`) could agree although the group has changed.
+    /// How a round reads each group: always at its leader. With stale reads (`None`), two rounds
+    /// could agree although the group has changed.
     #[must_use]
     pub fn read_path() -> Option<ReadPath> {
         Some(ReadPath::Leader)
@@ -88,9 +90,11 @@ impl BackupRounds {
         // let writes run for twice its duration before the next one.
         let (pause, starts_hold) = match self.hold {
             None => (Span(0), true),
+            // The hold has had its second round, and has expired.
             Some((since, true)) if now.since(since) > self.max_write_pause => {
                 (Span(2 * self.max_write_pause.0), true)
             }
+            // Run another round under the current hold.
             Some((since, _)) => {
                 self.hold = Some((since, true));
                 (Span(0), false)

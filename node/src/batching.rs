@@ -19,10 +19,11 @@ const MAX_DELAY: Span = Span::millis(2);
 /// A batch of this size is sent even while a round is in flight.
 const FULL_BATCH: usize = 128;
 
-/// After a smaller round, the batcher does not wait for its clients to write again.
+/// After a round with at least this many writes, the batcher waits for their clients to write
+/// again.
 const MIN_BATCH_TO_AWAIT: usize = 4;
 
-/// After a futile wait, this many rounds do not wait.
+/// If the expected clients did not write again, this many rounds start without waiting for them.
 const BACKOFF_ROUNDS: u8 = 3;
 
 /// Queues writes until they are worth a replication round.
@@ -168,6 +169,8 @@ mod tests {
         assert_eq!(next[3], 0);
     }
 
+    /// A write that arrives at 100 µs is flushed 2 ms later, although the round in flight ends in
+    /// between and starts another wait.
     #[test]
     fn max_delay_is_not_restarted() {
         let mut flush = batcher();

@@ -72,8 +72,9 @@ impl Divergence {
     /// Applies the result of a comparison. A replica is cleared only by agreeing with a majority of the
     /// voters, or by leaving the group. `digests` has the members that responded.
     ///
-    /// A replica that is known to be wrong counts only if all voters agree. It may have sent its snapshot
-    /// to another one, and the two would then outvote the intact replica.
+    /// The digest of a replica that is known to be wrong counts toward a majority only if all
+    /// voters agree. That replica may have sent its snapshot to a second one, and the two would
+    /// then outvote the intact replica.
     pub fn update(&mut self, members: &[GroupMember], digests: &BTreeMap<u64, u64>) {
         for ids in [&mut self.replicas, &mut self.undecided] {
             ids.retain(|id| members.iter().any(|member| member.id == *id));

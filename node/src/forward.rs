@@ -54,6 +54,12 @@ pub const FORWARDED_QUEUE_WAIT: Span = Span::millis(1_000);
 /// The pause while a replica or peer catches up.
 const CATCH_UP_DELAY: Span = Span::millis(20);
 
+/// The term for a wait that no new leader ends early, because no term is higher.
+const IGNORE_NEW_LEADERS: u64 = u64::MAX;
+
+/// The term for a wait that ends as soon as any leader is known.
+const UNTIL_ANY_LEADER: u64 = 0;
+
 /// How long to wait for an in-flight response from a deposed leader.
 pub const DEPOSED_LEADER_GRACE: Span = Span::millis(100);
 
@@ -176,11 +182,13 @@ pub(crate) struct Retry<E> {
     timeout_start: Time,
     /// Whether the last attempt was forwarded.
     was_forwarded: bool,
-    /// The latest term with a known leader, and whether there ever was one.
+    /// The latest term with a known leader.
     term: u64,
+    /// Whether any leader was known since the request arrived.
     had_leader: bool,
     /// The error to report if no further attempt is made.
     final_error: Option<RequestError<E>>,
+    /// Whether an earlier attempt had an unknown outcome.
     may_be_executed: bool,
 }
 
@@ -211,7 +219,8 @@ impl<E> Retry<E> {
         }
         self.observe(known);
         let is_remote = known.leader.is_some() && known.leader != self.local_id;
-        // The local replica would name the same leader, one loop iteration later.
+        // Forward at once if another node is known to lead. Trying the local replica first would
+        // only return the same leader as a hint, one loop iteration later.
         if self.local_id.is_none() || (is_remote && self.policy.executor == Executor::Leader) {
             return self.forward_to_leader(now, known);
         }
@@ -259,7 +268,7 @@ impl<E> Retry<E> {
                 if retry_window != RetryWindow::Short && !self.may_be_executed =>
             {
                 self.record_error(error);
-                self.wait(now, known, CATCH_UP_DELAY, u64::MAX)
+                self.wait(now, known, CATCH_UP_DELAY, IGNORE_NEW_LEADERS)
             }
             AttemptOutcome::Unready | AttemptOutcome::Rejected if effect == Effect::None => {
                 RetryStep::GiveUp(error)
@@ -340,12 +349,12 @@ impl<E> Retry<E> {
             // The node may know the leader of a range before its replica does.
             self.wait(now, known, CATCH_UP_DELAY, known.term)
         } else {
-            self.wait(now, known, ELECTION_WAIT, 0)
+            self.wait(now, known, ELECTION_WAIT, UNTIL_ANY_LEADER)
         }
     }
 
-    /// Waits for `pause`, or until a leader after `term` is known (never, for `u64::MAX`). Gives up
-    /// if the retry window has closed.
+    /// Waits for `pause`, or until the leader of a term after `term` is known. Gives up if the
+    /// retry window has closed.
     fn wait(&mut self, now: Time, known: Leadership, pause: Span, term: u64) -> RetryStep<E> {
         let retry_deadline = self.retry_deadline(known);
         if now >= retry_deadline {

@@ -33,17 +33,21 @@ const MAX_LEASES_PER_CHECKPOINT: usize = 4_096;
 /// The expiry deadline of each lease.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LeaseDeadlines {
-    /// The term of the last applied entry, and whether that term has a checkpoint.
+    /// The term of the last applied entry.
     term: u64,
+    /// Whether a `LeaseCheckpoint` entry of `term` was applied. Checkpoints tell the followers
+    /// which leases the leader renews, because renewals themselves are not logged.
     has_checkpoint: bool,
-    /// For each lease: its deadline on `clock`, and a log index at or after its grant.
+    /// The deadline of each lease, as a time on `clock`.
     deadlines: BTreeMap<i64, u64>,
+    /// For each lease, a log index at or after the entry that granted it.
     granted: BTreeMap<i64, u64>,
     /// The leases that the leader of `term` may have renewed.
     renewed: BTreeSet<i64>,
     clock: LeaseClock,
     leader: Leadership,
-    /// When this group could serve renewals. It matters in `main`, which renews shared leases.
+    /// The periods in which this group had a leader. Only the group `main` uses this: it renews the
+    /// leases that several groups share, and those must not expire during its outages.
     pub availability: shared::Availability,
 }
 
@@ -52,6 +56,7 @@ pub(crate) struct LeaseDeadlines {
 struct LeaseClock {
     /// When this member last led or heard from a leader.
     contact: Option<Time>,
+    /// The total time without a leader, in microseconds.
     paused: u64,
 }
 
@@ -69,9 +74,9 @@ struct Leadership {
     /// The expiry queue of (deadline, lease). Excludes leases whose expiry is already proposed.
     by_deadline: BTreeSet<(u64, i64)>,
     has_proposed_checkpoint: bool,
-    /// Leases whose renewals wait for a checkpoint, and the subset that no proposed checkpoint
-    /// lists yet.
+    /// Leases whose renewal cannot be acknowledged until an applied checkpoint lists them.
     waiting: BTreeSet<i64>,
+    /// The leases in `waiting` that no proposed checkpoint lists yet.
     unlogged: Vec<i64>,
     /// The number of proposed TTL checkpoints that are not applied yet.
     ttls_in_flight: usize,
@@ -91,8 +96,8 @@ impl LeaseDeadlines {
         self.granted.clear();
         self.renewed.clear();
         for lease in store.leases().map(|lease| lease.id) {
-            // A placeholder. This member can expire leases only in a later term, which restarts the
-            // TTL.
+            // Deadline 0 is a placeholder that never takes effect. This member can expire leases
+            // only as the leader of a later term, and entering that term restarts the TTL.
             self.deadlines.insert(lease, 0);
             self.granted.insert(lease, last.index.0);
             self.renewed.insert(lease);
@@ -173,6 +178,8 @@ impl LeaseDeadlines {
         match result {
             CommandResult::LeaseGranted { lease, .. } => self.grant(*lease, store, now),
             CommandResult::LeasesRevoked { .. } => self.revoke(command, store),
+            // A checkpoint is encoded as a request in a session that cannot exist, so that the
+            // store ignores it. This is therefore the result of every checkpoint.
             CommandResult::UnknownSession => self.apply_checkpoint(command, now),
             CommandResult::Imported { replaced: true, .. } => self.replace(store, now),
             // A key migration may have added leases.
@@ -180,7 +187,8 @@ impl LeaseDeadlines {
                 self.grant_all(store, now);
                 self.rewind_lease_log();
             }
-            // A migration shared one of the leases while their expiry was in the log.
+            // The store rejected an expiry, because a key migration copied one of its leases to
+            // another group after it was proposed. The leases must be expired again.
             CommandResult::Rejected(StoreError::Sealed) if self.leader.term > 0 => {
                 self.requeue(Request::revoked_leases(command));
             }
@@ -240,10 +248,15 @@ impl LeaseDeadlines {
                 }
             }
             LeaseCheckpoint::RemainingTtls { applied, times } => {
-                self.leader.ttls_in_flight -= usize::from(self.is_authoritative(self.term));
-                // The checkpoint may predate a renewal in the lease log.
+                // Only the leader that proposed this checkpoint has counted it.
+                if self.is_authoritative(self.term) {
+                    self.leader.ttls_in_flight -= 1;
+                }
+                // The checkpoint may miss renewals of shared leases, which are recorded in the
+                // lease log of `main`, so read that log again.
                 self.rewind_lease_log();
                 for (lease, remaining) in times {
+                    // A lease granted after `applied` only reuses the ID of the listed lease.
                     if self.granted.get(&lease).is_some_and(|at| *at <= applied) {
                         self.set_time_left(lease, remaining, now);
                     }
@@ -254,8 +267,9 @@ impl LeaseDeadlines {
 
     fn set_time_left(&mut self, lease: i64, remaining: u64, now: Time) {
         let end = self.clock.at(now).saturating_add(remaining);
-        // The checkpoint was delayed in transit, so keep an earlier local deadline that missed no
-        // renewal.
+        // `end` is a little too late, because the checkpoint took time to arrive. Keep an earlier
+        // local deadline, unless the leader may have renewed the lease without this member's
+        // knowledge.
         if self.renewed.remove(&lease)
             || self
                 .deadlines
@@ -298,8 +312,8 @@ impl LeaseDeadlines {
         (is_first || !leases.is_empty()).then(|| LeaseCheckpoint::Renewed(leases.to_vec()))
     }
 
-    /// The checkpoint for a leadership transfer. With too many leases, it lists those that expire
-    /// last.
+    /// The checkpoint that passes the remaining TTLs to the next leader before a leadership
+    /// transfer. If there are too many leases, it lists those that expire last.
     pub fn ttl_checkpoint(&self, applied: u64, now: Time) -> Option<LeaseCheckpoint> {
         let last = self
             .leader

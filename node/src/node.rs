@@ -67,12 +67,15 @@ pub struct Node<C> {
     /// Indexed by group number, `main` first.
     groups: Vec<Group>,
     calls: Calls<C>,
+    /// Requests that wait to be routed again, for example until a key migration ends.
     paused: rerouting::Paused<C>,
     locks: Locks<C>,
     placement: Placement,
     tasks: Tasks<C>,
     member_changes: Vec<PendingMemberChange<C>>,
+    /// The periodic check that this node's range map is still current.
     confirmation: Confirmation,
+    /// Whether this node may take part in Raft, and which peers it accepts.
     admission: Admission,
     /// The core of `main` has been stopped because this node lost its data.
     is_excluded: bool,
@@ -237,6 +240,7 @@ impl<C: Caller> Node<C> {
         }
         let settings = self.settings();
         self.placement.set_map(&settings.ranges);
+        // Requests that wait for a newer map become due immediately.
         self.paused.iter_mut().for_each(|(due, _)| *due = Time(0));
         if !settings.ranges.is_unused() {
             self.confirmation.begin();

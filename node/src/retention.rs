@@ -115,10 +115,15 @@ impl Compactor {
             (self.expired, u64::MAX, CompactionCause::Time)
         } else if bytes > history_limit {
             let excess = bytes - history_limit + history_limit / HEADROOM_DIVISOR;
-            // Clients recover from a full quota by deleting keys and compacting at that revision,
-            // which fails if it is already compacted. Leave it to them while memory allows.
+            // A client recovers from a full quota by deleting keys and then compacting at the
+            // newest revision. That request fails if the revision is already compacted, so stop one
+            // revision earlier while memory allows.
             let keeps_newest = bytes <= retention.bytes.min(MAX_KEPT_BYTES);
-            let until = store.revision() - u64::from(keeps_newest);
+            let until = if keeps_newest {
+                store.revision() - 1
+            } else {
+                store.revision()
+            };
             (until.max(oldest), excess, CompactionCause::Memory)
         } else {
             return None;

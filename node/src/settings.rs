@@ -137,8 +137,10 @@ impl Settings {
         }
     }
 
-    /// An entry for the log of a range, which tells its replicas that authentication is enabled even if
-    /// they lag in `main`. It changes no store, because the settings of a range stay at revision 0.
+    /// A log entry that tells the replicas of a range that authentication is enabled, even if their
+    /// nodes have not applied that change in `main` yet. The entry is a `SetSettings` command that
+    /// always fails its comparison: it expects a revision above 0, and the settings of a range stay
+    /// at revision 0.
     #[must_use]
     pub fn authentication_notice(&self) -> Option<Command> {
         let mut notice = Settings {
@@ -209,7 +211,8 @@ pub fn hides_keys(map: &RangeMap, next: &RangeMap, store: &Store) -> bool {
         .iter()
         .filter(|range| map.group(range.group).is_none());
     new.any(|range| {
-        // Other copies of a lease would look for it in the new range.
+        // An anchor is a key through which other groups find `main`'s copy of a shared lease. If
+        // the new range covered an anchor, they would look for the lease in the wrong group.
         let keys = range_keys(&range.from, &range.to);
         let has_anchor = store.leases().any(|lease| lease.is_anchored_in(&keys));
         store.is_importing() || has_anchor || range.hides_keys_of(store)

@@ -56,6 +56,8 @@ impl SnapshotSchedule {
             .map_or(at_least.0, |position| {
                 staggered_index(at_least.0, entries, position as u64, members.len() as u64)
             });
+        // Members also wait for different idle times, so that an idle cluster staggers its
+        // snapshots too.
         let rank = position.unwrap_or_default() as u64;
         SnapshotSchedule {
             at,
@@ -78,6 +80,8 @@ fn staggered_index(due: u64, entries: u64, position: u64, members: u64) -> u64 {
     let max_slice = (entries / (2 * members)).max(1);
     // Rounding to a power of two makes members agree although their intervals differ slightly.
     let slice = 1 << max_slice.ilog2();
+    // The log is divided into cycles with one slice per member. `offset` is the distance from the
+    // latest start of this member's slice to `due`.
     let cycle = slice * members;
     let offset = (due + cycle - slice * position) % cycle;
     if offset <= slice / 4 {
@@ -92,6 +96,7 @@ mod tests {
 
     #[test]
     fn the_log_grows_with_the_store_up_to_a_bound() {
+        // Each case has a store size and the smallest log that justifies a snapshot, both in bytes.
         for (store, log) in [
             (65 << 20, 1 << 18),
             (2_112 << 20, 512 << 20),

@@ -52,7 +52,8 @@ impl<C> Waiting<C> {
 
     /// Adds a caller. The ticket must be the highest so far.
     pub fn push(&mut self, ticket: Ticket, caller: C, state: RequestState) {
-        // A slow request at the front must not pin the empty slots behind it.
+        // `remove` drops empty slots only from the front, where one slow request can block it. Drop
+        // all empty slots once they clearly outnumber the others.
         if self.slots.len() > 2 * self.len + 16 {
             self.slots.retain(|(_, waiter)| waiter.is_some());
         }

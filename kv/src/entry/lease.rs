@@ -23,6 +23,8 @@ pub(crate) fn write_lease(out: &mut impl Sink, lease: &Lease) {
 pub(crate) fn read_lease(from: &mut Reader, last: Option<i64>) -> Result<Lease, DecodeError> {
     let id = from.signed()?;
     let seconds = from.number()?;
+    // One bit of the TTL field tells whether the lease is shared with other stores, in which case
+    // its `Copies` follow.
     let mut lease = Lease::new(id, seconds & !HAS_COPIES);
     if seconds & HAS_COPIES != 0 {
         from.beyond_format_5 = true;

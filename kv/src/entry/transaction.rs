@@ -282,6 +282,7 @@ pub(super) fn read_operation_results(
     max_ops: usize,
 ) -> Result<Vec<OperationResult>, DecodeError> {
     let count = usize::try_from(from.number()?).unwrap_or(usize::MAX);
+    // A result has only one list, whereas a transaction has comparisons and two branches.
     let max_ops = nested_limit(max_ops, [count, 0, 0])?;
     let mut results = Vec::new();
     for _ in 0..count {

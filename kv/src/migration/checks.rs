@@ -38,8 +38,9 @@ impl Store {
 
     /// Rejects a command that touches sealed or moved data.
     pub(crate) fn check_command(&self, command: &Command) -> Result<(), StoreError> {
-        // A migration shared the lease after this revocation was decided. Its sender has to retry
-        // through the lease log, or the other copy would survive.
+        // The sender of a plain revocation believed that the lease exists only in this store, but a
+        // migration has copied it to another store since. The sender must retry through the lease
+        // log, or the other copy would survive.
         let is_shared =
             |id: &i64| self.shared_lease(*id).is_some() || self.check_lease(*id).is_err();
         if let Command::RevokeLeases { leases } = command
@@ -49,7 +50,8 @@ impl Store {
             return Err(StoreError::Sealed);
         }
         match self.migrations() {
-            // The source is being retired, so the new lease would be lost.
+            // All keys are leaving this store, because it is being merged into another one. A lease
+            // granted now would be lost.
             Some(MigrationState {
                 open: Some(open), ..
             }) if matches!(command, Command::GrantLease { .. })

@@ -24,8 +24,9 @@ impl ActiveMigration {
 }
 
 impl Store {
-    /// Clears the migration state of a copy that becomes a backup or a new cluster, bypassing the
-    /// log. Staged keys are kept if the store's group `owns` them.
+    /// Clears the migration state, bypassing the log. This is for a copy of the store that becomes
+    /// a backup or a new cluster. Keys that an unfinished migration has set aside (staged) return
+    /// to the store if `owns` accepts the first of them.
     pub fn clear_migrations(&mut self, owns: impl FnOnce(&[u8]) -> bool) {
         let Some(imports) = &mut self.imports else {
             return;
@@ -51,6 +52,7 @@ impl Store {
 
     /// Applies a missed [`Seal`](super::MigrationStep::Seal), bypassing the log.
     pub fn seal_late(&mut self, id: u64, parts: Vec<Keys>, is_merge: bool, anchor: &Payload) {
+        // Keys leave without events, so skip just past the current revision to end all watches.
         self.skip_to(0);
         let mut staged = self.stage(&parts);
         self.stage_leases(&mut staged, &parts, is_merge, anchor);
@@ -66,7 +68,9 @@ impl Store {
 
     /// Removes keys outside the log.
     pub fn discard(&mut self, parts: &[Keys]) {
+        // Keys leave without events, so skip just past the current revision to end all watches.
         self.skip_to(0);
+        // Staging takes the keys out of the store, and dropping the result deletes them.
         self.stage(parts);
     }
 

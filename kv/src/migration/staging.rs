@@ -23,7 +23,9 @@ impl Store {
         staged
     }
 
-    /// Stages a copy of each lease that the target needs, and anchors both copies to each other.
+    /// Stages a copy of each lease that the target needs. Both copies get *anchors*: one key that
+    /// the source serves (`anchor`) and one that the target serves. Each copy finds the other by
+    /// routing to those keys.
     pub(super) fn stage_leases(
         &mut self,
         staged: &mut Staged,
@@ -39,8 +41,9 @@ impl Store {
                 continue;
             }
             if let Some(part) = parts.first() {
-                // The running digest is unique to this store and entry, so it can identify the
-                // lease.
+                // The first argument becomes the lease's mark, which tells its copies from
+                // unrelated leases with the same ID. The running digest serves as one, because it
+                // is unique to this store and entry.
                 lease.anchor(self.digest, anchor);
                 if !is_anchored {
                     lease.anchor(self.digest, part.first());
@@ -82,9 +85,11 @@ impl Store {
             .as_mut()
             .and_then(|imports| imports.deletions.take());
         self.skip_to(revision);
-        // Watches of other keys can still resume.
+        // `skip_to` discards the summary of compacted deletions. Put it back, so that watches of
+        // other keys can still resume.
         if let Some(mut summary) = summary {
-            // The keys moved in the skipped revisions. Nothing changes at the new one.
+            // Record the migrated keys as deleted somewhere in the skipped revisions. The new
+            // revision itself changes no key.
             let moved = Deletion::at_most(self.revision - 1);
             parts.iter().for_each(|part| summary.record(part, moved));
             self.imports.get_or_insert_default().deletions = Some(summary);

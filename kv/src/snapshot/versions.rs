@@ -78,6 +78,7 @@ impl Store {
             }
         }
         if self.migrated.is_some() {
+            // Revision number 0 ends the list.
             out.number(0);
         }
     }
@@ -167,7 +168,8 @@ impl Store {
             // A key's history starts at the compaction, or just before its later migration.
             let start = self.last_migration_of_key(&key, compacted);
             let has_migrated = start > compacted;
-            if mod_revision > start - u64::from(has_migrated) {
+            let newest_allowed = if has_migrated { start - 1 } else { start };
+            if mod_revision > newest_allowed {
                 let reason = "a key is newer than the compaction";
                 return Err(DecodeError::Inconsistent(reason));
             }
@@ -205,8 +207,9 @@ impl Store {
             }
             keys.push(key);
         }
-        // The compaction revision has no changes only if it is revision 1, the target of a skip, or
-        // was skipped or emptied by a migration.
+        // `keys` must be empty exactly if no write made the compaction revision: it is revision 1,
+        // or the revision to which a restore or migration skipped (the origin). In a store that
+        // tracks migrated intervals, a migration may also have removed all changes of any revision.
         let is_plausible = keys.is_empty() == (compacted == self.origin().max(1))
             || (keys.is_empty() && self.migrated.is_some());
         if changed > 0 || !is_plausible {
@@ -223,7 +226,9 @@ impl Store {
         Ok(())
     }
 
-    /// Replays the revisions of version 6, and ends at the store's `newest` revision.
+    /// Replays the revisions of a version 6 snapshot, up to the store's `newest` revision.
+    /// Migrations leave gaps, so each revision starts with its number, and the number 0 ends the
+    /// list.
     fn read_numbered_changes(&mut self, from: &mut Reader, newest: u64) -> Result<(), DecodeError> {
         let invalid = DecodeError::Inconsistent("order of revisions");
         while let revision @ 1.. = from.number()? {

@@ -149,6 +149,8 @@ impl Store {
 
     /// Like [`Store::compacted_revision`], but also accounts for migrations of these keys.
     pub fn compacted_revision_of(&self, keys: &Keys) -> u64 {
+        // `last_migration_of` works with the oldest available revision, which is one above the last
+        // compacted one.
         self.last_migration_of(keys, self.compacted_revision() + 1) - 1
     }
 
@@ -200,9 +202,9 @@ impl Store {
         if revision >= self.revision {
             return in_direction(current.cloned(), descending);
         }
-        // Keys with a later bookmark come from the history. All others are found from their current
-        // version.
-        // A bookmark is a history index entry, which every deleted key has.
+        // Merge two sources. The history has an index entry (a bookmark) for every key that was
+        // deleted or often overwritten since `revision`, and `versions.at` yields those keys. All
+        // other keys still exist, and are found by walking back from their current version.
         let unindexed =
             current.filter_map(move |item| versions.get_without_bookmark(item, revision));
         Box::new(Merged {
@@ -253,7 +255,8 @@ impl Store {
         let steps = self.items(keys).len() + versions.at(keys, revision).max_steps();
         let limit = CHANGES_PER_KEY * steps;
         let since = versions.after(revision);
-        // The first test bounds the time of the second.
+        // Every revision has at least one change. Checking the number of revisions first therefore
+        // avoids summing a long history.
         since.len() > limit || since.map(|later| later.changes.len()).sum::<usize>() > limit
     }
 }

@@ -30,7 +30,8 @@ impl Store {
             keys_only: range.keys_only,
             ..Range::of(range.keys.clone())
         };
-        // Only an unfiltered read in key order is known to return the first keys of its interval.
+        // The limit bounds the result's size only if the read returns the first keys of its
+        // interval, which is true for an unfiltered read in key order. Otherwise count every key.
         let is_known = range.count_only || *range == first_keys;
         let max_keys = if is_known {
             self.keys_read(range)

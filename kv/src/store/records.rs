@@ -46,8 +46,9 @@ impl Store {
                 (item.mod_revision(), position, item)
             })
             .collect();
-        // After a revision skip, the puts of a transaction tie. Their order is part of the hash, and
-        // depends on the algorithm that the standard library selects for this element size.
+        // A restore or migration resets all positions to 0, so the puts of one transaction then
+        // have equal sort keys. Their order affects the hash, and depends on the sort algorithm,
+        // which the standard library picks by element size. Change neither the sort nor the tuple.
         compacted.sort_unstable_by_key(|(revision, position, _)| (*revision, *position));
         let compacted = compacted
             .into_iter()

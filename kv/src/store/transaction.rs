@@ -168,17 +168,18 @@ impl Store {
 /// Evaluates a comparison for one key. A missing key has revision and version 0, and fails every
 /// value comparison.
 fn compare_holds(compare: &Compare, item: Option<&Record>) -> bool {
-    let revision = |of: fn(Header) -> u64| item.map_or(0, |item| i128::from(of(item.header())));
+    // Stored numbers are `u64` and operands are `i64`, so both are compared as `i128`.
+    let stored = |field: fn(Header) -> u64| item.map_or(0, |item| i128::from(field(item.header())));
     let order = match &compare.target {
         Target::Value(value) => match item {
             Some(item) => item.value().cmp(value),
             None => return false,
         },
-        Target::Version(number) => revision(|item| item.version).cmp(&i128::from(*number)),
+        Target::Version(number) => stored(|item| item.version).cmp(&i128::from(*number)),
         Target::CreateRevision(number) => {
-            revision(|item| item.create_revision).cmp(&i128::from(*number))
+            stored(|item| item.create_revision).cmp(&i128::from(*number))
         }
-        Target::ModRevision(number) => revision(|item| item.mod_revision).cmp(&i128::from(*number)),
+        Target::ModRevision(number) => stored(|item| item.mod_revision).cmp(&i128::from(*number)),
         Target::Lease(lease) => item.map_or(0, |item| item.header().lease).cmp(lease),
     };
     match compare.relation {

@@ -64,8 +64,10 @@ pub(super) struct Slots<T> {
     slots: Vec<T>,
     /// A lower bound on the length of the keys' shared prefix.
     prefix_len: usize,
-    /// The start of those bytes.
+    /// The first bytes of the shared prefix.
     prefix: [u8; INLINE_PREFIX_BYTES],
+    /// For each slot, the four key bytes after the shared prefix. A search compares these hints
+    /// first, so that it rarely has to read a key from the heap.
     hints: [u32; WIDTH],
 }
 
@@ -86,7 +88,8 @@ impl<T: Row> Slots<T> {
     where
         T::Key: Borrow<Q>,
     {
-        // Fast path: the history tables have no hints, and mostly append.
+        // Fast path for appending. Tables whose keys are not byte strings, such as the history,
+        // have no hints and mostly grow at the end.
         let is_last = |last: &T| key.bytes().is_none() && last.key().borrow() < key;
         if self.last().is_some_and(is_last) {
             return Err(self.len());
@@ -108,7 +111,8 @@ impl<T: Row> Slots<T> {
         let end = start + equal.count();
         let prefix = match self.prefix.get(..self.prefix_len) {
             Some(inline) => inline,
-            // Every key has the prefix. This one is the most likely to be needed next.
+            // The prefix is too long to store inline, so read it from a key. Any key would do, but
+            // the search probably reads the last candidate next anyway.
             None => &self.get(end.saturating_sub(1))?.key().bytes()?[..self.prefix_len],
         };
         (!self.is_empty() && key.starts_with(prefix)).then_some(start..end)
@@ -138,7 +142,8 @@ impl<T: Row> Slots<T> {
     /// Inserts a slot into a node that is not full.
     pub fn insert(&mut self, index: usize, slot: T) {
         let length = self.len();
-        // Doubling would leave a third of a large table empty.
+        // Grow by four slots at a time. The default doubling of a `Vec` would leave a third of a
+        // large table unused.
         if length == self.slots.capacity() && index < length {
             self.slots.reserve_exact(4);
         }
@@ -168,7 +173,8 @@ impl<T: Row> Slots<T> {
     /// Rebuilding the hints reads every key, so a split does it only if the shared prefix may have
     /// grown.
     fn extend_prefix(&mut self) {
-        // The prefix grows only if all hints have the same first byte.
+        // The prefix can grow only if all hints have the same first byte, which is the top byte of
+        // the `u32`. Hints are sorted, so comparing the first and the last is enough.
         if let [first, .., last] = self.hints[..self.len()]
             && first >> 24 == last >> 24
         {

@@ -49,9 +49,12 @@ impl Watch {
             }
         }
         self.skip_to(compacted);
-        // Otherwise the next compaction could overtake it before it is opened.
+        // Advance to just before the next event. A watch that stayed at the compaction revision
+        // could be overtaken by the next compaction before it is opened.
         let next = self.clone().read(store, 0).ok()?;
         self.skip_to(next.map_or(store.revision(), |next| next.revision - 1));
+        // `read_rebuilt` pops from the end, so descending order delivers the keys in ascending
+        // order.
         changes.sort_by(|a, b| b.key().cmp(a.key()));
         self.rebuilt = changes;
         Some(self)

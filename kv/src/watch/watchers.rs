@@ -83,7 +83,9 @@ impl Watchers {
         }
         let has_migrated = store.last_migration_of(&Keys::all(), before) > before;
         let (Ok(changes), false) = (store.changed_keys(before, 0), has_migrated) else {
-            // Any key may have changed. Each watch finds that out when it reads.
+            // The new changes are already compacted, or a migration moved keys without events, so
+            // any key may have changed. Wake every watch, and let each one check its own keys when
+            // it reads.
             self.idle = Intervals::default();
             self.idle_len = 0;
             for (id, state) in &mut self.states {

@@ -31,6 +31,8 @@ fn check_request(bytes: &[u8]) {
     if let Ok((request, detail)) = Request::decode_with_detail(bytes) {
         assert_eq!(request.command.validate_within(Limits::MAX), Ok(()));
         let encoded = request.encode_with(detail);
+        // `encode_with` picks the oldest possible format, but the input may use a newer one. Its
+        // first byte is the format, and 4 is the lowest that a request can be upgraded to.
         let upgraded = Request::upgrade_format(&encoded, bytes[0].max(4));
         assert!(encoded == bytes || upgraded.as_deref() == Some(bytes));
     }
@@ -225,6 +227,7 @@ fn invalid_counts_are_rejected() {
     let sessions = MAX_SESSIONS as u64 + 1;
     let too_many = Err(DecodeError::Inconsistent("too many sessions"));
     assert_eq!(decode_fields(&[9, 0, 1, 0, 0, sessions]), too_many);
+    // The revision (third field) is 0, too high for nine applied entries, or out of range.
     let revision = Err(DecodeError::Inconsistent("revision of the store"));
     assert_eq!(decode_fields(&[9, 0, 0, 0, 0, 0, 0, 0]), revision);
     assert_eq!(decode_fields(&[9, 0, 11, 0, 0, 0, 11, 0]), revision);
@@ -232,6 +235,7 @@ fn invalid_counts_are_rejected() {
         decode_fields(&[u64::MAX, 0, u64::MAX, 0, 0, 0, u64::MAX, 0]),
         revision
     );
+    // The compacted revision and the change count (last two fields) must lead up to the revision.
     let history = Err(DecodeError::Inconsistent("revisions of the history"));
     assert_eq!(decode_fields(&[9, 0, 1, 0, 0, 0, 1, 0]), history);
     assert_eq!(decode_fields(&[9, 0, 5, 0, 0, 0, 5, 0]), history);
@@ -286,6 +290,8 @@ fn unknown_versions_and_tags_are_reported() {
 #[test]
 fn newer_entry_is_not_mistaken_for_corruption() {
     let checksummed = |content: &[u8]| Request::with_checksum(content.to_vec());
+    // The bytes are the format version, the session flag and the command tag. No command has tag
+    // 99.
     let newer_version = checksummed(&[REQUEST_VERSION + 1, 0, 6]);
     let unknown_command = checksummed(&[REQUEST_VERSION, 0, 99, 1]);
     for newer in [newer_version, unknown_command] {

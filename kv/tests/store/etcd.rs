@@ -150,6 +150,7 @@ fn r8_r9_r11_r12_limit_count_only_keys_only() {
             ..Range::of(keys)
         })
     };
+    // `found` takes the expected keys, whether more exist, and the total count.
     assert_eq!(limit(2), found("a b", true, 4));
     assert_eq!(limit(4), found("a b c d", false, 4));
     let mut range = Range {
@@ -272,7 +273,9 @@ fn p6_p9_p10_p12_ignore_value_and_ignore_lease() {
         lease: 7,
         seconds: 9,
     });
-    let keep = |value: Option<&str>, lease| {
+    // A put of `x`, where `None` keeps the current value or lease, and lease 0 means no lease. The
+    // expected numbers below are [create revision, mod revision, version].
+    let put_x = |value: Option<&str>, lease| {
         Operation::Put(Put {
             key: bytes("x"),
             value: value.map(bytes),
@@ -281,11 +284,11 @@ fn p6_p9_p10_p12_ignore_value_and_ignore_lease() {
         })
     };
     assert_eq!(
-        log.run_expecting_error(vec![keep(None, Some(0))]),
+        log.run_expecting_error(vec![put_x(None, Some(0))]),
         StoreError::NoSuchKey
     );
     assert_eq!(
-        log.run_expecting_error(vec![keep(Some("1"), None)]),
+        log.run_expecting_error(vec![put_x(Some("1"), None)]),
         StoreError::NoSuchKey
     );
     let current = |log: &Log| log.store.get(b"x").unwrap();
@@ -293,10 +296,10 @@ fn p6_p9_p10_p12_ignore_value_and_ignore_lease() {
         lease: 7,
         ..item("x", value, numbers)
     };
-    log.run(vec![keep(Some("1"), Some(7))]);
-    log.run(vec![keep(None, Some(7))]);
+    log.run(vec![put_x(Some("1"), Some(7))]);
+    log.run(vec![put_x(None, Some(7))]);
     assert_eq!(current(&log), leased("1", [2, 3, 2]));
-    log.run(vec![keep(Some("2"), None)]);
+    log.run(vec![put_x(Some("2"), None)]);
     assert_eq!(current(&log), leased("2", [2, 4, 3]));
     log.put("x", "3");
     assert_eq!(current(&log), item("x", "3", [2, 5, 4]));
@@ -561,12 +564,14 @@ fn t23_t24_operation_limits() {
     let with = |count| [vec![get("a"); 99], vec![inner(count)]].concat();
     assert_eq!(check(with(28), 0), Ok(()));
     assert_eq!(check(with(29), 0), too_many);
+    // Each level of nesting uses up one operation.
     let mut deep = get("a");
     for _ in 0..MAX_OPERATIONS - 1 {
         deep = nested(vec![], vec![deep], vec![]);
     }
     assert_eq!(check(vec![deep.clone()], 0), Ok(()));
     assert_eq!(check(vec![nested(vec![], vec![deep], vec![])], 0), too_many);
+    // Each nested transaction is within its limit, but together they exceed the total of 1,024.
     assert_eq!(check(vec![inner(100); 11], 0), too_many);
 }
 
@@ -632,6 +637,8 @@ fn t32_a_transaction_that_only_reads_needs_no_log() {
 fn w5_w13_w14_w15_event_order_and_previous_values() {
     let mut log = store_with_four_keys();
     log.run(vec![put("d", "2"), delete(single_key("a")), put("b", "2")]);
+    // The last setup write is revision 5, and the transaction is revision 6. `item` takes [create
+    // revision, mod revision, version].
     let events = log.store.changes_after(4, 99).unwrap().items;
     let deleted = Change::Deleted {
         key: bytes("a"),

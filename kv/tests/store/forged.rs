@@ -46,6 +46,7 @@ impl RawSnapshot {
     }
 
     fn decode(&self) -> Result<Store, DecodeError> {
+        // Snapshot version 1 begins with the applied index, time, revision, digest and key count.
         let mut out = vec![1];
         write_numbers(
             &mut out,
@@ -58,6 +59,7 @@ impl RawSnapshot {
             .for_each(|session| write_numbers(&mut out, session));
         write_numbers(&mut out, &[self.compacted, self.changes.len() as u64]);
         for change in &self.changes {
+            // Tag 1 is a put.
             out.push(1);
             write_key(&mut out, change);
         }

@@ -71,6 +71,7 @@ impl GeneratedRequest {
     /// Builds the request, in an opened session or an unknown one.
     pub fn request(&self, opened: &[u64]) -> Request {
         let session = self.session.map(|(pick, sequence)| {
+            // No test log is long enough to open session 1000.
             let session = opened.get(pick).copied().unwrap_or(1000);
             SessionTag { session, sequence }
         });

@@ -28,6 +28,8 @@ fn history() -> Log {
 
 #[test]
 fn request_bytes_are_pinned() {
+    // An entry has a format version, a session flag, an optional session and sequence number, a
+    // command tag, the command's fields, and a checksum. Numbers are little-endian.
     let put = Request::tagged(7, 1, Command::put("x", "hi")).encode();
     assert_eq!(
         put,

@@ -67,6 +67,7 @@ fn the_oldest_changes_are_compacted_and_the_gap_is_reported() {
 fn bytes_are_bounded_too_and_the_newest_change_stays() {
     let mut log = Log::default();
     let value = vec![b'v'; MAX_VALUE_BYTES];
+    // This many changes fit in the history. Each has a one-byte key and a maximal value.
     let fit = MAX_HISTORY_BYTES / (MAX_VALUE_BYTES as u64 + 1);
     for _ in 0..fit {
         log.submit(Command::put("x", &value));

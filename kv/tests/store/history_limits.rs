@@ -109,7 +109,9 @@ fn format_6_lifts_the_fixed_limits_also_after_a_snapshot() {
 #[test]
 fn compaction_step_stops_at_first_limit() {
     let mut log = without_fixed_limits();
-    // The limits are a revision range, bytes to free and changes. Each overwrite costs 1,200 bytes.
+    // `step` takes a revision range, the bytes to free and the maximum number of changes, and
+    // returns the revision to compact at. Each revision is one change, and each overwrite frees
+    // 1,200 bytes: 1,000 for the old key and value, and 200 of overhead.
     let step = |revisions, bytes, changes| log.store.compaction_step(revisions, bytes, changes);
     assert_eq!(step(0..99, u64::MAX, 99), 11);
     assert_eq!(step(0..7, u64::MAX, 99), 7);

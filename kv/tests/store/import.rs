@@ -109,6 +109,8 @@ fn only_a_watch_that_has_missed_nothing_continues_after_an_import() {
         }
         assert_eq!(log.store.revision(), revision);
         log.put("b", "1");
+        // A watch that starts before the import's revision is cancelled. One that starts at it sees
+        // the put.
         let next = |after| Watch::new(Keys::all(), after).read(&log.store, 99);
         assert!(next(1).is_err() && next(revision - 2).is_err());
         assert_eq!(next(revision - 1).unwrap().unwrap().revision, revision + 1);
@@ -126,6 +128,7 @@ fn new_leases_do_not_get_the_ids_of_lost_ones() {
     let lease = 0;
     let seconds = 5;
     log.submit(Command::GrantLease { lease, seconds });
+    // The generated ID is the skipped-to revision plus the grant's log index, 2.
     assert_eq!(log.store.leases().next().unwrap().id, 1_002);
 }
 

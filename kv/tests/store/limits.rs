@@ -22,12 +22,14 @@ fn puts(count: usize, value_bytes: usize) -> Command {
 fn a_larger_command_needs_format_6_and_survives_a_snapshot() {
     let large_value = Command::put("x", vec![0; Limits::DEFAULT.value_bytes + 1]);
     let max_operations = puts(Limits::MAX.operations, 0);
+    // `puts` takes a count and a value size. Each command exceeds one default limit.
     for command in [large_value, puts(129, 0), puts(3, 700_000), max_operations] {
         assert!(command.validate().is_err());
         assert_eq!(command.validate_within(Limits::MAX), Ok(()));
         let mut log = Log::default();
         let session = log.open();
         log.submit(Request::tagged(session, 1, command));
+        // The entry's first byte is its request format, and revision 2 shows that it was executed.
         assert_eq!((log.entries[1][0], log.store.revision()), (6, 2));
         assert_eq!(Store::decode(&log.store.encode()).as_ref(), Ok(&log.store));
         // Relabel the entry as format 5, with a new checksum.

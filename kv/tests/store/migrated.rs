@@ -229,7 +229,8 @@ fn older_entries_still_compact_the_whole_store() {
     let mut log = Log::default();
     log.put("a", "1");
     log.migrate_out(LEASE_LOG_VERSION, between(b'm', b't'));
-    // The first byte of a snapshot is its format version.
+    // The first migration skips to revision 4 and compacts everything before it. The second
+    // compacts nothing more. The second number is the snapshot's format version, its first byte.
     assert_eq!((log.store.oldest_revision(), log.store.encode()[0]), (4, 5));
     log.put("a", "2");
     log.migrate_out(MIGRATED_VERSION, between(b'x', b'y'));

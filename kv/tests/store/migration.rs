@@ -278,6 +278,8 @@ fn retiring_store_migrates_all_leases() {
     );
 }
 
+/// The migration of `m..t` has copied one lease and no keys. A recovery that assigns that interval
+/// to the target must keep the lease.
 #[test]
 fn a_target_that_has_staged_only_leases_keeps_them_in_a_recovery() {
     let mut first_store = Log::default();
@@ -301,6 +303,8 @@ fn reused_lease_id_is_not_a_copy() {
     assert_eq!(result, Err(StoreError::LeaseExists));
 }
 
+/// An anchor is a key through which the copies of a lease find each other. When two copies are
+/// merged, the result must have the anchors of both.
 #[test]
 fn merged_copies_keep_all_anchors() {
     let mut first_store = source();
@@ -413,6 +417,8 @@ fn recovery_restores_the_fence() {
     assert_eq!(log.store.last_finished_migration_id(), 3);
 }
 
+/// Migration 4 is aborted before the `Recover` step for migration 3 arrives. The store must still
+/// reject the keys that had migrated away, and must keep the higher ID.
 #[test]
 fn recovery_restores_the_fence_after_a_later_abort() {
     let mut log = Log::default();
@@ -463,6 +469,8 @@ fn from_format_7_on_a_shared_lease_is_only_released_by_its_mark() {
     }
 }
 
+/// `Command::void` uses up a sequence number. A delayed write with the same number gets the cached
+/// rejection, and changes nothing.
 #[test]
 fn a_voided_sequence_is_never_executed() {
     let mut log = source();

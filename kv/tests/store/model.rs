@@ -64,6 +64,7 @@ impl Model {
             version: before.as_ref().map_or(0, |item| item.version) + 1,
             lease,
         });
+        // Revision 1 is the empty store, so `changes[0]` belongs to revision 2.
         self.changes.resize_with(revision as usize - 1, Vec::new);
         self.changes[revision as usize - 2].push((key.clone(), item));
         before
@@ -132,6 +133,8 @@ impl Model {
         }
         items.into_iter().all(|item| {
             let number = |of: fn(&KeyValue) -> i64| item.as_ref().map_or(0, of);
+            // A value comparison is reduced to two numbers that are in the same order as the
+            // values.
             let (left, right) = match &compare.target {
                 Target::Version(n) => (number(|item| item.version as i64), *n),
                 Target::CreateRevision(n) => (number(|item| item.create_revision as i64), *n),

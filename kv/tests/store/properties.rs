@@ -141,7 +141,7 @@ proptest! {
             prop_assert!(expected.starts_with(&reported));
             let next = expected.get(reported.len()).map(|next| next.0);
             prop_assert_eq!(found.more, next.is_some());
-            // A revision is not divided, and there is at least one.
+            // The next page must not continue this page's last revision.
             prop_assert_ne!(next, reported.last().map(|last| last.0).or(Some(0)));
             prop_assert!(reported.len() <= limit || reported[0].0 == reported[reported.len() - 1].0);
         }

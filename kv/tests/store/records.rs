@@ -96,6 +96,7 @@ fn every_revision_of_a_long_history_is_read_as_it_was() {
     };
     let mut states = Vec::new();
     for step in 0..600_u64 {
+        // Overwrite a few keys many times, with an occasional burst of deletes.
         let key = (step * step % 7).to_string();
         log.submit(Request::from(match step % 151 {
             100..110 | 115 => Command::delete(key),
@@ -108,6 +109,8 @@ fn every_revision_of_a_long_history_is_read_as_it_was() {
         for (revision, state) in states.iter().filter(|state| state.0 >= oldest) {
             assert_eq!(read(&log.store, *revision), *state, "{revision}");
         }
+        // The snapshot must also round-trip in chunks of seven bytes, and fail with a chunk too few
+        // or too many.
         let mut chunks = Vec::new();
         log.store
             .encode_chunked(7, &mut |chunk| chunks.push(chunk.to_vec()));

@@ -23,6 +23,7 @@ impl Log {
         self.submit_and_reload(Command::Compact { revision });
     }
 
+    /// Whether a watch of `prefix` that has read up to the compacted revision `after` can continue.
     fn resumes(&self, prefix: &str, after: u64) -> bool {
         let watch = Watch::new(Keys::prefix(prefix.as_bytes()), after);
         assert!(watch.check(&self.store).is_err());
@@ -115,6 +116,7 @@ proptest! {
 fn a_full_summary_keeps_every_deletion_and_spares_other_prefixes() {
     let mut log = new_log();
     log.put("config/a", "v");
+    // Distinct keys under two prefixes. Multiplying modulo a prime scatters their order.
     let key = |n: u64| {
         format!(
             "{}/{:05}",
@@ -161,6 +163,8 @@ fn no_watch_resumes_across_a_restore_or_a_migration_of_its_keys() {
         source_anchor: bytes("a"),
     };
     log.submit_and_reload(Command::Migration { id: 1, step });
+    // The three keys were written by revision 4. Only `idle` was neither deleted nor migrated
+    // since.
     assert_eq!(
         ["deleted", "idle", "moved"].map(|key| log.resumes(key, 4)),
         [false, true, false]
@@ -228,6 +232,8 @@ fn long_keys_do_not_enlarge_the_summary() {
     assert!((0..100).all(|n| !log.resumes(&key(n), 1)));
 }
 
+/// A watch may normally start at any future revision. After a restore (here to revision 5,000), one
+/// that is very far ahead must stem from the lost cluster, and would never see an event.
 #[test]
 fn a_watch_far_above_a_restored_store_is_cancelled() {
     let mut log = new_log();

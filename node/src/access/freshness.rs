@@ -102,8 +102,9 @@ pub(crate) struct PendingChanges {
     scanned: Index,
     /// The index, lease and key of each possible attachment, in log order.
     attachments: VecDeque<(Index, i64, Payload)>,
-    /// The last entry that replaces the settings or all leases, shares leases, or ends a shared one.
-    replacement: Index,
+    /// The last entry that may invalidate every guard, because it replaces the settings or all
+    /// leases, copies leases to another group, or ends a shared lease.
+    last_invalidating_entry: Index,
     reservations: Reservations,
 }
 
@@ -111,7 +112,8 @@ impl PendingChanges {
     /// Whether a guard is certain to be satisfied after every entry in the leader's log. `store`
     /// has reached `applied`. If so, this also performs the guard's [`LeaseTicket`] step.
     ///
-    /// A rejection is not a denial: an entry may fail, and the leader may have been deposed.
+    /// A result of false does not prove that the caller lacks a permission: the unapplied entry
+    /// that conflicts with the guard may fail, or may never commit.
     pub fn allow(
         &mut self,
         guard: &LeaseGuard,
@@ -130,7 +132,7 @@ impl PendingChanges {
         // No unapplied entry may invalidate the check, or attach a key that the caller cannot
         // write.
         let mut attachments = self.attachments.iter();
-        let is_satisfied = self.replacement <= applied
+        let is_satisfied = self.last_invalidating_entry <= applied
             && attachments.all(|(_, lease, key)| {
                 !guard.leases.contains(lease) || permissions.key(PermissionType::Write, key).is_ok()
             });
@@ -195,7 +197,7 @@ impl PendingChanges {
                 step: ImportStep::Finish { .. },
                 ..
             } => {
-                self.replacement = index;
+                self.last_invalidating_entry = index;
                 return;
             }
             _ => return,

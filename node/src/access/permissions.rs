@@ -52,14 +52,17 @@ pub enum Permissions<'a> {
 type CheckResult = Result<(), AccessError>;
 
 impl Access {
-    /// The user that a caller was authenticated as, unless it has been deleted.
+    /// The user that a caller was authenticated as, unless it has been deleted. `since` is the
+    /// revision at which the caller's password was set. It tells this user from a deleted one of
+    /// the same name.
     fn user_of(&self, name: &str, since: u64) -> Option<(&String, &User)> {
         let (name, user) = self.users.get_key_value(name)?;
         let lifetime = user.first_since.unwrap_or(user.since)..=user.since;
         lifetime.contains(&since).then_some((name, user))
     }
 
-    /// The same caller with the revision of its current password, which older nodes require.
+    /// The same caller, updated to the revision of its user's current password. Older nodes reject
+    /// a caller that was authenticated with an earlier password.
     #[must_use]
     pub fn refreshed(&self, caller: &Caller) -> Caller {
         match caller {
@@ -233,7 +236,8 @@ impl Permissions<'_> {
         while let Some(key) = next(&from)
             && let Some(denied) = self.first_denied(right, key)
         {
-            // The caller may not be allowed to know the key's name.
+            // `denied` is the first inaccessible key at or after `key`, so `key` is accessible if
+            // `denied` lies beyond it. The error omits the key, whose name may be a secret.
             self.require(
                 denied[..] > key[..],
                 format_args!("{} permission on a key of the lease", right.name()),
@@ -394,6 +398,8 @@ mod tests {
                 end: Vec::from_iter(*end),
                 right: if *reads { PermissionType::Read } else { PermissionType::Write },
             }).collect();
+            // As in etcd, an end of 0 is unbounded. A permission without an end covers only one
+            // key, which is never all keys that start with `byte`.
             let covered = |byte| granted.iter().any(|(key, end, reads)| {
                 *reads && *key <= byte && end.is_some_and(|end| end == 0 || byte < end)
             });

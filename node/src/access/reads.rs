@@ -20,7 +20,8 @@ pub struct KnownSettings {
     pub applied: u64,
     /// The newest revision at which authentication is known to be enabled, or 0.
     pub enabled: u64,
-    /// A range has installed a snapshot, which omits notices, and `main` has not been read since.
+    /// A range has installed a snapshot, and `main` has not been read since. The snapshot may have
+    /// skipped the log entry (the notice) that tells the range that authentication is enabled.
     pub may_have_missed_notice: bool,
 }
 
@@ -41,6 +42,7 @@ impl KnownSettings {
     /// Whether authentication is enabled in the applied settings, or in newer ones.
     #[must_use]
     pub fn may_require_auth(self) -> bool {
+        // `enabled` is 0 if authentication was never seen enabled, which `max(1)` excludes.
         self.applied.max(1) <= self.enabled
     }
 
@@ -52,7 +54,8 @@ impl KnownSettings {
         caller.is_anonymous() && (self.may_require_auth() || may_have_missed_notice)
     }
 
-    /// The read of `main` that has to follow `read`, before the caller's permissions are checked.
+    /// How `main` must be read after `read`, so that the caller's permissions are checked against
+    /// current settings. Returns `None` if no such read is needed.
     #[must_use]
     pub fn settings_read(self, read: ServedRead) -> Option<ReadPath> {
         let path = read.path.filter(|_| read.group != MAIN)?;

@@ -88,7 +88,9 @@ impl LeaseTicket {
 pub(super) struct Reservations(BTreeMap<(i64, u64), Option<Caller>>);
 
 impl Reservations {
-    /// Takes a step for one lease. Returns false if its reservation is missing.
+    /// Performs the ticket's step for one lease: reserves the lease, cancels the reservations of
+    /// other users, or consumes the reservation for a write. Returns false if a write needs a
+    /// reservation and has none.
     pub fn admit(
         &mut self,
         ticket: &LeaseTicket,

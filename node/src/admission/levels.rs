@@ -139,9 +139,11 @@ impl Levels {
         all
     }
 
-    /// Checks that all members can read a request, and upgrades it past the store's format if they
-    /// all support a newer one. Any request can enable format 6, but only compactions and
-    /// migrations enable format 7, and only migrations format 8.
+    /// Checks that all members can read a request. If they all support a newer format than the
+    /// store uses (`store_format`), this also re-encodes the request in that format, because
+    /// applying it enables the format's features. Any request may enable format 6 (imports). Only
+    /// compactions and migrations may enable format 7 (the lease log), and only migrations format
+    /// 8.
     ///
     /// # Errors
     ///
@@ -290,7 +292,8 @@ mod tests {
         }
     }
 
-    /// This holds from the first newer entry on, even if that is only proposed and not written yet.
+    /// Node 1, the only member, proposes an entry of format 3. From then on it rejects node 2 at
+    /// level 2, even before that entry is written.
     #[test]
     fn older_nodes_are_refused_once_the_log_holds_newer_entries() {
         let mut levels = levels();

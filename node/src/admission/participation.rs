@@ -225,7 +225,8 @@ mod tests {
         }
     }
 
-    /// Starts `admission` at time 0, waiting for handshakes from `confirmers`.
+    /// Starts `admission` at time 0, waiting for handshakes from `required_peers`. `is_blank` means
+    /// that the node's log is empty.
     fn started(mut admission: Admission, required_peers: &[u64], is_blank: bool) -> Admission {
         let start = StartState {
             required_peers: required_peers.to_vec(),
@@ -287,7 +288,8 @@ mod tests {
             (5, HandshakeError::InitialMembersMismatch(1, 2)),
             (6, HandshakeError::DiskChanged(1)),
         ] {
-            // Peer 1 now lists other initial members: our checksum is 0.
+            // Peer 1 now lists other initial members, so its checksum differs from ours, which is
+            // 0.
             let theirs = PeerHello {
                 initial_members_checksum: 9,
                 ..hello(1, disk_id)

@@ -45,6 +45,7 @@ impl PeerSet {
                 committed,
             } => {
                 if *committed {
+                    // Make the next `update` compute the peers again.
                     self.was_notifying_removed = None;
                 }
                 // The node is a member again, so its removal entry was lost in a leader change.

@@ -78,6 +78,8 @@ fn run(
 /// replica's leader hint at once, but pauses before following a second one. Times are in ms.
 #[test]
 fn request_follows_known_leader_or_hint() {
+    // The helpers are `led_by(node, term)`, `forward_to(node, term, timeout)` and
+    // `wait(until, term)`.
     let local = RetryStep::Local { until: ms(5_000) };
     let first = |known| for_leader(Effect::Once).next(ms(0), known);
     assert_eq!(first(led_by(2, 3)), forward_to(2, 3, 4_500));
@@ -103,6 +105,8 @@ fn a_node_without_a_replica_forwards_even_to_itself() {
     assert_eq!(new().next(ms(0), NO_LEADER), wait(200, 0));
 }
 
+/// The helpers are `led_by(node, term)`, `forward_to(node, term, timeout)` and `wait(until, term)`,
+/// with times in ms.
 #[test]
 fn a_write_is_repeated_only_if_it_was_not_executed() {
     let mut retry = for_leader(Effect::Once);
@@ -158,6 +162,8 @@ fn a_forwarded_request_is_tried_once_and_only_here() {
         )
     };
     let known = led_by(2, 3);
+    // `run` fails every attempt after 1 ms, and returns the time (ms) and error at which the
+    // request ends. A time of 1 therefore means that there was no retry.
     let result = run(forwarded(), known, AttemptOutcome::NotLeader(known));
     assert_eq!(result, (1, RequestError::NotLeader(Some(2))));
     for outcome in [AttemptOutcome::NotExecuted, AttemptOutcome::Unknown] {

@@ -48,15 +48,16 @@ pub(super) struct SharedLeaseState {
     seen: u64,
     /// The end of the last outage of `main` that the deadlines account for.
     outage_end: Time,
-    /// Leases that wait for `main` to end them. They are not in the expiry order.
+    /// Leases whose deadline has passed, and that wait for `main` to end them. They have left the
+    /// expiry queue.
     pub overdue: BTreeSet<i64>,
     /// The next expiries bypass the lease log.
     expires_locally: bool,
 }
 
 impl LeaseDeadlines {
-    /// Extends each shared lease to a full TTL after `outage_end`. A new leader repeats this, because
-    /// followers do not.
+    /// Extends each shared lease to a full TTL after `outage_end`, the time at which `main` got a
+    /// leader again. Only a leader does this, so each new leader has to repeat it.
     pub fn extend_after_outage(&mut self, outage_end: Time, store: &Store) {
         if !self.is_authoritative(self.term) || outage_end <= self.leader.shared.outage_end {
             return;
@@ -89,6 +90,8 @@ impl LeaseDeadlines {
         if !self.is_authoritative(self.term) {
             return ended;
         }
+        // The log has dropped records that this leader never read. Any of them may have been a
+        // renewal, so restart every shared lease.
         if self.leader.shared.seen < log.truncated() {
             self.leader.shared.seen = log.truncated();
             for lease in store.leases().filter(|lease| lease.copies.is_some()) {
@@ -107,7 +110,8 @@ impl LeaseDeadlines {
         ended
     }
 
-    /// Applies the lease log and the last outage again. This can only extend a deadline.
+    /// Makes the leader read the lease log from its start again, and account for the last outage of
+    /// `main` again. Doing so can only extend a deadline.
     pub fn rewind_lease_log(&mut self) {
         self.leader.shared.outage_end = Time(0);
         self.leader.shared.seen = 0;
@@ -132,7 +136,9 @@ impl LeaseDeadlines {
         })
     }
 
-    /// A member is too old for the lease log. Renewals then go to every copy, and each expires by itself.
+    /// Lets this group revoke its overdue shared leases itself. This is the fallback while some
+    /// member is too old for the lease log: renewals then go to every group that has a copy of the
+    /// lease, and each group expires its own copy.
     pub fn expire_locally(&mut self) {
         let overdue = std::mem::take(&mut self.leader.shared.overdue);
         self.leader.shared.expires_locally = !overdue.is_empty();

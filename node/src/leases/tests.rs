@@ -90,11 +90,15 @@ fn renewed_lease_restarts_once() {
     assert_eq!((member.lead(2, 3), member.lead(3, 9)), (10, 4));
 }
 
+/// Term 1 logged no checkpoint, so its leader may have renewed any lease. The leader of term 2,
+/// elected at second 3, must therefore grant the full ten seconds again.
 #[test]
 fn term_without_checkpoint_restarts_all_leases() {
     assert_eq!(Member::new().lead(2, 3), 10);
 }
 
+/// Six seconds remain at the election at second 4. There is no leader contact from then until the
+/// election at second 100, so six seconds still remain.
 #[test]
 fn time_without_a_leader_does_not_count() {
     let mut member = Member::new();
@@ -135,8 +139,9 @@ fn renewal_after_ttl_checkpoint_waits_for_commit() {
 
 #[test]
 fn snapshot_restarts_ttl_unless_checkpointed() {
-    // In the second case, the checkpoint predates the grant, so it describes an earlier lease with
-    // this ID.
+    // The checkpoint says that three seconds remain, and is applied at second 4. Each case has the
+    // checkpoint's applied index and the TTL that remains at second 5. With index 0 the checkpoint
+    // predates the grant, so it describes an earlier lease with this ID and is ignored.
     for (applied, remaining) in [(1, 2), (0, 10)] {
         let mut member = Member::new();
         member.deadlines.load(&member.store, LogId::new(1, 1));
@@ -149,6 +154,8 @@ fn snapshot_restarts_ttl_unless_checkpointed() {
     }
 }
 
+/// The client retries its grant in session 1 after the leader has begun to expire the lease. The
+/// store returns the cached result, which must not make the lease renewable again.
 #[test]
 fn a_repeated_grant_does_not_revive_a_lease_whose_end_is_proposed() {
     let mut member = Member::default();
@@ -178,6 +185,7 @@ fn revoked_lease_leaves_no_state() {
     assert!(deadlines.leader.by_deadline.is_empty());
 }
 
+/// A leader that loads a snapshot at second 5 gives the lease its full ten seconds from then on.
 #[test]
 fn snapshot_resets_leader_deadlines() {
     let mut member = Member::new();
@@ -204,15 +212,16 @@ fn an_import_rereads_the_lease_log() {
     let deadlines = &mut member.deadlines;
     let store = &member.store;
     deadlines.follow_lease_log(store.lease_log().unwrap(), store, at(1));
-    let position = |deadlines: &mut LeaseDeadlines| {
+    // Marks the lease as overdue, and returns the step with which the leader would expire it.
+    let expiry_step = |deadlines: &mut LeaseDeadlines| {
         deadlines.leader.shared.overdue.insert(LEASE.id);
         match deadlines.shared_expiry(store) {
             Some(Command::SharedLeases { step, .. }) => step,
             other => panic!("{other:?}"),
         }
     };
-    assert_eq!(position(deadlines), LeaseStep::Expire { seen: 1 });
+    assert_eq!(expiry_step(deadlines), LeaseStep::Expire { seen: 1 });
     // The import may contain lease 8, whose end this leader has already skipped.
     deadlines.replace(store, at(2));
-    assert_eq!(position(deadlines), LeaseStep::Expire { seen: 0 });
+    assert_eq!(expiry_step(deadlines), LeaseStep::Expire { seen: 0 });
 }

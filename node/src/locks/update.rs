@@ -25,13 +25,14 @@ impl KeyUpdate {
         KeyUpdate::new(key, None, delete(key))
     }
 
-    /// Removes the key, if it was created at this revision.
+    /// Gives up leadership in an election: deletes the key, if it was created at this revision.
     #[must_use]
     pub fn resign(key: &[u8], created: u64) -> KeyUpdate {
         KeyUpdate::new(key, Some(created), delete(key))
     }
 
-    /// Updates the key's value, if it was created at this revision.
+    /// Publishes a new value as an election's leader: updates the key, if it was created at this
+    /// revision.
     #[must_use]
     pub fn proclaim(key: &[u8], created: u64, lease: i64, value: &[u8]) -> KeyUpdate {
         let put = Put {
@@ -58,6 +59,7 @@ impl KeyUpdate {
 
     /// The conditional write, given the result of the read.
     pub fn command(&mut self, found: Option<&KeyValue>) -> Command {
+        // A missing key compares as revision 0.
         let (created, written) =
             found.map_or((0, 0), |item| (item.create_revision, item.mod_revision));
         self.found = Some(created);

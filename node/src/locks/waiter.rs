@@ -79,21 +79,26 @@ struct QueueEntry {
     is_overwritten: bool,
 }
 
-/// `created` and `written` are the revisions of this call's key, or 0 if it does not exist.
+/// The progress of a lock call. `created` and `written` are the create and mod revisions of this
+/// call's key, or 0 if the key does not exist.
 #[derive(Clone, Debug)]
 enum State {
+    /// Checks whether an earlier call with the same lease has already written the key.
     ReadingOwnKey,
     /// The key already exists. Checks whether another key precedes it.
     ReadingAhead {
         created: u64,
         written: u64,
     },
+    /// Writes the key, provided that nobody else has written it since it was read.
     Enqueuing {
         created: u64,
         written: u64,
         ahead: Option<KeyValue>,
     },
+    /// Reads this call's key and the key ahead of it in the queue.
     ReadingQueue,
+    /// Waits until this call's key or the key `ahead` changes after revision `after`.
     Watching {
         ahead: Payload,
         after: u64,
@@ -158,7 +163,8 @@ impl Waiter {
                 ahead: single_key(ahead),
                 after: *after,
             },
-            // Keep the value, which a later campaign or a proclaim may have set.
+            // Write the key again to become its last writer. Keep its value, because another call
+            // of the same client (an election's campaign or proclaim) may have set a newer one.
             State::Claiming { written } => {
                 let compares = vec![written_at(&self.key, *written)];
                 WaiterStep::Write(only_if(compares, self.put(None)))
@@ -248,9 +254,10 @@ impl Waiter {
         let entry = self.entry();
         let Some(own) = found.first().filter(|last| last.key == self.key) else {
             self.entry = None;
-            // If another call's cleanup deleted the key, enqueue again. But not if nobody is ahead:
-            // the other call may have acquired and released the lock, and the client would not know
-            // that it holds it again.
+            // The key is gone. If another call with the same lease wrote it last, that call's
+            // cleanup may have deleted it, so enqueue again. The exception is an empty queue ahead:
+            // the other call may then have acquired and released the lock, and its client would not
+            // expect to hold the lock again.
             return if entry.is_overwritten && !found.is_empty() {
                 State::ReadingOwnKey
             } else {
@@ -262,6 +269,7 @@ impl Waiter {
             // Share the store's allocation of the equal value.
             self.value = own.value.clone();
         }
+        // `found` is newest first: this call's key, then the key ahead of it in the queue, if any.
         match found.get(1) {
             Some(ahead) => {
                 let is_overwritten = entry.is_overwritten || !is_last_writer;

@@ -63,6 +63,7 @@ fn cancels_pending(leader: &NodeView, change: &MemberChange) -> bool {
         return false;
     };
     let mut catching_up = leader.change.iter().flat_map(|change| &change.rounds);
+    // Each element is a node that is catching up, with its round number and target index.
     catching_up.any(|(node, _, _)| node == id)
 }
 
@@ -188,7 +189,8 @@ mod tests {
         UsedIds(vec![[1, 4]])
     }
 
-    /// Node 3 of three voters last responded at time 50.
+    /// A change is rejected if it needs an unresponsive node, either as a new voter or for a
+    /// majority.
     #[test]
     fn change_needs_responsive_majority() {
         // Only responses from time 100 on count, so voter 3 and learner 5 are unresponsive.

@@ -118,14 +118,20 @@ impl<C: Caller> Node<C> {
             Some(Executor::Local) => AttemptOutcome::Rejected,
             _ => AttemptOutcome::NotExecuted,
         };
-        self.fail(attempt, outcome, AttemptError::Stopped(false));
+        let was_submitted = false;
+        self.fail(attempt, outcome, AttemptError::Stopped(was_submitted));
     }
 
     /// Fails the attempts at a local replica that has stopped.
     pub(super) fn fail_local_attempts(&mut self, group: u32) {
         for (id, state) in self.calls.of_group(group) {
             if let CallState::Local = state {
-                self.fail(id, AttemptOutcome::Unknown, AttemptError::Stopped(true));
+                let was_submitted = true;
+                self.fail(
+                    id,
+                    AttemptOutcome::Unknown,
+                    AttemptError::Stopped(was_submitted),
+                );
             }
         }
     }
@@ -257,7 +263,8 @@ impl<C: Caller> Node<C> {
                 open.retry
                     .after_failure(now, known, AttemptOutcome::NotExecuted, failure)
             }
-            // In a range, the core's leader hint is a replica ID, not a node ID.
+            // In a range, the core's leader hint is a replica ID and not a node ID. Replace the
+            // hint with the leader that this node knows.
             StepResult::Failed(AttemptOutcome::NotLeader(_), failure)
                 if open.call.group != super::MAIN =>
             {
@@ -280,7 +287,8 @@ impl<C: Caller> Node<C> {
         env: &impl Environment,
     ) {
         let group = open.call.group;
-        // Only a write with a session waits after an attempt that may have been executed.
+        // An idempotent write (one with a session) is the only write that is retried after an
+        // unknown outcome, so an earlier attempt of it may have been executed.
         let may_be_executed = open.call.policy.effect == Effect::Idempotent;
         let (state, until) = match step {
             RetryStep::GiveUp(err) if open.call.falls_back => {
@@ -321,7 +329,9 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    /// See [`Call::falls_back`]. If ReadIndex fails too, the caller gets the original error.
+    /// Handles the failure of a call with [`Call::falls_back`] set. A stale read that failed
+    /// because the replica is still starting is retried with ReadIndex. If that retry fails too,
+    /// the caller gets the original `Starting` error.
     fn fall_back(
         &mut self,
         now: Time,
@@ -330,8 +340,7 @@ impl<C: Caller> Node<C> {
         env: &impl Environment,
     ) {
         let starting = Reply::Read(Err(ReadError::Starting));
-        // A read with a path is already the fallback. A stale read (no path) is retried with
-        // ReadIndex.
+        // A stale read has no `path`. A read that has one is therefore the retry, which has failed.
         if let Request::Read { path, .. } = &mut open.call.request {
             if path.is_some() {
                 err = RequestError::Failed(Box::new(AttemptError::Replied(starting)));

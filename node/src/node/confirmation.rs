@@ -25,11 +25,13 @@ pub(super) struct Confirmation {
 enum State {
     /// Ranges are never recovered, so no confirmation is needed.
     Disabled,
-    /// There is no map.
+    /// The cluster has no range map yet, so there is nothing to confirm.
     NoMap,
+    /// The next read of `main`, which confirms that the local range map is current, starts at this
+    /// time.
     Due(Time),
-    /// Validity starts when the read was sent, because the map may change while the response is in
-    /// flight.
+    /// A read was sent at this time. The confirmation's lifetime counts from then, because the map
+    /// may change while the response is in flight.
     InFlight(Time),
 }
 

@@ -40,7 +40,8 @@ pub(super) struct Group {
     /// The known leader, and whether it has yet to be announced to calls and the driver.
     pub leader: Leadership,
     has_new_leader: bool,
-    /// When it may next ask `main` to expire shared leases. Never, while a request is in progress.
+    /// The earliest time at which this group may ask `main` to expire shared leases again. It is
+    /// `Time::NEVER` while such a request is in progress.
     pub next_expiry: Time,
 }
 
@@ -132,6 +133,7 @@ impl<C: Caller> Node<C> {
             return false;
         }
         state.requests.push_back((request, to));
+        // With a longer queue, the driver has already been told to run this replica.
         if state.requests.len() == 1 {
             self.outputs.push_back(Output::Run(group));
         }

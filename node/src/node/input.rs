@@ -42,9 +42,11 @@ pub enum Input<C> {
         /// Dropped when the lock call and its cleanup have ended.
         caller: C,
     },
-    /// The lock call with this number read these keys at this revision.
+    /// A lock call's read has ended. The fields are the call's number, the revision of the read,
+    /// and the keys that it found.
     LockReadDone(u64, u64, Vec<KeyValue>),
-    /// A lock call's write has ended, at this revision if it was executed.
+    /// A lock call's write has ended. The fields are the call's number, and the revision of the
+    /// write if it was executed.
     LockWriteDone(u64, Option<u64>),
     /// A lock call has ended. A write in progress must be reported first.
     LeaveLock(u64),
@@ -52,7 +54,8 @@ pub enum Input<C> {
     PeerDisksPersisted(PeerDiskIds, C),
     /// This peer has completed a handshake.
     HandshakeAccepted(u64),
-    /// This peer, which leads (true) or not, remembers this node with another disk.
+    /// A peer knows this node with another disk ID, so this node has lost its data. The fields are
+    /// the peer's ID and whether the peer is the leader.
     DataLossReported(u64, bool),
     /// This peer reports the ranges that it leads.
     Reports(u64, Vec<LeaderReport>),

@@ -86,13 +86,15 @@ pub struct Call {
     /// authentication disabled. Once that has risen, a local attempt fails with
     /// [`AttemptError::StaleSettings`].
     pub auth_epoch: Option<u64>,
-    /// For a write or renewal that changes leases. It applies to the local replica only, so the driver
-    /// has to forward its caller.
+    /// For a write or renewal that changes leases: the permission check that the leader repeats.
+    /// Only the local replica receives the guard. When the driver forwards the request, it must
+    /// send the user's identity along.
     pub guard: Option<Arc<LeaseGuard>>,
     /// For a membership change: proceed even if it risks losing quorum.
     pub force: bool,
-    /// For a write: it waits for [`Input::PauseWrites`](super::Input::PauseWrites) and for other large
-    /// writes, within [`Call::queue_for`].
+    /// Whether this write is held back during a backup
+    /// ([`Input::PauseWrites`](super::Input::PauseWrites)) and behind other large writes, for at
+    /// most [`Call::queue_for`].
     pub is_throttled: bool,
     /// For a stale read: use ReadIndex instead if the replica is still starting.
     pub falls_back: bool,

@@ -29,6 +29,7 @@ impl<C: Caller> Node<C> {
         if let Some(log) = self[MAIN].store().lease_log().cloned() {
             self.replica_mut(group).follow_lease_log(now, &log, host);
         }
+        // Ask `main` to end the overdue leases. `Time::NEVER` marks that request as in progress.
         if now >= self.group(group).next_expiry
             && let Some(expiry) = self[group].leases.shared_expiry(self[group].store())
         {
@@ -52,7 +53,9 @@ impl<C: Caller> Node<C> {
         group: u32,
         error: Option<RequestError<Box<AttemptError>>>,
     ) {
-        // The upgrade may have finished since the rejection, and clients may have renewed in the lease log.
+        // A `TooOld` rejection means that some member did not support the lease log, so this group
+        // has to expire its leases itself. Ignore the rejection if `main` has a lease log by now:
+        // clients may already have renewed their leases there.
         let main = self.group(MAIN).replica.as_ref();
         let lacks_log = main.is_some_and(|main| main.store().lease_log().is_none());
         let state = self.group(group);

@@ -161,7 +161,8 @@ impl<C: Caller> Node<C> {
             let store = replica.expect("stopping a replica wakes its calls").store();
             waiters.revision = store.revision();
             waiters.watchers.observe(store);
-            // Call `n` has the watch IDs `2n` and `2n + 1`.
+            // Lock call `n` has the watch IDs `2n` and `2n + 1`, so halving a watch ID gives its
+            // call.
             due.extend(waiters.watchers.take_due().into_iter().map(|id| id / 2));
         }
         due.dedup();
@@ -308,6 +309,7 @@ impl<C: Caller> Node<C> {
             .get_mut(&number)
             .expect("the call waits for its cleanup");
         let result = result.map(applied_result);
+        // Whether the write failed because the key has migrated out of `group`.
         let has_moved = |group: u32| match &result {
             Ok(applied) => *applied == Some(CommandResult::Rejected(StoreError::Moved)),
             Err(err) => is_rejected_as(err, ErrorKind::OldMap) || map.is_retired(group),
@@ -319,6 +321,7 @@ impl<C: Caller> Node<C> {
                 CommandResult::Rejected(StoreError::Sealed | StoreError::Moved)
             )
         };
+        // The store's result if it is final, and `None` if the write has to be retried.
         let applied = result
             .as_ref()
             .ok()

@@ -39,8 +39,8 @@ pub(super) struct PendingMemberChange<C> {
     request: ChangeRequest,
     requester: ChangeRequester<C>,
     requested_at: Time,
-    /// Only later responses from voters count, because an earlier one may come from a node that has
-    /// just died.
+    /// A voter counts as responsive only if it has responded since this time. An earlier response
+    /// may come from a node that has just died.
     since: Time,
     state: State,
 }

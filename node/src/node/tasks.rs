@@ -69,8 +69,11 @@ struct Proposal {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ProposalStep {
+    /// Waits for a read of `main`, so that the local settings are current.
     Reading,
+    /// Waits for a no-op entry, which ensures that all members understand key migrations.
     RaisingLevel,
+    /// Waits for the compare-and-set of the settings.
     Writing,
 }
 
@@ -315,7 +318,8 @@ impl<C: Caller> Node<C> {
         if next.ranges.len() > current.ranges.len() && hides_keys(current, &next, store) {
             return self.end_task(now, task, Ok(TaskOutcome::KeysExist));
         }
-        // A range that is not created by a migration starts at revision 1.
+        // A range that is not created by a migration starts at revision 1. If `main` is already
+        // past that revision, clients would see the revisions of those keys go backward.
         let has_new_group = next
             .ranges
             .iter()
@@ -330,7 +334,9 @@ impl<C: Caller> Node<C> {
             next.migration_count > 0 && store.request_version() < IMPORT_VERSION;
         let proposal = self.proposal(task);
         if needs_newer_format && proposal.step != ProposalStep::RaisingLevel {
-            // This changes nothing but the feature level: an older member would misread the new map.
+            // An older member would misread a map with migrations. First write a migration step
+            // that has no effect (ID 0 is never used). The leader accepts it only if all members
+            // support migrations, and older nodes are rejected from then on.
             proposal.step = ProposalStep::RaisingLevel;
             let step = MigrationStep::Drop { fence: false };
             return self.write(
@@ -414,7 +420,8 @@ fn migration_step_outcome(result: Result<Reply, RequestError<Box<AttemptError>>>
         Err(err) if is_rejected_as(&err, ErrorKind::Restoring) => {
             TaskOutcome::Applied(CommandResult::Rejected(StoreError::Importing))
         }
-        // These clear once the previous migration ends, so they are no reason to abort.
+        // These rejections stop once the previous migration has ended. Report a failed task, which
+        // is retried, and not a result that would abort this migration.
         Ok(Some(CommandResult::Rejected(StoreError::Sealed | StoreError::Moved))) => {
             TaskOutcome::Failed
         }
@@ -432,7 +439,8 @@ pub(super) fn is_rejected_as(err: &RequestError<Box<AttemptError>>, kind: ErrorK
         AttemptError::Reported(problem) => problem.error_kind() == kind,
         AttemptError::Replied(Reply::Write(WriteOutcome::StaleMap)) => kind == ErrorKind::OldMap,
         AttemptError::Replied(Reply::Write(WriteOutcome::TooOld(_))) => kind == ErrorKind::TooOld,
-        // No other store result is a failure.
+        // The only store result that fails an attempt is the rejection during a restore
+        // (`StoreError::Importing`).
         AttemptError::Replied(Reply::Write(WriteOutcome::Applied(_))) => {
             kind == ErrorKind::Restoring
         }

@@ -55,6 +55,7 @@ struct Cluster {
     nodes: Vec<Node<TestCaller>>,
     now: Time,
     env: TestEnvironment,
+    /// While this is set, entries are committed but not applied.
     delays_apply: bool,
     /// Replicas reject stale reads until they have caught up.
     starting: bool,
@@ -77,7 +78,7 @@ impl Cluster {
             cluster
                 .nodes
                 .iter()
-                .all(|node| node.groups[0].leader.leader.is_some())
+                .all(|node| node.groups[MAIN as usize].leader.leader.is_some())
         });
         cluster
     }
@@ -127,8 +128,9 @@ impl Cluster {
         self.nodes[node_index].handle(self.now, Input::Start(group, replica.into()));
     }
 
+    /// The index in `nodes` of the leader of `main`, as the first node knows it.
     fn leader(&self) -> usize {
-        self.nodes[0].groups[0].leader.leader.unwrap() as usize - 1
+        self.nodes[0].groups[MAIN as usize].leader.leader.unwrap() as usize - 1
     }
 
     /// Steps the cluster until the condition holds. Fails after 20 simulated seconds.

@@ -40,14 +40,16 @@ pub(super) struct Throttle {
     queues: BTreeMap<(u32, Class), Queue>,
 }
 
-/// The queue and weight of a throttled write.
+/// The queue of a throttled write, as (group, size class), and its weight: the bytes that it counts
+/// against the queue's capacity. Small writes weigh nothing. Returns `None` for any other call.
 fn classify(call: &Call) -> Option<((u32, Class), usize)> {
     let (class, weight) = match &call.request {
         Request::Write(entry) if call.is_throttled => match entry.len() {
             ..=SMALL_BYTES => (Class::Small, 0),
             bytes if bytes <= MEDIUM_BYTES => (Class::Medium, bytes),
             bytes if bytes <= MIB => (Class::Large, bytes),
-            // Only one of these fits at a time.
+            // The capacity of this class is 3 MiB, so a weight of 2 MiB admits one oversized write
+            // at a time, whatever its size.
             _ => (Class::Large, 2 * MIB),
         },
         _ => return None,

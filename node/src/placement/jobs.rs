@@ -38,8 +38,8 @@ pub(super) enum JobKind {
     Leave,
     /// Execute an operator's request.
     Request(RangeChange),
-    /// Add the first range of the options. A new cluster has no revisions to preserve, and creates its
-    /// ranges without migrations.
+    /// Add the next range from `--ranges`. `migrates` is false at first, because a new cluster has
+    /// no revisions to preserve. It is set if `main` turns out to have been written to.
     AddRange { migrates: bool },
     /// On the leader of `main`: make the next placement decision.
     Decide(DecisionStage),
@@ -149,8 +149,9 @@ impl Placement {
         self.jobs.push(job);
     }
 
-    /// The decision for a requested change. With `migrates`, an added range takes its interval from `main`
-    /// even if that is empty, and so continues above every revision that clients have seen there.
+    /// The decision for a requested change. If `migrates` is set, an added range takes over its
+    /// interval from `main` through a key migration, even if the interval has no keys. The range's
+    /// revisions then start above all that clients have seen in `main`.
     fn plan(
         &self,
         change: &RangeChange,
@@ -172,7 +173,8 @@ impl Placement {
                 })?,
             _ => view.request(change)?,
         };
-        // A new range inherits the span of the range that it splits, or else spans its own bounds.
+        // A new range inherits the `span` of the range that it splits: the wider interval from
+        // which that range descends. Any other new range spans its own bounds.
         let new = match decision.as_mut().map(|decision| &mut decision.action) {
             Some(Action::Add(new)) => Some(new),
             Some(Action::Migrate(MigrationEvent::Begin(state))) => state.unrouted_range.as_mut(),
@@ -312,9 +314,9 @@ impl Placement {
 
     /// The next decision of `main`'s leader.
     ///
-    /// With a full disk it cannot write the map, not even its own label, so it transfers leadership
-    /// first. That is rate-limited, because leadership rotates if all disks are full. It must keep
-    /// rotating, because no map update can report that a disk has space again.
+    /// A leader with a full disk cannot write the range map, not even to record that its disk is
+    /// full, so it transfers leadership first. If all disks are full, leadership keeps moving from
+    /// node to node. That is needed to find a node that has space again, but it is rate-limited.
     fn decide(&self, now: Time) -> Option<Decision> {
         let view = &self.view;
         let is_stuck = self.is_disk_full && now >= self.next_transfer;
@@ -324,7 +326,8 @@ impl Placement {
         transfer.or_else(|| view.decide(self.options.min_nodes))
     }
 
-    /// The decision that updates this node's label, if it is out of date.
+    /// The decision that updates this node's label, if it is out of date. A label is a node's entry
+    /// in the range map: its zone, whether its disk is full, and whether it is leaving.
     fn relabel(&self) -> Option<Decision> {
         let id = self.options.id;
         let zone = &self.options.zone;

@@ -36,7 +36,8 @@ impl Placement {
         self.options.min_nodes.unwrap_or(REPLICAS)
     }
 
-    /// Call after refreshing the view. Requests the `leaving` label unless this node has it.
+    /// Call after refreshing the view. If this node wants to leave, starts a job that marks it as
+    /// `leaving` in the range map, unless it is marked already.
     pub(super) fn request_leave(&mut self, now: Time) {
         let Some(leaving) = self
             .leaving
@@ -55,8 +56,8 @@ impl Placement {
         if map.label(self.options.id).leaving {
             return;
         }
-        // Above the minimum size, a node that may not leave yet keeps serving until the others have
-        // left.
+        // Give up only if the cluster is at its minimum size. Otherwise keep requesting the mark,
+        // which may be withheld until other nodes have left.
         if self.view.nodes.len() <= self.min_nodes() {
             self.give_up_leaving("too few nodes would remain");
         } else if !self.has_job(|purpose| matches!(purpose, JobKind::Leave)) {

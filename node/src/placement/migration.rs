@@ -26,7 +26,8 @@ pub(super) struct MigrationAttempt {
     chunks: u32,
     /// The last keyless lease that was sent. A new attempt sends them all again.
     last_lease: Option<i64>,
-    /// The leases of the last chunk. After a conflict, the remaining suspects.
+    /// The leases of the last chunk. If the target rejects the chunk because a lease ID is taken, a
+    /// binary search narrows this list down to the conflicting lease.
     leases: Vec<Lease>,
 }
 
@@ -39,9 +40,9 @@ enum MigrationStage {
     Copying,
     Activating,
     Dropping,
-    /// A read of the out-of-bounds keys of this group.
+    /// After a rejection: a read of this group, to name an offending key in the error message.
     FindingKey(u32),
-    /// A chunk with the first half of the suspected leases.
+    /// After a rejection: a chunk with the first half of `leases`, to find the conflicting lease.
     FindingLease,
 }
 
@@ -58,8 +59,8 @@ impl Placement {
         let Some(state) = self.view.map.migration.clone() else {
             return;
         };
-        // A range's leader copies its own keys. The leader of `main` (group 0) does everything
-        // else.
+        // If the source is a range (group 1 or above), its leader copies the keys. The leader of
+        // `main` (group 0) coordinates everything else.
         let is_coordinator = match (state.phase, state.source) {
             (MigrationPhase::Copying, source @ 1..) => self
                 .local_reports()

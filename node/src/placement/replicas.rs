@@ -23,16 +23,16 @@ pub enum ReplicaStep {
 /// The latest replica of a range on this node.
 #[derive(Clone, Default)]
 pub(super) struct ReplicaSlot {
-    /// 0: there was none.
+    /// The replica ID, or 0 if this node never had a replica of the range.
     pub id: u64,
-    /// It is not destroyed.
+    /// Whether the replica has been created and not destroyed yet.
     pub is_live: bool,
     is_running: bool,
     campaign: Campaign,
 }
 
-/// The preferred leader of a new range campaigns one round after starting, which lets the others
-/// start.
+/// When a replica starts an election without waiting for its timeout. The preferred leader of a new
+/// range does so one placement round after it starts, which gives the other replicas time to start.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Campaign {
     #[default]
@@ -117,6 +117,8 @@ fn reconcile(
     let id = assigned?.id;
     // Replica IDs only grow, so a higher ID has never existed on this node.
     if id > local.id {
+        // Only an initial replica campaigns early. A replica that is added later joins a range that
+        // has a leader.
         let is_preferred_leader = id <= range.last_initial_replica && id == range.preferred;
         *local = ReplicaSlot {
             id,

@@ -21,7 +21,8 @@ impl Placement {
                 continue;
             };
             let range = self.view.map.group(group);
-            // No replica is moving, so this step only returns leadership to the preferred replica.
+            // `moving` is 0 if no replica of the range is being moved. The step then only returns
+            // leadership to the preferred replica, which waits for `return_after`.
             if range.is_some_and(|range| range.moving == 0) {
                 let known = before.iter().find(|(other, _)| *other == group);
                 let since = known.map_or(now, |(_, since)| *since);

@@ -32,7 +32,8 @@ impl Placement {
             self.health.clear();
         }
         if map.migration.is_some() && map.migration != self.view.map.migration {
-            // Requests may be waiting for its next step.
+            // Requests may be waiting for the migration to advance, so run the next round
+            // immediately.
             self.next_round = Time(0);
         }
         self.view.map = map.clone();
@@ -64,7 +65,8 @@ impl Placement {
             let known = before.iter().find(|(node, _)| *node == id);
             let mut tracker = known.map_or(new_tracker, |(_, tracker)| *tracker);
             let mut health = tracker.observe(now, is_reachable);
-            // A node with a full disk is never `Steady`, so it is given no new replicas.
+            // Only `Steady` nodes are given new replicas, so a node with a full disk counts as
+            // `Alive` at best. `Health` is ordered from best to worst.
             if self.view.map.label(id).full {
                 health = health.max(Health::Alive);
             }

@@ -49,10 +49,13 @@ impl<C> Replica<C> {
         self.resume_transfer(now, host);
     }
 
-    /// Starts the pending transfer, unless a restarted successor would have to reset the TTLs.
+    /// Starts the pending leadership transfer once the leader can log the remaining TTLs of its
+    /// leases, or once the transfer's deadline has passed. Without that entry, a successor that has
+    /// just restarted would give every lease a full TTL again.
     ///
-    /// The leader knows the TTLs only after it has applied an entry of its term, and the successor
-    /// ignores TTLs that predate its snapshot.
+    /// The leader has to wait for two things. It knows the TTLs only after applying an entry of its
+    /// own term. It must also apply what was committed at the time of the request, because the
+    /// successor ignores TTLs that are older than its snapshot.
     pub(super) fn resume_transfer(&mut self, now: Time, host: &mut impl Host) {
         let ready = self.pending_transfer.take_if(|transfer| {
             let view = self.raft.view();

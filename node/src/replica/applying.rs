@@ -144,8 +144,9 @@ pub(super) fn load_settings(tracked: &mut Option<Arc<Settings>>, store: &Store) 
     }
 }
 
-/// The last index sent to each peer. A follower drops a corrupt entry, so a retransmission is the
-/// leader's cue to verify its own copy.
+/// The last log index sent to each peer. A follower silently drops an entry that fails its
+/// checksum. When the leader has to send an entry again, it therefore checks whether its own copy
+/// is corrupt.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LastSent(Vec<(NodeId, Index)>);
 

@@ -18,7 +18,7 @@ impl<C> Replica<C> {
         self.compactor
             .observe(retention, now, self.store.revision());
         if self.raft.view().role() != Role::Leader {
-            // The pending compaction entry may be lost.
+            // This node's last compaction entry may never commit, so stop waiting for its index.
             self.compacting = Index(0);
         } else if self.applied >= self.compacting
             && let Some((revision, cause)) = self.compactor.next(retention, &self.store)

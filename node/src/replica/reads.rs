@@ -91,6 +91,7 @@ impl<C> Replica<C> {
         }
     }
 
+    /// Replies to a read with its permit. If the read renews a lease, this renews the lease first.
     fn permit(&mut self, now: Time, subject: ReadSubject, permit: ReadPermit, caller: C) {
         // The core completes a confirmed read even after stepping down. That is safe for the store,
         // but lease deadlines now belong to another leader.
@@ -102,8 +103,8 @@ impl<C> Replica<C> {
             && let Some(lease) = self.store.lease(id)
             && !self.leases.renew(&lease, now)
         {
-            // The commit that it waits for confirms leadership, so the leader lease no longer
-            // matters.
+            // The renewal has to wait until an entry commits. That commit proves that this node
+            // still leads, so the permit no longer depends on the leader lease.
             let lease = None;
             let permit = ReadPermit { lease, ..permit };
             return self.late_renewals.push((caller, id, permit));

@@ -31,7 +31,8 @@ pub(super) struct SnapshotState {
     pub in_progress: bool,
     /// The last entry of the snapshot that has to replace the store next.
     pub installing: Option<LogId>,
-    /// While a snapshot is postponed: the value of `log_bytes` at which to evict next.
+    /// While a snapshot is postponed: the value of `log_bytes` at which applied entries are next
+    /// evicted from the in-memory log.
     evict_at: Option<u64>,
     /// The earliest time to begin a snapshot for a peer, or to free memory.
     pub retry_at: Time,
@@ -114,6 +115,7 @@ impl<C> Replica<C> {
         let store_bytes = self.store.live_bytes() + self.store.history_bytes();
         // The core repeats the request after the log has grown by its limit again.
         if !is_log_large_enough(self.snapshots.log_bytes, store_bytes) {
+            // Postpone the snapshot, but start evicting applied entries from memory now.
             self.snapshots.evict_at = Some(0);
             return;
         }

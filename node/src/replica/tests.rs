@@ -282,6 +282,8 @@ fn range_pauses_without_confirmed_map() {
         needs_confirmed_map: true,
         ..ReplicaOptions::default()
     });
+    // A paused replica rejects writes and linearizable reads, serves stale reads, and ignores Raft
+    // messages.
     let assert_paused = |harness: &mut Harness| {
         let hint = None;
         let term = Term(1);
@@ -486,6 +488,7 @@ fn an_expiry_does_not_revoke_a_new_lease_with_the_same_id() {
         lease,
         seconds,
     })));
+    // The new lease survives the old lease's deadline, and expires ten seconds later.
     for is_alive in [true, false] {
         harness.now = harness.now + Span::millis(10_000);
         harness.run();
@@ -502,6 +505,7 @@ fn a_lease_still_expires_after_a_rejected_revocation() {
     let unknown_session = raftwerk_kv::Request::tagged(99, 1, revoke);
     harness.request(Request::Write(unknown_session.encode().into()));
     harness.now = harness.now + Span::millis(10_000);
+    // The first run applies the rejected revocation, and the second one the expiry.
     for is_alive in [true, false] {
         harness.run();
         assert_eq!(harness.replica.store().lease(7).is_some(), is_alive);
@@ -620,8 +624,9 @@ fn applying_a_slice_of_the_backlog_reads_only_one_entry_beyond_it() {
     );
 }
 
-/// The store has applied the preceding entry, but the core does not know that. A snapshot would be
-/// ahead of its index.
+/// The replica halts at an entry that only a newer version can read. Its store has applied the
+/// preceding put, but the core was never told, so a snapshot would contain more than its index
+/// claims. None may be taken, even with a full disk.
 #[test]
 fn newer_entry_halts_replica_without_snapshot() {
     // An unknown request format (9), and an unknown command tag (99) in format 3.
@@ -753,6 +758,8 @@ fn snapshot_threshold_follows_memory_limit() {
     harness
         .replica
         .input(harness.now, Input::SnapshotTaken(meta));
+    // Less free memory keeps fewer of the twenty entries, and unlimited memory restores the
+    // configured threshold of 64 MiB.
     assert_eq!(fit(&mut harness, 8 << 20), 10);
     assert_eq!(fit(&mut harness, 2 << 20), 2);
     fit(&mut harness, u64::MAX);
@@ -773,6 +780,8 @@ fn the_log_before_a_failed_snapshot_still_counts() {
     assert_eq!(harness.replica.snapshots.log_bytes, logged);
 }
 
+/// Four replicas share 100 bytes, half of the headroom, and use 110 in total. Each may use what the
+/// others leave, but at least a quarter.
 #[test]
 fn histories_share_half_the_headroom() {
     let usage = MemoryUsage {

@@ -62,13 +62,16 @@ impl<C> Replica<C> {
             _ => command,
         };
         let revoked = Request::revoked_leases(&command);
+        // The expiry of this lease already waits for an earlier revocation. Accepting more of them
+        // could postpone the expiry forever.
         if revoked.iter().any(|lease| self.leases.is_deferred(*lease)) {
             return Err(WriteOutcome::Rejected(Refusal::Overloaded));
         }
         let proposed = self.raft.propose(now, self.next_ticket(), command);
         proposed.map_err(WriteOutcome::Rejected)?;
         for lease in revoked {
-            // Start this term's leader state first, or the next call would discard the record.
+            // The first `tick_leases` of a term resets the leader's lease state. Call it now, so
+            // that it cannot discard the revocation that is recorded next.
             self.tick_leases(now);
             self.leases.revoking(lease, self.raft.view().last().index.0);
         }

@@ -54,10 +54,12 @@ fn history_expires_shortly_after_retention_time() {
     for second in 2..2_000 {
         leader.apply(Command::put("x", ""));
         leader.tick(second);
+        // The default retention time is 600 s, and sampling may keep a revision up to 20 s longer.
         let age = second - leader.store.oldest_revision();
         assert!((second.min(600)..=620).contains(&age), "{second}: {age}");
         assert!(leader.compactor.samples.len() as u64 <= SAMPLES_PER_PERIOD);
     }
+    // The writes stop. Within 620 s, everything before the last revision is compacted.
     let later = (2_000..4_000).filter(|second| leader.tick(*second).is_some());
     assert!(later.last() < Some(2_620));
     assert_eq!(leader.store.oldest_revision(), 1_999);
@@ -123,6 +125,8 @@ fn history_shrinks_as_keys_grow() {
         ..Retention::default()
     });
     let put = |key| Command::put([key], vec![0; 1 << 20]);
+    // Overwriting one key leaves 66 MiB of history. The limit is half of the space that the current
+    // keys leave free, so four more keys of 1 MiB push it below that size.
     (0..67).for_each(|_| leader.apply(put(0)));
     assert_eq!(leader.tick(0), None, "66 MiB fit twice beside 1 MiB");
     (1..5).for_each(|key| leader.apply(put(key)));
@@ -131,6 +135,8 @@ fn history_shrinks_as_keys_grow() {
     assert_eq!(leader.tick(0), None);
 }
 
+/// Each round writes twice as many changes as a normal compaction step covers. The steps must grow
+/// until they have caught up.
 #[test]
 fn no_rate_of_writes_outruns_the_steps() {
     let time = None;
@@ -147,6 +153,7 @@ fn no_rate_of_writes_outruns_the_steps() {
     assert_eq!(leader.store.history_bytes(), 0);
 }
 
+/// A store below request format 6 compacts itself, so the leader proposes no compaction for it.
 #[test]
 fn a_store_with_fixed_limits_gets_no_entry() {
     let time = Some(Span(1));

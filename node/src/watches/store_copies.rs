@@ -29,18 +29,21 @@ const ENTRY_BYTES: u64 = 1 << 10;
 #[derive(Clone, Debug, Default)]
 pub(super) struct StoreCopies {
     copies: VecDeque<StoreCopy>,
-    /// The bytes of all entries so far, and the index of the last.
+    /// The total size of all entries so far. It measures the age of a copy.
     written: u64,
+    /// The index of the last entry that was counted.
     applied: u64,
 }
 
 #[derive(Clone, Debug)]
 struct StoreCopy {
     store: Arc<Store>,
+    /// The value of `StoreCopies::written` when this copy was taken.
     written: u64,
     /// The bytes of history that the compaction has removed, once it is applied.
     removed: Option<u64>,
-    /// Later watches were opened after the compaction, and must not see what it removed.
+    /// The highest watch ID when this copy was taken. Later watches were opened after the
+    /// compaction, and must not see what it removed.
     last_watch: u64,
 }
 
@@ -57,7 +60,7 @@ impl StoreCopies {
         }
     }
 
-    /// Counts an entry toward the age of the clones.
+    /// Counts an entry toward the age of the copies.
     pub fn count_entry(&mut self, index: u64, entry: &[u8]) {
         self.written += ENTRY_BYTES + entry.len() as u64;
         self.applied = index;
@@ -71,9 +74,11 @@ impl StoreCopies {
         }
     }
 
-    /// Removes and returns the clones that are too old or no longer needed.
+    /// Removes and returns the copies that are too old or no longer needed. `all_idle` means that
+    /// every watch has caught up.
     pub fn expire(&mut self, store: &Store, all_idle: bool) -> Vec<Arc<Store>> {
-        // A store installed from a snapshot shares nothing with the clones.
+        // If the store is not at the last counted entry, it was installed from a snapshot. It then
+        // shares no memory with the copies, so keeping them would be too expensive.
         let all = all_idle || store.applied() != self.applied;
         let is_old = |copy: &&StoreCopy| {
             all || self.written - copy.written > WATCH_GRACE_BYTES + copy.removed.unwrap_or(0)
@@ -93,6 +98,7 @@ impl StoreCopies {
     }
 }
 
+/// Whether applying `entry` may discard history. Long entries are ruled out without decoding them.
 fn compacts(store: &Store, entry: &[u8]) -> bool {
     let max_len = match Request::version_of(entry) {
         IMPORT_VERSION.. => MAX_MIGRATION_STEP_BYTES,

@@ -181,8 +181,9 @@ impl<C: Caller> OpenCall<C> {
         })
     }
 
-    /// Whether to retry an overloaded write after a backoff. A peer that rejects a request without
-    /// queuing it first has hit a different limit.
+    /// Whether to retry an overloaded write after a backoff. That helps only if the leader's log
+    /// was full. A remote leader queues a write in that case before it rejects it, so a quick
+    /// rejection by a peer has another cause and is not retried.
     pub(super) fn backs_off(&self, now: Time, err: &AttemptError) -> bool {
         let was_queued = matches!(self.state, CallState::Local)
             || now.since(self.attempted) >= FORWARDED_QUEUE_WAIT;
@@ -193,8 +194,8 @@ impl<C: Caller> OpenCall<C> {
     pub(super) fn failure_of(&self, reply: &Reply) -> Option<AttemptOutcome> {
         match reply {
             _ if self.call.policy.executor == Executor::Direct => None,
-            // The store rejects this before it checks sessions, so an earlier attempt may have been
-            // executed.
+            // During an import, the store rejects a write without looking up its session. The
+            // rejection therefore does not prove that no earlier attempt was executed.
             Reply::Write(WriteOutcome::Applied(write))
                 if write.result == CommandResult::Rejected(StoreError::Importing) =>
             {

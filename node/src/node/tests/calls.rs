@@ -83,6 +83,7 @@ fn burst_succeeds_only_with_queuing() {
     const BURST: usize = 200;
     let entry = raftwerk_kv::Request::from(Command::put("a", "v".repeat(1_000))).encode();
     let request = Request::Write(entry.into());
+    // Each case has the time for which a write may queue, and whether all writes then succeed.
     for (queue_for, all_succeed) in [(Span(0), false), (Span::millis(15_000), true)] {
         let (mut cluster, leader) = Cluster::with_one_write();
         for _ in 0..BURST {
@@ -119,7 +120,10 @@ fn before_election() -> (Cluster, usize) {
     let winner = |cluster: &Cluster| {
         (0..3).find(|&node_index| {
             Some(node_index) != cluster.isolated_node
-                && cluster.nodes[node_index].groups[0].leader.leader == Some(node_index as u64 + 1)
+                && cluster.nodes[node_index].groups[MAIN as usize]
+                    .leader
+                    .leader
+                    == Some(node_index as u64 + 1)
         })
     };
     // The cluster is deterministic, so a trial run reveals the winner of the election.
@@ -127,7 +131,12 @@ fn before_election() -> (Cluster, usize) {
     let mut cluster = start();
     trial.run_until(|cluster| winner(cluster).is_some());
     let next = winner(&trial).unwrap();
-    cluster.run_until(|cluster| cluster.nodes[next].groups[0].leader.leader.is_none());
+    cluster.run_until(|cluster| {
+        cluster.nodes[next].groups[MAIN as usize]
+            .leader
+            .leader
+            .is_none()
+    });
     (cluster, next)
 }
 

@@ -187,6 +187,8 @@ fn a_key_guards_its_lease_before_it_is_applied() {
 fn a_key_guards_its_lease_within_one_batch() {
     let mut cluster = Cluster::with_bob();
     let leader = cluster.leader();
+    // An unrestricted client attaches `secret`, and Bob revokes the lease in the same batch. The
+    // rejection of Bob's request arrives first, and the put then succeeds.
     let [.., (revocation, _)] = guarded_requests();
     cluster.start_write(leader, MAIN, attach("secret"));
     cluster.begin_as_bob(leader, revocation);

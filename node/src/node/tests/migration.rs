@@ -47,6 +47,7 @@ impl Cluster {
         )
     }
 
+    /// The identity of lease 7, once a migration has copied it to another group.
     fn shared(&self) -> Option<SharedLease> {
         self.nodes[0][MAIN].store().shared_lease(7)
     }
@@ -66,6 +67,7 @@ impl Cluster {
         (0..3).find(|node_index| role(node_index) == raftwerk_core::trace::Role::Leader)
     }
 
+    /// Tries to merge range `r` back into `main`, and returns the reason why the merge was aborted.
     fn removal_abort_reason(&mut self) -> String {
         self.change_ranges(0, RangeChange::Remove { name: "r".into() });
         self.nodes[0].view().map.last_abort().unwrap().to_string()
@@ -78,6 +80,7 @@ fn empty_range_starts_above_main_revision() {
     cluster.write_to(MAIN, Command::put("n", ""));
     cluster.write_to(MAIN, Command::delete("n"));
     cluster.change_ranges(0, add());
+    // `main` is at revision 3, so the first write to the new range (group 1) must be above that.
     let result = cluster.write_to(1, Command::put("n", ""));
     assert!(matches!(result, CommandResult::Put { revision: 4.., .. }));
 }
@@ -141,6 +144,9 @@ fn a_shared_lease_gets_a_full_ttl_after_an_outage_of_main() {
     }
 }
 
+/// Range 1 asked `main` to expire a shared lease while a member was too old for the lease log. The
+/// rejection arrives only after the upgrade, when a client has already renewed the lease in that
+/// log.
 #[test]
 fn a_rejection_from_before_the_upgrade_ends_no_renewed_lease() {
     let mut cluster = Cluster::with_lease(2);

@@ -30,6 +30,7 @@ fn a_request_gives_up_if_main_cannot_be_read() {
     );
 }
 
+/// A request that waits for a key migration is released each time that the migration advances.
 #[test]
 fn retries_at_each_migration_step() {
     let mut cluster = Cluster::new();

@@ -34,7 +34,8 @@ impl MigrationAttempt {
                     example.unwrap_or_default()
                 ))
             }
-            // The target accepted the first half of the suspects, so the conflict is in the second.
+            // The binary search for the conflicting lease: the target accepted the first half of
+            // the remaining leases, so the conflict is in the second half.
             (MigrationStage::FindingLease, CommandResult::Staged { .. }) => {
                 self.leases.drain(..self.leases.len() / 2);
                 self.find_lease(map)
@@ -53,7 +54,8 @@ impl MigrationAttempt {
         }
     }
 
-    /// Reads through the log, because this node may have no replica of the group.
+    /// Looks for a key of `group` within `parts`, to name it in the abort message. The read goes
+    /// through the log, because this node may have no replica of the group.
     fn find_key(&mut self, map: &RangeMap, group: u32, parts: &[Keys]) -> NextAction {
         // The fence is the keys that have migrated away from the range. Reading them would be
         // rejected.
@@ -75,7 +77,9 @@ impl MigrationAttempt {
         NextAction::Task(Task::Write(group, Command::Transaction(reads)))
     }
 
-    /// Bisects the leases of the rejected chunk. The abort discards those that the target accepts.
+    /// Takes the next step of a binary search for the conflicting lease, by sending half of the
+    /// remaining leases to the target. Any that the target accepts are discarded when the migration
+    /// is aborted.
     fn find_lease(&mut self, map: &RangeMap) -> NextAction {
         let source = self.state.source;
         let target = self.state.target;
