@@ -187,6 +187,11 @@ impl EtcdCall {
         })
     }
 
+    /// The header of a membership response, in which etcd leaves the revision at 0.
+    fn header_without_revision(&self) -> Option<pb::ResponseHeader> {
+        self.header(0)
+    }
+
     /// The local store's revision after the last loop iteration.
     fn revision(&self) -> u64 {
         self.group.local().inbox.progress().revision()
@@ -196,7 +201,8 @@ impl EtcdCall {
         self.group.leader.borrow().leader.is_some()
     }
 
-    /// Whether this node reports itself as a learner, which tells tools that it awaits their promotion.
+    /// Whether this node reports itself as a learner. etcd tools promote such a node, so a learner
+    /// that the cluster will promote by itself is reported as a voter.
     fn reports_as_learner(&self) -> bool {
         !self.names_range()
             && self.group.local().inbox.progress().is_learner()
@@ -239,33 +245,43 @@ impl EtcdCall {
         }
     }
 
-    /// A copy of the store. If `fresh`, it includes every write that completed before this call.
-    async fn store(&self, fresh: bool) -> Result<Store, Status> {
+    /// A copy of the store. If `linearizable`, it includes every write that completed before this call.
+    async fn store(&self, linearizable: bool) -> Result<Store, Status> {
         Ok(self
             .submit(&CopyStore {
-                fresh,
+                linearizable,
                 is_public: self.is_public(),
             })
             .await?)
     }
 
+    /// A copy of the store that includes every write that completed before this call.
+    fn linearizable_store(&self) -> impl Future<Output = Result<Store, Status>> {
+        self.store(/* linearizable */ true)
+    }
+
+    /// A copy of the store that may lack recent writes.
+    fn stale_store(&self) -> impl Future<Output = Result<Store, Status>> {
+        self.store(/* linearizable */ false)
+    }
+
     /// Builds the operation that copies the store for a read of `keys`.
-    async fn scan_of(&self, keys: Vec<Keys>, fresh: bool) -> Scan {
+    async fn scan_of(&self, keys: Vec<Keys>, linearizable: bool) -> Scan {
         Scan {
-            path: self.group.local_path(fresh).await,
+            path: self.group.local_path(linearizable).await,
             range_check: self.range_check(),
             is_probe: keys.first().is_some_and(|keys| self.is_probe(keys)),
             keys,
         }
     }
 
-    /// A copy of the store, if it has these keys and the caller may read them. If `fresh`, the
-    /// read is linearizable.
-    async fn scan(&self, keys: Vec<Keys>, fresh: bool) -> Result<Store, Status> {
-        let scan = self.scan_of(keys, fresh).await;
+    /// A copy of the store, if it has these keys and the caller may read them. Unless
+    /// `linearizable` is set, the copy may be stale.
+    async fn scan(&self, keys: Vec<Keys>, linearizable: bool) -> Result<Store, Status> {
+        let scan = self.scan_of(keys, linearizable).await;
         let store = self.submit(&scan).await.map_err(|error| match error {
-            // `etcdctl endpoint health` treats "permission denied" as healthy, so report that if
-            // its key belongs to another range.
+            // `etcdctl endpoint health` reads the key `health`, which may belong to another range.
+            // It treats "permission denied" as healthy, so return that error instead.
             RequestError::Node(err)
                 if scan.is_probe
                     && matches!(err.kind(), ErrorKind::WrongRange | ErrorKind::OldMap) =>
@@ -278,10 +294,10 @@ impl EtcdCall {
     }
 
     /// Reads a few keys. Returns the revision of the store, and the keys.
-    async fn range(&self, range: Range, fresh: bool) -> Result<(u64, RangeResult), Status> {
+    async fn range(&self, range: Range, linearizable: bool) -> Result<(u64, RangeResult), Status> {
         if !matches!(range.keys, Keys::One(_)) || self.is_probe(&range.keys) {
             return Box::pin(async {
-                let store = self.scan(vec![range.keys.clone()], fresh).await?;
+                let store = self.scan(vec![range.keys.clone()], linearizable).await?;
                 Ok((
                     store.revision(),
                     read_keys(store, range).await?.map_err(errors::rejected)?,
@@ -290,7 +306,7 @@ impl EtcdCall {
             .await;
         }
         let get = Get {
-            path: self.group.local_path(fresh).await,
+            path: self.group.local_path(linearizable).await,
             range,
             range_check: self.range_check(),
         };
@@ -302,7 +318,7 @@ impl EtcdCall {
     async fn transact(
         &self,
         transaction: Transaction,
-        fresh: bool,
+        linearizable: bool,
     ) -> Result<CommandResult, Status> {
         if !transaction.is_read_only() {
             return Ok(self.write(Command::Transaction(transaction)).await?);
@@ -311,7 +327,7 @@ impl EtcdCall {
             .validate_within(self.etcd.limits)
             .map_err(errors::invalid)?;
         let keys = keys_of(&Command::Transaction(transaction.clone()));
-        let scan = self.scan_of(keys, fresh).await;
+        let scan = self.scan_of(keys, linearizable).await;
         match self
             .submit(&ReadTransaction { scan, transaction })
             .await??
@@ -328,7 +344,7 @@ impl EtcdCall {
         from_now: bool,
     ) -> Result<(u64, Result<Subscription, Compacted>), Status> {
         watch.keys.validate().map_err(errors::invalid)?;
-        let path = self.group.local_path(false).await;
+        let path = self.group.local_path(/* linearizable */ false).await;
         let range_check = self.range_check();
         let found = self
             .submit(&Subscribe {
@@ -348,7 +364,7 @@ impl EtcdCall {
         if self.head.needs_leader && error.kind().is_transient() && !self.has_leader() {
             return errors::NO_LEADER.into();
         }
-        // Clients log in again only after this error.
+        // etcd clients log in again only after an "invalid auth token" error.
         if error.kind() == ErrorKind::Unauthenticated
             && !(self.caller.is_anonymous() && self.head.token.is_empty())
         {

@@ -40,16 +40,19 @@ use tokio::sync::{mpsc, oneshot};
 /// The feature level from which a leader honors [`ForwardedRequest::settings`].
 const SETTINGS_CHECK_LEVEL: u8 = LEASE_LOG_VERSION;
 
-/// How nodes report [`ErrorKind::StaleSettings`] to each other, as they did before it existed.
+/// The error kind that stands for [`ErrorKind::StaleSettings`] between nodes. Older versions know
+/// only this one.
 pub(crate) const STALE_SETTINGS: ErrorKind = ErrorKind::PreconditionFailed;
 
 /// The connections to all peers, opened on demand.
 pub struct Forwarder {
     peers: Arc<Peers>,
     inbox: Arc<Inbox>,
-    /// The term of `main` in which they were opened. An election suggests that some are dead.
+    /// The term of `main` in which the connections were opened. They are reopened after an
+    /// election, which often means that a peer has failed.
     term: u64,
-    /// The limits on requests in progress bound these queues.
+    /// A send queue for each peer and traffic class. The limits on requests in progress keep these
+    /// queues bounded.
     connections: BTreeMap<(u64, TrafficClass), mpsc::UnboundedSender<Queued>>,
     /// The envelope for the node's own writes.
     default_envelope: Arc<Envelope>,
@@ -109,7 +112,8 @@ impl Forwarder {
             };
             *field = Bytes::from_owner(command);
         }
-        // The peer would close the connection. The margin is for the ID.
+        // An oversized frame would make the peer close the connection. The 32 bytes leave space for
+        // the request ID, which is assigned later.
         if message.encoded_len() + 32 > MAX_FRAME_BYTES {
             return waiter.fail(
                 AttemptOutcome::Rejected,

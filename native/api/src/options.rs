@@ -89,7 +89,8 @@ pub struct NodeInfo {
     pub data: PathBuf,
     /// The host names that browsers may use for this node.
     pub guard: Guard,
-    /// The warning for a node that other machines can reach, with authentication disabled and enabled.
+    /// The security warning if other machines can reach this node. Index 0 applies while
+    /// authentication is disabled, and index 1 while it is enabled.
     pub exposure_warnings: [Option<String>; 2],
     /// The embedded web UI, served for paths outside `/v1/`.
     pub page: Option<PageFn>,
@@ -97,7 +98,7 @@ pub struct NodeInfo {
     pub client_urls: Vec<String>,
     /// Whether `--expect` is set, so that the cluster manages its own membership.
     pub autoscales: bool,
-    /// How long a confirmation of the range map lasts.
+    /// How long range replicas may rely on the range map after the leader of `main` confirms it.
     pub confirmed_for: Span,
 }
 

@@ -105,8 +105,9 @@ impl GroupRouter {
                     Box::pin(self.main.sync_settings(origin)).await?;
                     self.node.authorize(origin.caller, |_| Ok(()))?;
                 }
-                // An earlier operation of the same request, such as the first page of a stream, may have
-                // updated the settings. A stale read must not wait for a leader, so the local ones decide.
+                // The local settings may have changed since the caller was identified, for example
+                // during the first page of a stream. Identify the caller again from the local
+                // settings, because a stale read must not wait for a leader.
                 Unauthenticated
                     if reauthenticated.is_none()
                         && client.origin().unconfirmed_settings.is_some() =>
@@ -135,7 +136,9 @@ impl GroupRouter {
     }
 }
 
-/// Waits in the node until another attempt may succeed, or returns the final error.
+/// Waits until it is worth routing a failed request again, for example because the range map has
+/// changed. `last` is the retry state that the previous call returned. Fails once the request has
+/// run out of time.
 async fn reroute(
     group: &GroupHandle,
     origin: RequestContext<'_>,

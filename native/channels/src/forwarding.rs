@@ -46,7 +46,8 @@ pub struct ForwardedRequest {
     pub settings: Option<u64>,
 }
 
-/// A step of the stream protocol of an older release (d4c2f89d), used only during rolling upgrades.
+/// A step of the stream protocol of older nodes (feature level 6), used only during rolling
+/// upgrades.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 pub enum StreamStep {
     /// Requests the next chunk of the length-prefixed responses.
@@ -84,7 +85,8 @@ pub struct ForwardedResponse {
     /// The store revision when the request was executed.
     #[prost(uint64, tag = "7")]
     pub revision: u64,
-    /// The request's `head` was executed. An older release (d4c2f89d) requires this in the reply.
+    /// The request's `head` was executed. An older node (feature level 6) requires this in the
+    /// reply.
     #[prost(bool, tag = "8")]
     pub performed: bool,
     /// An upper bound on the age of a stale read.

@@ -77,7 +77,9 @@ impl EventHistory {
     pub fn report(&mut self, now: u64, report: &Report) {
         let to_item = || Arc::new(SupervisorEvent::Node(Box::new(report.clone())));
         if matches!(&report.kind, ReportKind::Event(view) if is_election(&view.event.kind)) {
-            // A replay needs the logs as they were. A node that campaigns forever must not flood the ring.
+            // Record a state soon after an election starts, because a replay needs the logs from
+            // that moment. Do so only once per election, or a node that campaigns forever would
+            // flood the ring.
             self.has_new_milestone |= !self.trace.is_in_election();
             self.trace.note_election(now);
         }
@@ -145,8 +147,8 @@ impl EventHistory {
         self.older_states.evict(now, EVENT_HISTORY_BYTES / 4);
     }
 
-    /// The items for a response, in no order, with their ages. Messages and routine events are only
-    /// included for a `window`.
+    /// The items for a response, in no order, with their ages. Messages and routine events are
+    /// included only if the client asked for a time `window`. The caller filters by it.
     #[must_use]
     pub fn select(&self, now: u64, window: Option<Window>) -> Vec<(u64, Arc<SupervisorEvent>)> {
         let mut items = self.items(now);
@@ -233,7 +235,7 @@ pub fn sort_by_time(items: Vec<(u64, Arc<SupervisorEvent>)>) -> Vec<RecordingIte
         item: Arc::unwrap_or_clone(item),
     };
     let mut items: Vec<RecordingItem> = items.into_iter().map(owned).collect();
-    items.sort_by_key(|item| u64::MAX - item.age);
+    items.sort_by_key(|item| std::cmp::Reverse(item.age));
     items
 }
 

@@ -396,6 +396,7 @@ mod tests {
             assert_eq!(inbox.request(submission(0)), Ok(()));
         }
         assert_eq!(inbox.request(submission(0)), Err(Full));
+        // Queries beyond their limit are dropped, but a disk report is always queued.
         for _ in 0..2 * INBOX_QUERIES {
             inbox.push_event(PriorityEvent::TimeOut);
         }
@@ -411,6 +412,7 @@ mod tests {
         while left > 0 {
             left -= inbox.take().requests.len();
         }
+        // The drained inbox has its whole byte limit available again.
         assert_eq!(inbox.lock().request_bytes, 0);
         assert_eq!(inbox.request(submission(8 << 20)), Ok(()));
         inbox.close();

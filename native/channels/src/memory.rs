@@ -27,7 +27,9 @@ const RESERVE_PERCENT: u64 = 3;
 #[derive(Clone, Copy, Debug)]
 pub struct MemoryGauge {
     limit: u64,
-    /// The size of the data when the node became full, until its resident memory shrinks.
+    /// The size of all stores when the node became full, or `None` once its resident memory has
+    /// shrunk again. The allocator may keep freed memory, so the node also recovers when its data
+    /// falls well below this size.
     capacity: Option<u64>,
     is_full: bool,
 }
@@ -72,6 +74,7 @@ impl MemoryGauge {
         self.is_full = match self.capacity {
             None => false,
             Some(_) if resident >= percent(self.limit, CRITICAL_PERCENT) => true,
+            // A full node stays full until enough data has been deleted.
             Some(capacity) if self.is_full => data >= percent(capacity, RECOVERY_PERCENT),
             Some(capacity) => data >= capacity && resident >= threshold,
         };

@@ -143,7 +143,7 @@ impl Observer {
 
     /// Adds a report to the event history, if it is significant.
     pub fn record(&self, kind: ReportKind) {
-        self.add_to_history(&self.report(0, kind));
+        self.add_to_history(&self.unnumbered_report(kind));
     }
 
     fn add_to_history(&self, report: &Report) {
@@ -181,7 +181,8 @@ impl Observer {
 
     /// Publishes a view; subscribers that were busy see only the newest.
     pub fn publish_view(&self, view: ReportKind) {
-        self.view.send_replace(Some(Arc::new(self.report(0, view))));
+        self.view
+            .send_replace(Some(Arc::new(self.unnumbered_report(view))));
     }
 
     /// Wraps an item with this node's ID, boot ID and clock.
@@ -194,6 +195,13 @@ impl Observer {
             clock: clock::now().0,
             kind,
         }
+    }
+
+    /// Wraps an item that is not part of the resumable stream. Its number is 0, and stream items
+    /// count from 1.
+    #[must_use]
+    pub fn unnumbered_report(&self, kind: ReportKind) -> Report {
+        self.report(0, kind)
     }
 
     /// Number of the newest item.
@@ -269,13 +277,16 @@ impl Drop for Subscription {
 mod tests {
     use super::*;
 
+    const NODE: u64 = 1;
+    const BOOT: u64 = 9;
+
     fn kind(to: u64) -> ReportKind {
         ReportKind::Cuts { to: vec![to] }
     }
 
     #[test]
     fn ring_is_bounded_and_reports_gaps() {
-        let observer = Arc::new(Observer::new(1, 9, Arc::default()));
+        let observer = Arc::new(Observer::new(NODE, BOOT, Arc::default()));
         assert_eq!(observer.after(0), ItemsAfter::Items(Vec::new()));
         let retained = OBSERVE_RETAINED_ITEMS as u64;
         for n in 1..=retained + 10 {
@@ -287,7 +298,7 @@ mod tests {
         };
         assert_eq!(
             (items.len(), items[0].number, items[0].boot),
-            (OBSERVE_BATCH, 11, 9)
+            (OBSERVE_BATCH, 11, BOOT)
         );
         let ItemsAfter::Items(items) = observer.after(retained + 9) else {
             panic!("the items should be retained")
@@ -299,7 +310,7 @@ mod tests {
 
     #[test]
     fn stays_observed_briefly_after_the_last_subscriber() {
-        let observer = Arc::new(Observer::new(1, 9, Arc::default()));
+        let observer = Arc::new(Observer::new(NODE, BOOT, Arc::default()));
         assert!(!observer.is_observed(clock::now()));
         let subscriptions: Vec<_> = (0..OBSERVE_SUBSCRIBERS)
             .map(|_| observer.subscribe().expect("below the subscriber limit"))

@@ -21,7 +21,8 @@ pub struct LocalSettings {
     enabled_at: AtomicU64,
     /// Until this time, the replicas of ranges may rely on the map.
     confirmed_until: AtomicU64,
-    /// The confirmations from `main` that are still needed to cover the last snapshot of a range.
+    /// How many more times `main` must confirm the settings before this node can be sure that a
+    /// range snapshot hid no change. See [`LocalSettings::on_range_snapshot`].
     confirmations_due: AtomicU64,
     /// See [`LocalSettings::auth_epoch`].
     auth_epoch: AtomicU64,
@@ -66,8 +67,9 @@ impl LocalSettings {
         }
     }
 
-    /// A counter that rises after each sign that authentication may have been enabled. Read it
-    /// before [`LocalSettings::known`]: a check of the latter holds while the counter is unchanged.
+    /// A counter that rises whenever this node learns that authentication may have been enabled.
+    /// Read it before [`LocalSettings::known`]. A decision based on `known` stays valid for as long
+    /// as the counter is unchanged.
     #[must_use]
     pub fn auth_epoch(&self) -> u64 {
         self.auth_epoch.load(SeqCst)
@@ -91,7 +93,7 @@ impl LocalSettings {
         Time(self.confirmed_until.load(SeqCst))
     }
 
-    /// Notes that `main` has confirmed the map.
+    /// Records that the leader of `main` has confirmed that this node's range map is current.
     pub fn set_confirmed_until(&self, until: Time) {
         self.confirmed_until.store(until.0, SeqCst);
         let count_down = |due: u64| due.checked_sub(1);
@@ -100,7 +102,9 @@ impl LocalSettings {
             .fetch_update(SeqCst, SeqCst, count_down);
     }
 
-    /// Notes that a range is installing a snapshot, which omits any [`Settings::authentication_notice`].
+    /// Records that a range is installing a snapshot. The log entries that it replaces may have
+    /// announced that authentication is enabled ([`Settings::authentication_notice`]), so the node
+    /// must assume that it is until `main` has confirmed the settings.
     pub fn on_range_snapshot(&self) {
         // The next confirmation may have been requested before the snapshot was taken, so wait
         // for two.
@@ -111,7 +115,8 @@ impl LocalSettings {
     /// Records that authentication is enabled at a revision.
     pub fn on_auth_enabled(&self, revision: u64) {
         self.auth_enabled_revision.fetch_max(revision, SeqCst);
-        // A repeated sign counts too: the first may have been an entry that was not committed yet.
+        // Raise the epoch even if this revision was reported before. The earlier report may have
+        // come from a log entry that was not committed yet.
         if self.revision.load(SeqCst) < revision {
             self.auth_epoch.fetch_add(1, SeqCst);
         }

@@ -150,7 +150,7 @@ impl History {
         samples.push_back(sample);
     }
 
-    /// The samples from this second on.
+    /// The samples from the second `first` on, newest first.
     #[must_use]
     pub fn since(&self, first: u64) -> Vec<Sample> {
         let newer = self.0.iter().rev().take_while(|sample| sample.at >= first);
@@ -158,7 +158,8 @@ impl History {
     }
 }
 
-/// Groups samples by second. Drops duplicates, because d4c2f89d also reports its peers' samples.
+/// Groups samples by second. Drops duplicates, because an older node (feature level 6) also reports
+/// its peers' samples.
 #[must_use]
 pub fn by_second(samples: Vec<Sample>) -> BTreeMap<u64, Vec<Sample>> {
     let mut all: BTreeMap<u64, Vec<Sample>> = BTreeMap::new();
@@ -246,6 +247,11 @@ mod tests {
         }
     }
 
+    /// A sample of node 1 without requests or writes.
+    fn idle_sample(at: u64) -> Sample {
+        sample(1, at, (0, 0), 0)
+    }
+
     #[test]
     fn duplicates_count_once_and_means_are_weighted() {
         // The arguments are the node, the second, (requests, total microseconds) and the writes.
@@ -273,13 +279,14 @@ mod tests {
     fn the_history_has_limits_and_follows_a_clock_that_is_set_back() {
         let mut history = History::default();
         for at in 0..2 * HISTORY_SECONDS {
-            history.push(sample(1, at, (0, 0), 0));
+            history.push(idle_sample(at));
         }
         assert_eq!(history.since(0).len(), HISTORY_SECONDS as usize + 1);
-        history.push(sample(1, 3 * HISTORY_SECONDS, (0, 0), 0));
+        history.push(idle_sample(3 * HISTORY_SECONDS));
         assert_eq!(history.since(0).len(), 1);
+        // The clock is set back twice. Each time, the samples from that second on are replaced.
         for at in [5, 6, 7, 6] {
-            history.push(sample(1, at, (0, 0), 0));
+            history.push(idle_sample(at));
         }
         let samples: Vec<u64> = history.since(0).iter().map(|sample| sample.at).collect();
         assert_eq!(samples, [6, 5]);

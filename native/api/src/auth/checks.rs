@@ -31,7 +31,7 @@ const DIAGNOSTIC_WAIT: Duration = Duration::from_millis(250);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RequiredAccess {
     Public,
-    /// Its handler checks the keys.
+    /// Any authenticated user. The handler checks permissions for individual keys.
     User,
     Root,
 }
@@ -68,11 +68,12 @@ fn required_access(path: &str, remote: Option<&Remote>) -> RequiredAccess {
 #[derive(Clone, Copy)]
 pub(crate) struct Unconfirmed(pub u64);
 
-/// Whether executing a request can confirm the settings. A session write is excluded because it is retried
-/// across elections, and a new leader cannot confirm them at first.
+/// Whether the request's own read or write will detect that this node's users and roles are
+/// outdated, which saves a quorum read beforehand. A session write is excluded because it is
+/// retried across elections, and a new leader cannot confirm them at first.
 fn confirms_settings(request: &Parts) -> bool {
     let (path, query) = (request.uri.path(), request.uri.query().unwrap_or_default());
-    // An escaped parameter could be `read=stale` or `node`.
+    // A query with `%` is excluded, because percent-encoding could hide `read=stale` or `node`.
     (path.starts_with("/v1/kv/") || path == "/v1/txn")
         && !request.headers.contains_key(HEADER_SESSION)
         && settings_path(request) == Some(ReadPath::Follower)
@@ -99,8 +100,9 @@ fn has_parameter(request: &Parts, parameter: &str) -> bool {
     query.split('&').any(|pair| pair == parameter)
 }
 
-/// Whether the node executes a request with its own authority. No later check would reject an anonymous
-/// client, so it is admitted by current settings even if authentication seems to be disabled.
+/// Whether the request's handler runs with the node's own permissions. Nothing checks the client
+/// after this point, so the node must first fetch the latest settings, even if its own copy says
+/// that authentication is disabled.
 pub(crate) fn acts_as_node(request: &Request<Body>) -> bool {
     const PATHS: [&str; 4] = [
         "/v1/ranges",
@@ -202,7 +204,7 @@ impl Users {
             )
             .await;
         }
-        self.main.refresh_settings(false).await
+        self.main.refresh_settings_if_stale().await
     }
 
     /// Identifies a caller by the local settings, and returns their revision. After `None`, update the

@@ -24,7 +24,8 @@ const MAX_TILDES: usize = 8;
 pub(crate) enum LeaseToken {
     /// Renews the lease, as an open keep-alive stream could.
     Renewal(i64),
-    /// Also inspects and revokes the lease, reads and deletes its contender key, and lists that key's queue.
+    /// Also inspects and revokes the lease. In a lock or election, it can read and delete the
+    /// lease's own key (its contender key), and list the other contenders.
     Holder(i64),
 }
 
@@ -39,6 +40,7 @@ impl LeaseToken {
         let lease = self.lease();
         let path = uri.path();
         let is_lease = path == format!("/v1/leases/{lease}");
+        // A contender key is the lock's name, `/`, optional tildes, and the lease ID in hex.
         let is_contender = || {
             let key = query::key(path).unwrap_or_default();
             let name = key.strip_suffix(format!("{lease:x}").as_bytes());

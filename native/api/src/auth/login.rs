@@ -81,7 +81,8 @@ impl Credentials {
     pub fn survive_password_change(&self, access: &Access) -> bool {
         match self {
             Credentials::Certificate(_) => true,
-            // A stream outlasts its token, so the expiry does not count.
+            // The expiry is ignored, because a stream may stay open for longer than its token
+            // lasts.
             Credentials::Token(token) => {
                 // The suffix is cheaper to check than the signature.
                 token.contains(".proxy.")
@@ -97,6 +98,7 @@ impl Credentials {
     /// The user and scope of a valid lease token.
     pub fn lease_token(&self, access: &Access) -> Option<(Caller, LeaseToken)> {
         match self {
+            // Login and proxy tokens start with `token.`, so skip the signature check for them.
             Credentials::Token(token) if access.enabled && !token.starts_with("token.") => {
                 match valid_token(access, token)? {
                     (caller, Purpose::Lease(scope)) => Some((caller, scope)),
@@ -171,7 +173,8 @@ impl Authenticator {
     }
 
     fn check_token(&self, access: &Access, token: &str) -> Result<Caller, AccessError> {
-        // Unlike a password, a token reveals nothing beyond the secret, so it needs no HMAC.
+        // The cache key includes the signing secret, so a new secret invalidates it. Unlike a
+        // password, a token is stored unhashed: anyone who can read the secret can forge it anyway.
         let key = BASE64_STANDARD.encode(access.secret.0) + token;
         if let Some(caller) = self.cache_lookup(access, &key) {
             return Ok(caller);
@@ -341,7 +344,8 @@ fn period_end() -> u128 {
     now().next_multiple_of(period) + period
 }
 
-/// The thread holds the permit, because it continues if the client disconnects.
+/// Runs `work` on a blocking thread. The thread holds the permit, because it keeps running even if
+/// the client disconnects.
 async fn hash<T: Send + 'static>(
     permit: Permit,
     work: impl FnOnce() -> T + Send + 'static,

@@ -31,7 +31,7 @@ pub async fn token(
     let from = remote.map(|remote| remote.address.ip());
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let Login { user, password } = parse(&call, r#"{"user":"ada","password":"secret"}"#)?;
-    groups.main.refresh_settings(true).await?;
+    groups.main.fetch_latest_settings().await?;
     let token = users.log_in(user, password, from).await?;
     let seconds = users.logins.seconds;
     // A token is valid in every range, so the request may name one. Only check that it exists.
@@ -124,7 +124,8 @@ fn interval(key: String, prefix: bool) -> (Vec<u8>, Vec<u8>) {
     match Keys::prefix(key.as_bytes()) {
         _ if !prefix => (key.into(), Vec::new()),
         Keys::Between(_, end) => (key.into(), end.to_vec()),
-        // Among UTF-8 prefixes, only the empty one has no upper bound.
+        // Among UTF-8 prefixes, only the empty one has no upper bound. etcd writes "all keys" as a
+        // zero byte for both the key and the end.
         _ => (vec![0], vec![0]),
     }
 }

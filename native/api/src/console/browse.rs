@@ -110,13 +110,14 @@ impl Operation for Search {
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let keys = Keys::prefix(&self.listing.prefix);
         // The names of the Raft groups that hold keys with this prefix.
-        let names = cx.parts(&keys, false).await?;
+        let names = cx.parts(&keys, /* linearizable */ false).await?;
         if names.len() < 2 {
             let group = cx.single(&keys)?;
             let (page, served) = self.page(&group, cx.origin).await?.split();
             return Ok((page, Some((group, served))));
         }
-        // Unlike a list, this needs every range: each adds to the counts.
+        // A plain list can skip ranges beyond the page, but here every range adds to the key
+        // counts.
         let part = |name: String| async move {
             let (group, origin) = cx.part(&name).await?;
             Ok::<_, ApiError>((name, self.page(&group, origin).await?.result))
@@ -128,7 +129,8 @@ impl Operation for Search {
         while let Some(part) = parts.next().await {
             // If the range map has changed, report that instead, so that the request is rerouted.
             if part.is_err() {
-                cx.check_parts(&keys, false, &names).await?;
+                cx.check_parts(&keys, /* linearizable */ false, &names)
+                    .await?;
             }
             let (name, page) = part?;
             merged.merge(name, page, self.listing.limit);
@@ -293,7 +295,8 @@ where
     // The task holds the permit, because it continues if the client disconnects.
     let done = background::run(move || (found.map(|store| work(&store)), permit));
     let (found, _permit) = done.await.map_err(|_| ApiError::stopping())?;
-    // While response memory is short, further scans would only pile up copies.
+    // Keep the permit until memory for the response is available. Otherwise new scans would start
+    // and accumulate pages that cannot be sent.
     let bytes = size(&found.result).min(LIST_BYTES);
     drop(response::allocate(bytes).await?);
     Ok(found)

@@ -51,7 +51,7 @@ pub(crate) async fn history_handler(
     let (others, current) = join(others, super::observe::opening(&main, &console)).await;
     // A recording ends with the current state.
     for kind in current {
-        let report = Box::new(main.local().observer.report(0, kind));
+        let report = Box::new(main.local().observer.unnumbered_report(kind));
         local_items.push((0, Arc::new(SupervisorEvent::Node(report))));
     }
     let mut items = Vec::from_iter(others.into_iter().flat_map(|recording| recording.items));
@@ -142,7 +142,7 @@ pub fn encode(
     window: Option<Window>,
     mut items: Vec<RecordingItem>,
 ) -> Vec<u8> {
-    items.sort_by_key(|item| u64::MAX - item.age);
+    items.sort_by_key(|item| std::cmp::Reverse(item.age));
     if let Some(window) = window {
         window.apply(&mut items);
     }
@@ -158,12 +158,13 @@ pub fn encode(
     serde_json::to_vec(&recording).unwrap_or_default()
 }
 
-/// The response for `raftwerk play`, whose routes do not pass through the node's transport layer.
+/// Wraps an encoded recording in a response for `raftwerk play`. Its routes bypass the node's
+/// transport layer, so the response is charged to the memory budget here.
 pub async fn respond(text: Vec<u8>) -> HttpResult {
     response::charge(
         encoded_json(StatusCode::OK, Ok(text)),
         Reservation::default(),
-        true,
+        /* is_safe */ true,
     )
     .await
 }

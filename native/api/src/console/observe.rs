@@ -60,7 +60,7 @@ pub async fn observe(
     };
     let name = query.bytes("range").unwrap_or(MAIN.as_bytes());
     let member = query.number("node")?;
-    let group = groups.named(name, true).await?;
+    let group = groups.named(name, /* forwarded */ true).await?;
     let node = observed_node(&group, member)?;
     if node != group.node.id {
         let credentials = credentials(&group, &caller, &headers);
@@ -95,11 +95,11 @@ async fn stream(
     // Fix the position before taking the view, so that anything the view misses follows as an item.
     let mut position = after.unwrap_or_else(|| observer.newest());
     for kind in opening(group, console).await {
-        feed(&mut subscriber, &observer.report(0, kind)).await?;
+        feed(&mut subscriber, &observer.unnumbered_report(kind)).await?;
     }
     if let ItemsAfter::Gap { from, to: last } = observer.after(position) {
         let gap = ReportKind::Gap { from, to: last };
-        feed(&mut subscriber, &observer.report(0, gap)).await?;
+        feed(&mut subscriber, &observer.unnumbered_report(gap)).await?;
         position = last;
     }
     subscription.view.mark_unchanged();
@@ -124,8 +124,9 @@ fn observed_node(group: &GroupHandle, member: Option<u64>) -> Result<u64, ApiErr
     let settings = group.node.settings();
     let node = match (member, settings.ranges.group(group.number())) {
         (None, _) if group.has_store() => Some(group.node.id),
-        (None, _) => group.replica_host(false).ok(),
+        (None, _) => group.replica_host(/* forwarded */ false).ok(),
         (Some(replica), Some(range)) => range.node_of(replica),
+        // In `main`, which is not in the range map, a member's ID is its node ID.
         (node, None) => node,
     };
     let gone = || ApiError::new(ErrorKind::NoSuchNode, "the range has no such replica now");

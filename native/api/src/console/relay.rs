@@ -202,15 +202,18 @@ async fn copy(upstream: &mut Upstream, mut subscriber: Subscriber<'_>) -> Result
 struct ClockOffset(Option<(i128, u64)>);
 
 impl ClockOffset {
-    /// An item's class, and its creation time on the local clock.
+    /// Parses a relayed report. Returns its sampling class, and its creation time converted to the
+    /// local clock.
     fn label(&mut self, text: &str) -> (Class, u64) {
         let now = clock::now().0;
         let Ok(report) = serde_json::from_str::<Report>(text) else {
-            // The report is from a newer version. The web UI receives a sample and shows a notice.
+            // The report is probably from a newer version. Treat it as routine, so that a few such
+            // reports reach the web UI, which then shows a notice.
             return (Class::Routine(0), now);
         };
         let observed = i128::from(now) - i128::from(report.clock);
-        // Clocks drift by far less than 1%, so any larger increase is network delay.
+        // `observed` is the true offset plus the network delay, so keep the minimum. The previous
+        // minimum may rise by 1% of the elapsed time, which covers clock drift.
         let drifted =
             |(offset, measured_at): (i128, u64)| offset + i128::from((now - measured_at) / 100);
         let offset = self.0.map_or(observed, drifted).min(observed);

@@ -188,7 +188,7 @@ impl Sampler {
         if !self.node.local_settings.may_require_auth() {
             return Some(Caller::Anonymous);
         }
-        self.groups.main.refresh_settings(false).await.ok()?;
+        self.groups.main.refresh_settings_if_stale().await.ok()?;
         let credentials = call.headers.get(header::AUTHORIZATION);
         let credentials = Credentials::new(credentials.map(HeaderValue::as_bytes), None, None);
         self.users
@@ -222,7 +222,7 @@ impl Sampler {
         let main = RangeMetrics {
             name: MAIN.to_string(),
             leader: self.groups.main.leader.borrow().leader.unwrap_or(0),
-            ..measured(0)
+            ..measured(raftwerk_node::node::MAIN)
         };
         let ranges = settings.ranges.ranges.iter().map(|range| RangeMetrics {
             name: range.name.clone(),

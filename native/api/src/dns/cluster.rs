@@ -29,7 +29,8 @@ pub fn services(nodes: &[NodeUrls]) -> Vec<ServiceRecord> {
         for (role, url) in [("server", peer), ("client", client)] {
             let ssl = if url.tls { "-ssl" } else { "" };
             let mut srv = service(&format!("{id}._etcd-{role}{ssl}._tcp.{DOMAIN}"), url);
-            // Some resolvers refuse a target with an underscore.
+            // For an IP address, the SRV target would be the record's own name. That name has an
+            // underscore, which some resolvers reject, so use the node's name instead.
             if url.host() == peer.host() && srv.host.parse::<IpAddr>().is_ok() {
                 srv.host.clone_from(&node);
             }

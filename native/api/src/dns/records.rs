@@ -83,6 +83,7 @@ impl Lookup {
                     false => Ok(()),
                 };
             }
+            // A domain is a name with two labels, such as `shop.test`.
             let is_domain = name.iter().count() == 2;
             if kind == RecordType::SOA && is_domain {
                 self.ttl = self.ttl.min(NEGATIVE_TTL);
@@ -169,7 +170,8 @@ impl Lookup {
         self.answers.push(Record::from_rdata(name.clone(), 0, data));
     }
 
-    /// Limits the response's TTL by the service's TTL and lease.
+    /// Limits the response's TTL by the service's TTL and lease. Records are created with a TTL of
+    /// 0, and get the final TTL once the whole response is known.
     fn depend_on(&mut self, service: &ServiceRecord) {
         self.ttl = self.ttl.min(or_default(service.ttl, TTL));
         if service.lease != 0 {
@@ -178,6 +180,7 @@ impl Lookup {
     }
 }
 
+/// Returns `default` if `value` is zero, which is how a service record leaves a field unset.
 fn or_default<T: Default + PartialEq>(value: T, default: T) -> T {
     if value == T::default() {
         default
@@ -189,7 +192,8 @@ fn or_default<T: Default + PartialEq>(value: T, default: T) -> T {
 /// The CNAME of a name. There is at most one, and none alongside other records (RFC 1034, section
 /// 3.6.2).
 fn alias<'a>(name: &Name, services: &'a [ServiceRecord]) -> Option<(&'a ServiceRecord, Name)> {
-    // Resolvers ask for A before they ask for SRV (RFC 9156), and would then see only one target.
+    // A name such as `_http._tcp.example` gets no CNAME. Resolvers query its A record before its
+    // SRV records (RFC 9156), so they would follow the CNAME and miss the other SRV targets.
     let is_for_srv = name
         .iter()
         .next()
@@ -267,6 +271,7 @@ mod tests {
         store.apply(store.applied() + 1, 0, &Request::from(put).encode());
     }
 
+    /// Resolves an A query. Returns the number of answers, and whether they are truncated.
     fn resolve(store: &Store, name: &str) -> Result<(usize, bool), ResponseCode> {
         let query = Query::query(Name::from_ascii(name).unwrap(), RecordType::A);
         let lookup = Lookup::run(Directory::new(store.clone(), Vec::new()), &query, 0)?;

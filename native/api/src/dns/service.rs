@@ -182,7 +182,8 @@ impl Directory {
     }
 }
 
-/// If the shortest keys agree on a group, services of other groups are left out.
+/// Applies the `group` field of service records, as CoreDNS does. If the records with the fewest
+/// key segments all name the same group, records that name a different group are left out.
 fn one_group(mut services: Vec<ServiceRecord>) -> Vec<ServiceRecord> {
     let depth = |service: &ServiceRecord| service.key.matches('/').count();
     let min_depth = services.iter().map(depth).min();

@@ -37,6 +37,7 @@ impl DnsSource for GroupHandle {
     }
 
     async fn seconds_left(&self, lease: i64) -> Option<u64> {
+        // Only the leader tracks TTLs, so give up at once if there is none.
         self.leader.borrow().leader?;
         let seconds = self
             .lease_time(RequestContext::NODE, lease)

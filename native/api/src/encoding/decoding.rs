@@ -25,6 +25,7 @@ pub async fn decode<T: Send + 'static>(
     }
     // A separate task waits, because a stream that is not being polled would hold its permit forever.
     let queued = async move {
+        // Medium requests (index 0) and large ones (index 1) have separate queues.
         let _permit = DECODERS[usize::from(length > BUDGET_MEDIUM)]
             .acquire()
             .await;

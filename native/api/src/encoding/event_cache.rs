@@ -118,11 +118,14 @@ mod tests {
             text.await.unwrap()
         };
         assert_eq!(text(2, false, "first").await, "first");
+        // The `continues` flag is part of the cache key, so this is a miss.
         assert_eq!(text(2, true, "other").await, "other");
         assert_eq!(text(2, false, "again").await, "first");
+        // Two more updates evict the first one, which is then encoded again.
         assert_eq!(text(3, false, "third").await, "third");
         assert_eq!(text(4, false, "fourth").await, "fourth");
         assert_eq!(text(2, false, "again").await, "again");
+        // A text above the size limit is not cached.
         text(5, false, &"x".repeat(MAX_TEXT_BYTES + 1)).await;
         assert_eq!(text(5, false, "not kept").await, "not kept");
     }

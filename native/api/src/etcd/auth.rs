@@ -136,12 +136,12 @@ pub async fn roles(
 
 /// A response header, and settings that include every change completed before this call.
 async fn current(call: &EtcdCall) -> Result<(Option<pb::ResponseHeader>, Arc<Settings>), Status> {
-    let revision = call.store(true).await?.revision();
+    let revision = call.linearizable_store().await?.revision();
     Ok((call.header(revision), call.group.node.settings()))
 }
 
 async fn change(call: &EtcdCall, change: Change) -> Result<Option<pb::ResponseHeader>, Status> {
-    // This also waits for an election.
+    // The linearizable read in `current` also waits until there is a leader.
     let (header, _) = current(call).await?;
     call.submit(&ChangeAccess(change)).await??;
     Ok(header)

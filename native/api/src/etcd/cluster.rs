@@ -32,7 +32,7 @@ pub async fn list(
 ) -> Result<pb::MemberListResponse, Status> {
     let members = members(&call, request.linearizable).await?;
     Ok(pb::MemberListResponse {
-        header: call.header(0),
+        header: call.header_without_revision(),
         members,
     })
 }
@@ -41,7 +41,7 @@ pub async fn add(
     call: EtcdCall,
     request: pb::MemberAddRequest,
 ) -> Result<pb::MemberAddResponse, Status> {
-    let before = members(&call, true).await?;
+    let before = members(&call, /* linearizable */ true).await?;
     let peer_urls = unused_urls(&request.peer_ur_ls, &before, None)?;
     if request.is_learner && before.iter().any(|member| member.is_learner) {
         return Err(
@@ -60,10 +60,10 @@ pub async fn add(
         Ok::<_, Status>(())
     };
     call.change_settings(record).await?;
-    let members = members(&call, true).await?;
+    let members = members(&call, /* linearizable */ true).await?;
     let member = Some(find(&members, id)?.clone());
     Ok(pb::MemberAddResponse {
-        header: call.header(0),
+        header: call.header_without_revision(),
         member,
         members,
     })
@@ -88,7 +88,7 @@ pub async fn remove(
     call: EtcdCall,
     request: pb::MemberRemoveRequest,
 ) -> Result<pb::MemberRemoveResponse, Status> {
-    let id = find(&members(&call, true).await?, request.id)?.id;
+    let id = find(&members(&call, /* linearizable */ true).await?, request.id)?.id;
     let removal = ChangeRequest {
         change: MemberChange::Remove { id },
         force: false,
@@ -97,7 +97,7 @@ pub async fn remove(
     check_removal(&call.group.node, &removal)?;
     let members = change(&call, removal.change).await?;
     Ok(pb::MemberRemoveResponse {
-        header: call.header(0),
+        header: call.header_without_revision(),
         members,
     })
 }
@@ -107,7 +107,7 @@ pub async fn update(
     call: EtcdCall,
     request: pb::MemberUpdateRequest,
 ) -> Result<pb::MemberUpdateResponse, Status> {
-    let before = members(&call, true).await?;
+    let before = members(&call, /* linearizable */ true).await?;
     let id = find(&before, request.id)?.id;
     let peer_urls = unused_urls(&request.peer_ur_ls, &before, Some(id))?;
     let record = |settings: &mut Settings| {
@@ -119,9 +119,9 @@ pub async fn update(
         Ok::<_, Status>(())
     };
     call.change_settings(record).await?;
-    let members = members(&call, true).await?;
+    let members = members(&call, /* linearizable */ true).await?;
     Ok(pb::MemberUpdateResponse {
-        header: call.header(0),
+        header: call.header_without_revision(),
         members,
     })
 }
@@ -130,20 +130,21 @@ pub async fn promote(
     call: EtcdCall,
     request: pb::MemberPromoteRequest,
 ) -> Result<pb::MemberPromoteResponse, Status> {
-    if !find(&members(&call, true).await?, request.id)?.is_learner {
+    if !find(&members(&call, /* linearizable */ true).await?, request.id)?.is_learner {
         return Err(FailedPrecondition.with_static("etcdserver: can only promote a learner member"));
     }
     let members = change(&call, MemberChange::Promote { id: request.id }).await?;
     Ok(pb::MemberPromoteResponse {
-        header: call.header(0),
+        header: call.header_without_revision(),
         members,
     })
 }
 
-/// The members known to this node. If `fresh`, includes every change completed before this call.
-async fn members(call: &EtcdCall, fresh: bool) -> Result<Vec<pb::Member>, Status> {
-    if fresh {
-        call.store(true).await?;
+/// The members known to this node. If `linearizable`, includes every change completed before this call.
+async fn members(call: &EtcdCall, linearizable: bool) -> Result<Vec<pb::Member>, Status> {
+    if linearizable {
+        // The read waits until this node has applied all earlier membership changes.
+        call.linearizable_store().await?;
     }
     Ok(to_proto_members(
         call,
@@ -169,6 +170,7 @@ fn to_proto_members(call: &EtcdCall, members: Vec<MemberStatus>) -> Vec<pb::Memb
         };
         pb::Member {
             id,
+            // A member that was added as a voter is a learner until the leader promotes it.
             is_learner: kind == "learner" && !member.promote,
             client_ur_ls: if member.has_started() {
                 or_node_url(member.client_urls)

@@ -68,7 +68,7 @@ pub fn encode_to_bytes(message: &impl Message) -> Bytes {
     message.encode_to_vec().into()
 }
 
-/// The tag and length of a field, with `extra_capacity` bytes of extra capacity.
+/// Encodes the tag and length of a field. The buffer has space to append `extra_capacity` bytes.
 fn field_head(number: u32, length: usize, extra_capacity: usize) -> Vec<u8> {
     let mut head = Vec::with_capacity(8 + extra_capacity);
     encode_key(number, WireType::LengthDelimited, &mut head);
@@ -83,6 +83,8 @@ pub fn field<M: Split>(
 ) -> impl Iterator<Item = Bytes> {
     messages.into_iter().flat_map(move |message| {
         let length = message.encoded_len();
+        // A large message follows its tag and length in separate chunks. A small one is encoded
+        // into the same buffer.
         let (first, rest) = if length > BUDGET_SMALL {
             (field_head(number, length, 0), Some(message.split()))
         } else {

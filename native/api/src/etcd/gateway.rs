@@ -111,7 +111,7 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
     let mut requests = Box::pin(requests.peekable());
     // Reject a malformed first request with a plain error, before any stream starts.
     if !is_duplex && let Some(Err(status)) = requests.as_mut().peek().await {
-        let (status, body) = error(status, false, has_details(&call));
+        let (status, body) = error(status, /* streams */ false, has_details(&call));
         return (status, JSON_HEADERS, body).into_response();
     }
     if !method.is_server_streaming() {
@@ -128,10 +128,11 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
     if is_duplex {
         response.extensions_mut().insert(Duplex);
     }
-    // `Endless` adds `Connection: close`, which breaks Patroni: it renews leases on the same
-    // connection, and cannot interrupt a watch that has this header. Without the marker, a quiet
-    // watch counts as idle, so a node short of connections also sheds watches whose clients have
-    // vanished.
+    // `Endless` marks a long-lived response, and adds `Connection: close`. Keep-alive and watch
+    // streams are not marked, because that header breaks Patroni: it reuses the connection for
+    // lease renewals, and cannot interrupt a watch that has the header. An unmarked watch without
+    // events counts as an idle connection, which the node may close when it runs short of
+    // connections.
     if !path.ends_with("KeepAlive") && !path.ends_with("Watch") {
         response.extensions_mut().insert(Endless);
     }
@@ -292,7 +293,7 @@ async fn respond(
     let message = match responses.next().await.unwrap_or(Err(CANCELED)) {
         Ok(message) => message,
         Err(status) => {
-            let (status, body) = error(&status, false, details);
+            let (status, body) = error(&status, /* streams */ false, details);
             return (status, JSON_HEADERS, body).into_response();
         }
     };
@@ -344,7 +345,8 @@ async fn line(
         0
     };
     let reservation = OUTBOUND.wait_shared(json_bytes, &message.reservation).await;
-    // Only watch events are worth caching, and an overdraft must not be held by the cache.
+    // Only watch events are worth caching. A reservation that exceeds the memory budget (an
+    // overdraft) must be released soon, so the cache must not hold one.
     if reservation.is_overdraft() || !matches!(method.name(), "Watch" | "Observe") {
         let text = translate(message, method, reservation).await?;
         return Ok(delivery::track_buffered(text, is_write));
@@ -392,7 +394,9 @@ fn has_details(call: &EtcdCall) -> bool {
     !call.etcd.version.starts_with("3.4.")
 }
 
-/// Formats an error with etcd 3.5's fields in their order, followed by those of later versions.
+/// Formats an error as JSON: etcd 3.5's fields in their order, followed by those of later versions.
+/// `streams` selects the format for a streaming method, and `details` adds an empty `details` field
+/// to the other format.
 fn error(status: &Status, streams: bool, details: bool) -> (StatusCode, Bytes) {
     let http = match status.code {
         Code::InvalidArgument | Code::OutOfRange | Code::FailedPrecondition => {
@@ -451,6 +455,7 @@ mod tests {
                 .unwrap()
         };
         for bytes in [10, 100_000] {
+            // The same response for watch 1 reuses the cached buffer. Watch 2 gets its own text.
             let first = line(1, bytes).await;
             assert_eq!(line(1, bytes).await.as_ptr(), first.as_ptr());
             assert!(line(2, bytes).await != first);

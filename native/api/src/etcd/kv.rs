@@ -26,7 +26,8 @@ pub async fn put(
         operation => single_operation(operation),
     };
     let written = call.write(command).await;
-    // If both are missing, etcd reports the key in a transaction, but the lease here.
+    // If neither the key nor the lease exists, the store reports the missing key, as etcd does for
+    // a transaction. For a plain put, etcd reports the missing lease.
     if request.lease != 0
         && matches!(written, Err(RequestError::Rejected(StoreError::NoSuchKey)))
         && lease::remaining_ttl(&call, request.lease).await?.is_none()
@@ -63,13 +64,14 @@ pub async fn txn(
     request: pb::TxnRequest,
 ) -> Result<Shared<pb::TxnResponse>, Status> {
     let transaction = requests::transaction(&request)?;
-    let operations = request.success.iter().chain(&request.failure);
-    let may_be_stale = operations.map(|operation| {
+    let mut operations = request.success.iter().chain(&request.failure);
+    let is_empty = request.success.is_empty() && request.failure.is_empty();
+    let all_serializable = operations.all(|operation| {
         matches!(&operation.request, Some(Request::RequestRange(range)) if range.serializable)
     });
     // A transaction may be stale only if it has operations, and all are serializable reads.
-    let fresh = may_be_stale.min() != Some(true);
-    let result = call.transact(transaction, fresh).await?;
+    let linearizable = is_empty || !all_serializable;
+    let result = call.transact(transaction, linearizable).await?;
     let response = background::run_if_large(move || txn_response(&call, result)).await?;
     Ok(Shared(response?))
 }
@@ -79,7 +81,7 @@ pub async fn compact(
     request: pb::CompactionRequest,
 ) -> Result<pb::CompactionResponse, Status> {
     let revision = request.revision.try_into().or(Err(COMPACTED))?;
-    let store = call.store(true).await?;
+    let store = call.linearizable_store().await?;
     // Compact a large history in steps, so that no single log entry takes long to apply.
     for step in background::run(move || steps_before(&store, revision)).await? {
         match call.write(Command::Compact { revision: step }).await {

@@ -87,7 +87,7 @@ pub async fn time_to_live(
     // Listing the keys needs permission to read them, which `LeaseKeys` checks.
     let store = match request.keys {
         true => call.submit(&LeaseKeys(id)).await?.0,
-        false => call.store(true).await?,
+        false => call.linearizable_store().await?,
     };
     let lease = store.lease(id).zip(left);
     let keys = match request.keys {
@@ -97,6 +97,7 @@ pub async fn time_to_live(
     let response = pb::LeaseTimeToLiveResponse {
         header: call.header(store.revision()),
         id,
+        // etcd reports a TTL of -1 for a lease that does not exist.
         ttl: lease.as_ref().map_or(-1, |(_, left)| left.cast_signed()),
         granted_ttl: lease.map_or(0, |(lease, _)| lease.seconds.cast_signed()),
         keys,

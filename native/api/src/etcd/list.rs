@@ -41,19 +41,19 @@ impl Encode for List {
 
 pub async fn range(call: EtcdCall, request: pb::RangeRequest) -> Result<List, Status> {
     let range = requests::range(&request)?;
-    let fresh = !request.serializable;
+    let linearizable = !request.serializable;
     if !matches!(range.keys, Keys::One(_)) {
-        return Box::pin(scan(&call, range, fresh)).await;
+        return Box::pin(scan(&call, range, linearizable)).await;
     }
-    let (revision, found) = call.range(range, fresh).await?;
+    let (revision, found) = call.range(range, linearizable).await?;
     Ok(List::Read(Shared(responses::range(
         call.header(revision),
         found,
     ))))
 }
 
-async fn scan(call: &EtcdCall, range: Range, fresh: bool) -> Result<List, Status> {
-    let store = call.scan(vec![range.keys.clone()], fresh).await?;
+async fn scan(call: &EtcdCall, range: Range, linearizable: bool) -> Result<List, Status> {
+    let store = call.scan(vec![range.keys.clone()], linearizable).await?;
     let header = call.header(store.revision());
     if let Some(count) = count_if_paged(&store, &range) {
         let outgoing = background::run(move || paged(store, range, header, count));
@@ -81,6 +81,7 @@ fn count_if_paged(store: &Store, range: &Range) -> Option<u64> {
         keys_only: range.keys_only,
         ..Range::of(range.keys.clone())
     };
+    // Revision 0 means the current revision.
     let is_cheap = *range == plain && [0, store.revision()].contains(&range.revision);
     Some(count_keys(store, &range.keys)).filter(|count| is_cheap && is_large(*count))
 }
@@ -101,6 +102,7 @@ fn paged(store: Store, range: Range, header: Option<pb::ResponseHeader>, count: 
         let keys = keys(store.clone(), range.clone()).take(sent as usize);
         keys.map(responses::key_value)
     };
+    // Field 2 of `RangeResponse` is `kvs`.
     let length = keys().map(|key| encoded_len(2, &key)).sum::<usize>() + response.encoded_len();
     Outgoing::from_chunks(length, coalesce(range_with(response, keys())))
 }

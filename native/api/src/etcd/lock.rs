@@ -40,7 +40,7 @@ pub async fn unlock(
     let header = if may_read.is_ok() {
         change(&call, update).await?.header
     } else {
-        // A condition requires read permission.
+        // A conditional delete would need read permission, so delete the key unconditionally.
         transact(&call, update.unconditional()).await?.header
     };
     Ok(UnlockResponse { header })
@@ -83,7 +83,9 @@ pub async fn resign(call: EtcdCall, request: ResignRequest) -> Result<ResignResp
 }
 
 pub async fn leader(call: EtcdCall, request: LeaderRequest) -> Result<LeaderResponse, Status> {
-    let (revision, mut found) = call.range(queue_head(&request.name), true).await?;
+    let (revision, mut found) = call
+        .range(queue_head(&request.name), /* linearizable */ true)
+        .await?;
     let leader = found
         .items
         .pop()
@@ -110,7 +112,8 @@ pub fn observe(
                 {
                     break (item.mod_revision, item);
                 }
-                let (revision, mut found) = call.range(oldest.clone(), true).await?;
+                let (revision, mut found) =
+                    call.range(oldest.clone(), /* linearizable */ true).await?;
                 match found.items.pop() {
                     Some(leader) => break (revision, leader),
                     None => watched = Some((oldest.keys.clone(), revision)),
@@ -129,10 +132,14 @@ fn leader_response(call: &EtcdCall, revision: u64, leader: KeyValue) -> LeaderRe
     }
 }
 
-/// Retries an update until its write succeeds, or its key has been replaced by a later one.
+/// Reads a lock key and updates it conditionally. Retries after a conflict, unless the key now
+/// belongs to a later acquisition of the lock.
 async fn change(call: &EtcdCall, mut update: KeyUpdate) -> Result<pb::TxnResponse, Status> {
     loop {
-        let (_, found) = call.range(update.range(), true).await.map_err(unknown)?;
+        let (_, found) = call
+            .range(update.range(), /* linearizable */ true)
+            .await
+            .map_err(unknown)?;
         let response = transact(call, update.command(found.items.first())).await?;
         if response.succeeded || !update.is_same_acquisition() {
             return Ok(response);
@@ -146,7 +153,10 @@ async fn transact(call: &EtcdCall, command: Command) -> Result<pb::TxnResponse, 
 
 /// Waits for the first change after a revision. Returns `None` if that revision is compacted.
 async fn next_change(call: &EtcdCall, keys: Keys, after: u64) -> Result<Option<Change>, Status> {
-    let (_, Ok(mut subscription)) = call.watch(Watch::new(keys, after), false).await? else {
+    let (_, Ok(mut subscription)) = call
+        .watch(Watch::new(keys, after), /* from_now */ false)
+        .await?
+    else {
         return Ok(None);
     };
     match subscription.next().await {

@@ -154,6 +154,7 @@ pub async fn hash_kv(
                 .fold(crc32c::crc32c(b"key"), |hash, (position, change)| {
                     add_record(hash, position, change)
                 }),
+            // etcd reports -1 if nothing has been compacted.
             compact_revision: compacted.map_or(-1, u64::cast_signed),
         })
     })
@@ -166,7 +167,7 @@ async fn hashing<T: Send + 'static>(
     work: impl FnOnce(&Store) -> T + Send + 'static,
 ) -> Result<T, Status> {
     let permit = HASHING.acquire().await;
-    let store = call.store(false).await?;
+    let store = call.stale_store().await?;
     let done = background::run(move || {
         let _permit = permit;
         work(&store)
@@ -178,6 +179,7 @@ async fn hashing<T: Send + 'static>(
 fn add_record(hash: u32, position: u64, change: Change) -> u32 {
     let revision = change.revision().to_be_bytes();
     let position = position.to_be_bytes();
+    // etcd's record key is `REVISION_POSITION`, followed by `t` for a deletion.
     let tombstone = match change {
         Change::Put(_) => "",
         Change::Deleted { .. } => "t",
@@ -240,8 +242,9 @@ pub async fn move_leader(
     let ranges = Ranges::new(&call.etcd.groups);
     let transfer = Transfer(&ranges, Some(request.target_id));
     if call.names_range() {
-        // This node may not know yet that authentication is enabled.
-        call.store(true).await?;
+        // The transfer runs with the node's own permissions, so authorize the caller first. The
+        // linearizable read does that, even if authentication was enabled only just now.
+        call.linearizable_store().await?;
         groups
             .request(&Internal(Scope::Named(&call.head.range)), &transfer)
             .await?;

@@ -168,13 +168,13 @@ fn dispatch(mut call: EtcdCall, requests: Messages) -> Responses {
         reject(BUSY)
     } else if call.head.needs_leader && !call.has_leader() && !call.names_range() {
         reject(NO_LEADER)
-    // The next branch is the slow path, for calls that wait for authentication or for their range.
     } else if (call.group.node.local_settings.may_require_auth() && !auth::recognize(&mut call))
         || call.names_range()
     {
+        // The slow path: the call first waits for authentication, or for its range.
         let admitted = async move {
-            let has_users = call.group.node.local_settings.may_require_auth();
-            let call = if has_users && call.unconfirmed.is_none() {
+            let may_require_auth = call.group.node.local_settings.may_require_auth();
+            let call = if may_require_auth && call.unconfirmed.is_none() {
                 auth::admit(call).await?
             } else {
                 call

@@ -44,15 +44,16 @@ async fn unhealthy_reason(main: &GroupHandle, query: &str) -> Option<String> {
             return Some(format!("ALARM {name}"));
         }
     }
-    let fresh = !has_parameter("serializable=true");
-    // Liveness probes use `serializable=true`, and a restart would hide the evidence.
-    if fresh && let Some(problem) = hardware_problem(&main.node) {
+    let linearizable = !has_parameter("serializable=true");
+    // Liveness probes use `serializable=true`. They must not fail for a hardware problem, because
+    // restarting the node would only hide it.
+    if linearizable && let Some(problem) = hardware_problem(&main.node) {
         return Some(problem.message);
     }
-    if fresh && main.leader.borrow().leader.is_none() {
+    if linearizable && main.leader.borrow().leader.is_none() {
         return Some("RAFT NO LEADER".to_string());
     }
-    match timeout(READY_TIMEOUT, main.store(fresh)).await {
+    match timeout(READY_TIMEOUT, main.store(linearizable)).await {
         Ok(Ok(_)) => None,
         _ => Some("RANGE ERROR:etcdserver: request timed out".to_string()),
     }

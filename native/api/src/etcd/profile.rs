@@ -79,11 +79,11 @@ async fn publish(main: &GroupHandle, profile: &Profile) -> Result<bool, ApiError
     .await
 }
 
-/// On the leader: drops the entries of removed members, and promotes those that were added as
-/// voters.
+/// Runs on the leader. Deletes removed members from the etcd member list in the settings, and
+/// promotes the learners that a client asked to add as voters.
 async fn apply_pending_actions(main: &GroupHandle) -> Result<(), ApiError> {
-    // Read the settings first. A member is added before its entry, so a new entry never looks
-    // stale.
+    // Read the list before the Raft membership. A node joins the membership before it is listed, so
+    // in this order a new member is never mistaken for a removed one.
     let listed = main.node.settings();
     if listed.members.is_empty() {
         return Ok(());

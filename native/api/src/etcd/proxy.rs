@@ -56,7 +56,7 @@ pub(super) async fn forward(
     })
 }
 
-/// Serves a call whose caller a node of an older release (d4c2f89d) has already identified.
+/// Serves a call whose caller a node of an older version (feature level 6) has already identified.
 pub(crate) fn call_as(
     etcd: Arc<Etcd>,
     caller: Caller,
@@ -73,7 +73,8 @@ pub(crate) fn call_as(
 fn metadata(call: &EtcdCall, caller: &Caller) -> HeaderMap {
     let head = &call.head;
     let value = |bytes: &[u8]| HeaderValue::from_bytes(bytes).ok();
-    // A watch stream is admitted with an invalid token, which the replica has to report.
+    // A watch stream is accepted even with an invalid token. No relay token can be issued then, so
+    // the client's own token is passed on for the replica to reject.
     let settings = call.group.node.settings();
     let token = Authenticator::relay_token(&settings.access, caller, &call.credentials());
     let token = token.ok().and_then(|token| value(token.as_bytes()));

@@ -56,7 +56,8 @@ impl EtcdCall {
             && matches!(keys, Keys::One(key) if **key == *b"health")
     }
 
-    /// Whether another group can serve the call if it shares the lease.
+    /// Whether this is a lease renewal or revocation. Any group with a copy of the lease can serve
+    /// those.
     fn may_use_lease_copy(&self) -> bool {
         let path = &self.head.path;
         path.ends_with(b"/LeaseKeepAlive") || path.ends_with(b"/LeaseRevoke")
@@ -83,6 +84,8 @@ impl EtcdCall {
                 .groups
                 .named(&self.head.range, self.head.forwarded)
                 .await?;
+            // A lease may have a copy in another group, which can serve the call while this
+            // range has no leader.
             let uses_copy =
                 self.may_use_lease_copy() && self.etcd.groups.is_leaderless(&self.group);
             if !self.group.has_store() && !uses_copy {

@@ -84,7 +84,8 @@ impl Reader {
     }
 
     /// Reads the first page of a range. Returns the revision of the store, and the count of the range.
-    async fn read(&mut self, mut range: Range, fresh: bool) -> Result<(u64, u64), Status> {
+    async fn read(&mut self, mut range: Range, linearizable: bool) -> Result<(u64, u64), Status> {
+        // A limit of 0 means no limit.
         let limit = if range.limit == 0 {
             u64::MAX
         } else {
@@ -95,7 +96,10 @@ impl Reader {
         // deadlock.
         self.page = Default::default();
         self.reservation = Reservation::default();
-        let store = self.call.scan(vec![range.keys.clone()], fresh).await?;
+        let store = self
+            .call
+            .scan(vec![range.keys.clone()], linearizable)
+            .await?;
         let revision = store.revision();
         let found = read_keys(store, range.clone()).await?.map_err(rejected)?;
         let left = limit - found.items.len() as u64;
@@ -121,7 +125,7 @@ impl Reader {
         if self.page.as_slice().is_empty()
             && let Some(rest) = self.rest.take()
         {
-            self.read(rest, false).await?;
+            self.read(rest, /* linearizable */ false).await?;
         }
         let mut response = pb::RangeResponse::default();
         let mut bytes = 0;

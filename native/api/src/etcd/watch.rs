@@ -38,7 +38,8 @@ const PROGRESS_ROUNDS: u8 = 8;
 /// etcd's lower bound for `--watch-progress-notify-interval`.
 const MIN_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Limits on the requests that share one read of `main`.
+/// Before a watch is created, a linearizable read of the `main` group updates the permissions.
+/// These limit the number and size of the requests that can share one such read.
 const CONFIRMED_REQUESTS: usize = 256;
 const CONFIRMED_BYTES: usize = 64 << 10;
 
@@ -63,6 +64,7 @@ struct WatchStream {
     priority_watch: Option<i64>,
     /// The highest revision sent. Reporting less progress would move the client backwards.
     highest_revision: u64,
+    /// The attempts left for the pending progress request, or 0 if there is none.
     progress_rounds: u8,
     timer: Interval,
     /// Completes when the node or replica shuts down.
@@ -75,6 +77,7 @@ struct OpenWatch {
     subscription: Subscription,
     /// The watch starts after this revision.
     after: u64,
+    /// Whether the client accepts a large revision split across several responses.
     fragments: bool,
     wants_progress: bool,
     /// Timer ticks since the watch's last response.
@@ -122,7 +125,9 @@ impl WatchStream {
     /// one.
     async fn next(&mut self) -> Result<WatchResponse, Status> {
         let mut response = self.queued_response.take();
-        if let Some(id) = self.priority_watch.take_if(|_| response.is_none()) {
+        if response.is_none()
+            && let Some(id) = self.priority_watch.take()
+        {
             response = self.events(id).await?;
         }
         loop {
@@ -171,8 +176,9 @@ impl WatchStream {
         !self.due.is_empty() || self.progress_rounds > 0
     }
 
-    /// Queues a request. The stream may have been admitted long ago, so a new watch first waits for a read of
-    /// `main`. That read also covers the requests that have already arrived, and delays no events.
+    /// Queues a request. Permissions may have changed since the stream was opened, so a create
+    /// request first waits until this node has the latest users and roles. Other requests that have
+    /// already arrived share that wait, and open watches keep sending events meanwhile.
     fn receive(&mut self, request: WatchRequest) -> Result<(), Status> {
         let creates = matches!(request.request_union, Some(RequestUnion::CreateRequest(_)));
         let mut bytes = request.encoded_len();
@@ -220,7 +226,8 @@ impl WatchStream {
                 }));
             }
             Some(RequestUnion::ProgressRequest(_)) => {
-                let now = self.call.store(false).await?.revision();
+                let now = self.call.stale_store().await?.revision();
+                // Ignore the request if any watch starts at a future revision.
                 if self.watches.values().all(|watch| watch.after <= now) {
                     self.highest_revision = self.highest_revision.max(now);
                     self.progress_rounds = PROGRESS_ROUNDS;
@@ -259,11 +266,13 @@ impl WatchStream {
         if self.has_old_password() {
             return Ok(self.rejection(&reason(AccessError::BadToken.into())));
         }
-        let mut opened = self.call.watch(watch.clone(), start == 0).await;
+        // A start revision of 0 asks for new events only.
+        let from_now = start == 0;
+        let mut opened = self.call.watch(watch.clone(), from_now).await;
         // If automatic compaction removed the start revision, try to resume past it.
         let is_compacted = matches!(opened, Ok((_, Err(_))));
         if is_compacted && let Some(watch) = resume(&self.call, watch).await? {
-            opened = self.call.watch(watch, false).await;
+            opened = self.call.watch(watch, /* from_now */ false).await;
         }
         let (revision, subscription) = match opened {
             Ok(opened) => opened,
@@ -316,7 +325,7 @@ impl WatchStream {
         }
     }
 
-    /// Wakes the watches that have lost keys to a range, so that they are cancelled.
+    /// Wakes the watches whose keys have migrated to another range, so that they are cancelled.
     fn wake_migrated(&mut self) {
         let migrated = self
             .watches
@@ -326,8 +335,9 @@ impl WatchStream {
         migrated.into_iter().for_each(|id| self.schedule(id));
     }
 
-    /// Only watches that requested progress notifications get them. Go's client passes every response to the
-    /// application, which may expect it to have an event.
+    /// Schedules a progress notification for each idle watch that requested them. Other watches get
+    /// none: Go's client passes every response to the application, which may expect it to have an
+    /// event.
     fn tick(&mut self) {
         for (id, watch) in self
             .watches
@@ -461,10 +471,11 @@ impl WatchStream {
     }
 }
 
-/// Moves a watch past automatic compaction, which etcd's clients do not expect, if it has missed nothing.
-/// A compaction that a client requested cancels it, as in etcd.
+/// Advances a watch whose start revision was compacted, provided that it misses no event. This
+/// hides automatic compaction, which etcd clients do not expect. Returns `None` if events would be
+/// lost, or if a client requested the compaction: etcd cancels the watch then too.
 async fn resume(call: &EtcdCall, watch: Watch) -> Result<Option<Watch>, Status> {
-    let store = call.store(false).await?;
+    let store = call.stale_store().await?;
     let settings = call.group.node.settings();
     if settings.compacted.get(&call.group.number()) > Some(&(watch.progress() + 1)) {
         return Ok(None);

@@ -24,6 +24,7 @@ pub fn messages<M: Message + Default>(
                     }
                     background::report_message_size(length);
                     if length <= rest.len() {
+                        // Skip the length prefix.
                         input.advance(4);
                         let message = M::decode(input.split_to(length).freeze()).ok()?;
                         return Some((message, (reader, input)));

@@ -244,8 +244,9 @@ mod tests {
 
     #[tokio::test]
     async fn outcome_is_unknown_unless_cancelled_or_peer_closes_cleanly() {
-        // The peer replies to the second request, and then either closes cleanly (ID 0) or drops
-        // the connection.
+        // Three writes are queued: a cancelled one, which is never sent, and two that get the IDs 1
+        // and 2. The peer replies to ID 2 only, and then either closes cleanly (a reply with ID 0)
+        // or drops the connection. Each case gives the expected result for ID 1.
         for (ids, expected_outcome, expected_text) in [
             (vec![2, 0], AttemptOutcome::NotExecuted, "Nothing was done"),
             (vec![2], AttemptOutcome::Unknown, "the write may"),
@@ -271,8 +272,10 @@ mod tests {
             tokio::spawn(
                 async move { exchange(local, &mut queued, TrafficClass::Small, LINGER).await },
             );
+            // Wait until the peer has received both requests.
+            let max_message_bytes = 9;
             assert_eq!(
-                messages::<ForwardedRequest>(&mut remote, 9)
+                messages::<ForwardedRequest>(&mut remote, max_message_bytes)
                     .take(2)
                     .count()
                     .await,

@@ -39,7 +39,7 @@ pub(crate) async fn serve(api: &Api, upgrade: OnUpgrade) -> Option<()> {
     let requests = forwarding::messages::<ForwardedRequest>(reader, MAX_FRAME_BYTES);
     let groups = &*api.groups;
     let mut requests = pin!(requests.peekable());
-    // Release d4c2f89d opens a separate connection for its streams.
+    // An older node (feature level 6) opens a separate connection for its streams.
     let has_streams = tokio::select! {
         first = requests.as_mut().peek() => first?.step.is_some(),
         () = groups.main.closed() => false,
@@ -86,12 +86,14 @@ async fn execute(
     request: ForwardedRequest,
 ) -> Result<ForwardedResponse, ApiError> {
     let group = match request.group {
-        0 => groups.main.clone(),
+        raftwerk_node::node::MAIN => groups.main.clone(),
         number => groups
             .with_replica(number)
             .ok_or_else(ApiError::not_leader)?,
     };
-    // The sender has checked a user's permissions, but may not know that authentication is enabled.
+    // The sender has already authorized a user's request, so it runs with full permissions here. An
+    // anonymous request is checked again, because the sender may not know yet that authentication
+    // is enabled.
     let caller = if request.anonymous {
         Caller::Anonymous
     } else {
@@ -104,8 +106,8 @@ async fn execute(
         skips_confirmation: true,
         ..RequestContext::NODE
     };
-    // A request with a head is an operation that this node authorizes. Others are writes or lease
-    // lookups.
+    // `head` holds a caller and an operation as JSON, which this node authorizes itself. A request
+    // without it is a plain write or a lease lookup.
     if !request.head.is_empty() {
         let (reply, reservation) =
             response::scope(Box::pin(perform(&groups.main, &group, origin, request))).await;
@@ -119,7 +121,7 @@ async fn execute(
         return Ok(reply);
     }
     if request.anonymous {
-        groups.main.refresh_settings(false).await?;
+        groups.main.refresh_settings_if_stale().await?;
         group.node.authorize(&caller, |_| Ok(()))?;
     }
     if request.command.is_empty() {
@@ -131,7 +133,8 @@ async fn execute(
     written(&group.propose(origin, command, TrafficClass::Small).await?)
 }
 
-/// Returns a lease's TTL. Only release d4c2f89d sets `renew`, after checking permissions itself.
+/// Returns a lease's TTL. Only an older node (feature level 6) sets `renew`, after checking
+/// permissions itself.
 async fn time_to_live(
     group: &GroupHandle,
     origin: RequestContext<'_>,
@@ -180,7 +183,11 @@ pub(crate) async fn catch_up(
         Some(revision) => revision > main.node.settings().revision,
         None => main.node.local_settings.may_require_auth(),
     };
-    main.refresh_settings(is_behind).await
+    if is_behind {
+        main.fetch_latest_settings().await
+    } else {
+        main.refresh_settings_if_stale().await
+    }
 }
 
 /// Executes an operation with the same checks as for a local client.
@@ -287,7 +294,8 @@ fn too_large() -> ApiError {
     ApiError::outcome_unknown("the response is too large to forward")
 }
 
-/// The sender has reserved memory for a large response, which also bounds how many exist here.
+/// Encodes the result of a write. No memory is reserved here: the sender has reserved it for a
+/// large response, which also limits how many such responses this node can hold.
 fn written(applied: &AppliedWrite) -> Result<ForwardedResponse, ApiError> {
     if applied.result.value_bytes() >= FORWARDED_REPLY_BYTES as u64 / 2 {
         return Err(too_large());
@@ -386,7 +394,8 @@ async fn lease_with_keys(
         return Ok(served.reply(Vec::new()));
     };
     let mut items = state.items;
-    // One key beyond the page shows that there are more.
+    // Keep one key more than fits in a page, so that the receiver can tell that the list is
+    // truncated.
     items.truncate(count_fitting(&items, &mut 0, LIST_BYTES) + 1);
     let result = result_of(
         RangeResult {

@@ -20,9 +20,10 @@ pub struct ForwardedHead<O> {
     pub caller: Caller,
     /// The sender's settings revision, if authentication is enabled there.
     pub settings: Option<u64>,
-    /// See [`RequestContext`](crate::service::group::RequestContext).
+    /// Whether the client selected the group itself, as opposed to being routed by key.
     pub names_range: bool,
-    /// Nodes before 0.5.0 neither send nor enforce it.
+    /// Orders this request with other changes of a lease that several groups share. Nodes before
+    /// 0.5.0 neither send nor enforce it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ticket: Option<LeaseTicket>,
     pub operation: O,
@@ -44,11 +45,11 @@ pub enum ForwardedOperation {
         #[serde(rename = "long")]
         large: bool,
     },
-    /// Reads the keys of a lease. Its times are fields of the reply.
+    /// Reads the keys of a lease. Its granted and remaining TTL are separate fields of the reply.
     Lease(i64),
     KeepAlive(i64),
     LeaseToChange(i64),
-    /// The same as a stale read. Only nodes before 0.5.0 send it.
+    /// `LeaseToChange` as a stale read. Only nodes before 0.5.0 send it.
     StaleLease(i64),
     LeasesAfter(Option<i64>),
     Browse(Browse),
@@ -57,7 +58,7 @@ pub enum ForwardedOperation {
     Transfer(Option<u64>),
     /// A step of the backup with this ID.
     Backup(u64, BackupStep),
-    /// Finds the key in the middle of these, by size.
+    /// Finds the key that divides this interval into halves of equal size in bytes.
     #[serde(rename = "Middle")]
     Midpoint(raftwerk_kv::Keys),
     /// Measures these intervals and the whole store.

@@ -50,10 +50,10 @@ const CHUNK_BYTES: usize = 256 << 10;
 
 static PERMITS: Semaphore = Semaphore::const_new(BACKUPS);
 
-/// The query for a [`BackupSource`]. A `fresh` read proves that the log holds no further acknowledged write.
-// A stale read also needs the unapplied log, which may hold acknowledged writes.
-fn source_query(fresh: bool) -> inbox::ReadQuery {
-    if fresh {
+/// The query for a [`BackupSource`]. After a linearizable read, the store has every acknowledged
+/// write. A stale read also needs the unapplied log entries, which may hold some of them.
+fn source_query(linearizable: bool) -> inbox::ReadQuery {
+    if linearizable {
         inbox::ReadQuery::All
     } else {
         inbox::ReadQuery::AllWithLog
@@ -99,12 +99,12 @@ impl Operation for Export {
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let group = cx.group;
-        let fresh = cx.group.leader.borrow().leader.is_some();
+        let linearizable = cx.group.leader.borrow().leader.is_some();
         let found = group
             .read_checked(
                 cx.origin,
-                group.local_path(fresh).await,
-                source_query(fresh),
+                group.local_path(linearizable).await,
+                source_query(linearizable),
             )
             .await?;
         group.check_range(self.range_check, &Keys::all())?;
@@ -207,6 +207,7 @@ pub(crate) fn stream(
         // If the client is gone or does not read, the body ends early, which a client can detect.
         let mut writer = BufWriter::with_capacity(CHUNK_BYTES, client);
         let _ = write(&mut writer);
+        // Release the permit before the channel closes. `into_parts` avoids a blocking flush.
         drop((permit, writer.into_parts()));
     });
     // Hold one chunk back, so that the permit is free by the time the client has the last chunk.

@@ -65,6 +65,7 @@ pub async fn get(State(groups): State<Arc<GroupRouter>>, request: Request<Body>)
     let mut response = Response::new(Body::from(axum::body::Bytes::from_owner(
         item.value.clone(),
     )));
+    // A local value is shared with the store, so it does not count toward the memory budget.
     if found.node == group.node.id && item.value.len() > BUDGET_SMALL {
         response.extensions_mut().insert(response::Exempt);
     }
@@ -144,7 +145,8 @@ async fn execute_write(
     command
         .validate()
         .map_err(|error| validation_error(&error))?;
-    // For a conditional delete: whether success means that a key was removed.
+    // `Some` for a conditional delete, telling whether it removes a key if it succeeds. It does not
+    // if its condition is that the key is absent.
     let removed = match &command {
         Command::CompareAndSet {
             expect,
@@ -291,7 +293,7 @@ pub fn session(headers: &HeaderMap) -> Result<Option<SessionTag>, ApiError> {
 struct WriteQuery {
     expect: Option<Expect>,
     prev: bool,
-    /// The `lease` parameter, if present, in the form that [`Put`] takes.
+    /// The `lease` parameter, if present. `Some(None)` keeps the key's current lease.
     lease: Option<Option<i64>>,
 }
 
@@ -449,6 +451,7 @@ fn json_length(item: &Item) -> usize {
             Ok(())
         }
     }
+    // Start at 1 for the comma.
     let mut count = Count(1);
     // `Count` never returns an error.
     let _ = serde_json::to_writer(&mut count, item);

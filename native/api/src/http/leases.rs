@@ -29,9 +29,11 @@ pub async fn grant(State(groups): State<Arc<GroupRouter>>, request: Request<Body
         let message = "the lease ID must be positive; omit it to generate one";
         return Err(ApiError::new(ErrorKind::BadLease, message));
     }
-    // A store derives IDs from its log index, so two ranges could not be merged later.
+    // With ID 0, the store derives the ID from its log index. A range uses a random ID instead,
+    // because the IDs of two ranges could collide when they are merged.
     let in_range = matches!(call.scope(), Scope::Named(name) if name != MAIN.as_bytes());
-    // A holder's token needs an ID that never recurs.
+    // An authenticated user also gets a random ID. The user's lease token names the lease by ID,
+    // and must not apply to a later lease with the same ID.
     let is_random = id.is_none() && (in_range || !call.caller.is_anonymous());
     let lease = id.or_else(|| is_random.then(random_id)).unwrap_or(0);
     let scope = if is_random && lease != 0 {
@@ -86,7 +88,8 @@ pub async fn show(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
     let state = found.result.ok_or_else(unknown_lease)?;
     let first = &state.items[..state.items.len().min(LIST_MAX)];
 
-    let items = take_fitting(first, &mut { LIST_BYTES });
+    let mut bytes_left = LIST_BYTES;
+    let items = take_fitting(first, &mut bytes_left);
     let details = LeaseDetails {
         lease: state.lease.id,
         seconds: state.seconds_left,

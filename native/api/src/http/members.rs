@@ -92,6 +92,7 @@ impl Operation for ChangeRequest {
     }
 }
 
+/// The response to a membership change or transfer. Neither has a revision, so that header is 0.
 fn respond<T: Serialize>(done: Served<T>) -> Response<Body> {
     with_revision_headers(json(StatusCode::OK, &done.result), done.node, done.term, 0)
 }
@@ -117,7 +118,8 @@ pub async fn transfer(
     ))
 }
 
-/// Transfers a group's leadership to this node, or to any other voter.
+/// Transfers a group's leadership to the node with the given ID or, without one, to any other
+/// voter.
 pub struct Transfer<'a>(pub &'a Ranges, pub Option<u64>);
 
 impl Operation for Transfer<'_> {

@@ -113,7 +113,7 @@ impl Operation for ChangeRanges<'_> {
     async fn execute(&self, _: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let ranges = self.0;
         let change = prepare(ranges, self.1.clone()).await?;
-        // The migration itself checks everything except the quota.
+        // A merge validates itself as it runs, except for the storage quota. Planning checks that.
         let is_merge = matches!(
             change,
             RangeChange::Merge { .. } | RangeChange::Remove { .. }
@@ -217,6 +217,7 @@ pub fn range_gauges(node: &LocalNode) -> Vec<(&'static str, &'static str, usize)
         (
             "ranges_moving",
             "Number of ranges with a replica move in progress",
+            // `moving` is the map generation in which a move started, or 0.
             ranges.iter().filter(|range| range.moving > 0).count(),
         ),
         (

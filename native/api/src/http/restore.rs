@@ -26,7 +26,9 @@ use raftwerk_wire::problem::ErrorKind;
 use std::fmt::Display;
 use std::sync::Arc;
 
-/// How far the cluster's revisions are ahead of the clock. The client's backup may predate this lead.
+/// A restore derives its first revision from the wall clock. This response header tells the client
+/// how far earlier restores have put the revisions ahead of that clock, because its backup may be
+/// too old to record that.
 pub const HEADER_REVISION_LEAD: &str = "raftwerk-revision-lead";
 
 /// `POST /v1/restore?do=&id=&keys=&revision=&hand_over=`.
@@ -47,7 +49,7 @@ pub async fn restore(
         let mut response = no_content(groups.node.id);
         groups.selected(&call).await?;
         let read = CopyStore {
-            fresh: true,
+            linearizable: true,
             is_public: false,
         };
         let (_, main) = groups.request(&Internal(Scope::ByKeys), &read).await?;
@@ -59,7 +61,7 @@ pub async fn restore(
     let (step, preamble) = step(&query, &call.body)?;
     let id = match step {
         ImportStep::Abort => 0,
-        _ => required(&query, "id", 1)?,
+        _ => required(&query, "id", /* min */ 1)?,
     };
     let import = Import {
         map: &map,
@@ -104,7 +106,8 @@ impl Operation for Import<'_> {
         let entry = entry(self.id, step.clone())?;
         group.check_alarms(&entry).await?;
         let mut origin = cx.origin;
-        // How far the restored revision is ahead of the revision clock.
+        // A restore derives its revision from the wall clock. `lead` is how far this one ends up
+        // ahead of the clock, which later restores must allow for.
         let lead = match *step {
             ImportStep::Finish { revision, .. } => {
                 let now = RevisionClock::covering(revision).now();
@@ -112,8 +115,8 @@ impl Operation for Import<'_> {
             }
             _ => 0,
         };
-        // The steps of `main` also drive the ranges and the users. Then the step itself is
-        // proposed.
+        // Do the work that must precede the step's log entry. In `main` (no range), a step also
+        // creates, finishes or aborts the ranges, and installs the users.
         match (&group.range, step) {
             (None, ImportStep::Begin) => {
                 ranges::prepare(groups, self.map, &preamble.header.ranges).await?
@@ -145,7 +148,8 @@ impl Operation for Import<'_> {
     }
 }
 
-/// Records how far a finished restore is ahead of the clock, so that later ones continue above it.
+/// Records how far a finished restore's revision is ahead of the one derived from the wall clock,
+/// so that a later restore chooses a higher revision.
 async fn record_lead(main: &GroupHandle, lead: u64) -> Result<(), ApiError> {
     let recorded = main.change_settings(|settings| {
         settings.revision_lead = settings.revision_lead.max(Some(lead));
@@ -193,8 +197,8 @@ fn step(query: &QueryParams, body: &[u8]) -> Result<(ImportStep, Preamble), ApiE
             Ok((ImportStep::Add { leases, items }, Preamble::default()))
         }
         Some("finish") => {
-            let keys = required(query, "keys", 0)?;
-            let revision = required(query, "revision", 1)?;
+            let keys = required(query, "keys", /* min */ 0)?;
+            let revision = required(query, "revision", /* min */ 1)?;
             let (preamble, _) = read_chunk(body).map_err(bad_chunk)?;
             Ok((ImportStep::Finish { keys, revision }, preamble))
         }
@@ -252,7 +256,7 @@ async fn adopt_users(
     finish: &[u8],
 ) -> Result<(), ApiError> {
     // Dry-run `finish` on a copy of the store, so that the users change only if it will succeed.
-    let mut trial = main.store(true).await?;
+    let mut trial = main.linearizable_store().await?;
     match trial.apply(trial.applied() + 1, 0, finish) {
         Stored::Imported { replaced: true, .. } => {}
         // The step was repeated.

@@ -94,7 +94,9 @@ pub async fn txn(
     }
 }
 
-/// `restore` must be able to write any value that the etcd API accepts, with its key repeated in a condition.
+/// The size limits for a JSON transaction. They grow with `--max-request-bytes`, because `raftwerk
+/// restore` uses this route to write any value that the etcd API accepts. It sends the key twice:
+/// in the put and in a condition.
 fn limits(max_request_bytes: usize) -> Limits {
     let mut limits = Limits::DEFAULT;
     if max_request_bytes > limits.value_bytes {
@@ -105,7 +107,9 @@ fn limits(max_request_bytes: usize) -> Limits {
     limits
 }
 
-/// The page size for the reads of an executed transaction, or 0 if these bytes cannot be reserved soon.
+/// Reserves `bytes` of memory for the read results of a transaction that has already executed.
+/// Returns the size limit for those results: one page, or 0 if the memory did not become available
+/// in time.
 pub(crate) async fn page_bytes(bytes: usize) -> usize {
     timeout(EXECUTED_WAIT, response::wait(bytes))
         .await

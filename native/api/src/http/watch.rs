@@ -35,8 +35,8 @@ pub async fn watch(State(groups): State<Arc<GroupRouter>>, request: Request<Body
 /// Serves a watch request whose body has been read.
 pub async fn serve(groups: &Arc<GroupRouter>, call: &HttpCall) -> HttpResult {
     let query = call.parameters()?;
-    let keys = parse_watch(&query, 0)?.keys;
-    let fresh = local_read_path(&query, "a watch")?.is_some();
+    let keys = parse_watch(&query, /* after */ 0)?.keys;
+    let linearizable = local_read_path(&query, "a watch")?.is_some();
     let (_, opened) = groups
         .request(
             call,
@@ -44,7 +44,7 @@ pub async fn serve(groups: &Arc<GroupRouter>, call: &HttpCall) -> HttpResult {
                 groups,
                 call,
                 keys,
-                fresh,
+                linearizable,
             },
         )
         .await?;
@@ -73,7 +73,7 @@ struct OpenStream<'a> {
     groups: &'a Arc<GroupRouter>,
     call: &'a HttpCall,
     keys: Keys,
-    fresh: bool,
+    linearizable: bool,
 }
 
 impl Operation for OpenStream<'_> {
@@ -83,27 +83,30 @@ impl Operation for OpenStream<'_> {
         let groups = self.groups;
         let call = self.call;
         let keys = &self.keys;
-        let parts = cx.parts(keys, self.fresh).await?;
+        // `parts` names the groups whose events must be merged, and is empty if one group serves
+        // the watch directly.
+        let parts = cx.parts(keys, self.linearizable).await?;
         if !parts.is_empty() {
             return merged::open(Arc::clone(groups), call.clone(), keys.clone(), parts)
                 .await
                 .map(Opened::Encoded);
         }
-        // A multi-range event ID may come from a node that knows of a range that this node does
-        // not.
+        // An event ID such as `main:7,users:3` means that the watch used to span several ranges.
+        // Either this node's range map is outdated, or one of those ranges was removed.
         let id = call.headers.get(HEADER_LAST_EVENT);
         if id.is_some_and(|id| id.as_bytes().contains(&b':')) {
-            groups.main.refresh_settings(true).await?;
-            cx.check_parts(keys, false, &[]).await?;
+            groups.main.fetch_latest_settings().await?;
+            cx.check_parts(keys, /* linearizable */ false, &[]).await?;
             if groups.node.settings().ranges.migration_count > 0 && !call.names_range() {
                 return Err(range_is_gone());
             }
         }
-        // With an older range map than the proxying node's, the watch could miss keys.
+        // A proxying node sends the generation of its range map. If the local map is older, update
+        // it, or the watch could miss keys.
         let routed = call.headers.get(HEADER_ROUTED);
         let routed = routed.and_then(|generation| generation.to_str().ok()?.parse().ok());
         if routed > Some(groups.node.settings().ranges.generation) {
-            groups.main.refresh_settings(true).await?;
+            groups.main.fetch_latest_settings().await?;
         }
         open(groups, call).await
     }
@@ -130,7 +133,7 @@ async fn open(groups: &GroupRouter, call: &HttpCall) -> Result<Opened, ApiError>
         return Ok(Opened::Encoded(response.map(until_closed)));
     }
     let query = call.parameters()?;
-    let keys = parse_watch(&query, 0)?.keys;
+    let keys = parse_watch(&query, /* after */ 0)?.keys;
     let origin = call.origin();
     let path = local_read_path(&query, "a watch")?;
     let after = after(call, &query)?;

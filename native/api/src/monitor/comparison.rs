@@ -19,6 +19,7 @@ use raftwerk_core::NodeId;
 use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::comparison::{COMPARISON_LEVEL, GroupMember};
+use raftwerk_node::node::MAIN;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::problem::ErrorKind;
@@ -39,7 +40,8 @@ const RECHECK_FACTOR: u32 = 5;
 const MIN_PAUSE: Duration = Duration::from_secs(10);
 const MAX_PAUSE: Duration = Duration::from_secs(3_600);
 
-/// For each attempt, how far ahead of the commit index to compare, at the current write rate.
+/// All replicas must hash the same log index, so the leader picks one that the log will reach after
+/// this long at the current write rate. Each retry uses the next, longer time.
 const LEAD_TIMES: [Duration; 3] = [
     Duration::from_millis(100),
     Duration::from_millis(500),
@@ -80,7 +82,7 @@ pub async fn digest(main: &GroupHandle, request: DigestRequest) -> Result<Digest
         ApiError::new(ErrorKind::NotReady, detail)
     };
     let node = &main.node;
-    let inbox = if request.group == 0 {
+    let inbox = if request.group == MAIN {
         (request.replica == node.id).then(|| Arc::clone(&main.local().inbox))
     } else {
         let settings = node.settings();
@@ -148,7 +150,8 @@ fn pause(hashing_time: Duration, is_reported: bool) -> Duration {
     (hashing_time * factor).clamp(MIN_PAUSE, MAX_PAUSE)
 }
 
-/// A diverged leader would serve wrong reads to every node's clients, and spread its data in snapshots.
+/// Transfers leadership away from local replicas that have diverged. Such a leader would serve
+/// wrong reads to every node's clients, and spread its data in snapshots.
 async fn step_down(groups: &GroupRouter, ranges: &Ranges) {
     let node = &*groups.node;
     loop {
@@ -175,7 +178,7 @@ async fn step_down(groups: &GroupRouter, ranges: &Ranges) {
             let successor = members
                 .iter()
                 .filter(|member| member.is_voter && !diverged_ids.contains(&member.id))
-                .filter(|member| node.peers.connection_state(host(member.id)).0)
+                .filter(|member| node.is_connected_to(host(member.id)))
                 .max_by_key(|member| member.match_index);
             let Some(to) = successor.map(|member| host(member.id)) else {
                 continue;
@@ -209,7 +212,8 @@ struct Round<'a> {
 }
 
 impl Round<'_> {
-    /// Returns the problems that could not be recorded in the settings.
+    /// Compares the replicas of one group, and records any divergence in the settings. Returns the
+    /// problems that could not be recorded there.
     async fn compare(&mut self, group: &GroupHandle) -> Vec<HealthProblem> {
         let node = &*self.main.node;
         let number = group.number();
@@ -234,7 +238,7 @@ impl Round<'_> {
         let record = |settings: &mut Settings| {
             let divergence = updated(settings);
             settings.diverged.insert(number, divergence);
-            let exists = |group: u32| group == 0 || settings.ranges.group(group).is_some();
+            let exists = |group: u32| group == MAIN || settings.ranges.group(group).is_some();
             settings.diverged.retain(|group, _| exists(*group));
             Ok(())
         };
@@ -268,8 +272,9 @@ impl Round<'_> {
         let replicas = Vec::from_iter(located.filter(|(_, host)| {
             // Older versions cannot compute a digest.
             let is_upgraded = node.peers.levels.of(*host) >= Some(COMPARISON_LEVEL);
-            *host == node.id || (is_upgraded && node.peers.connection_state(*host).0)
+            *host == node.id || (is_upgraded && node.is_connected_to(*host))
         }));
+        // The digests, by replica ID, of the attempt that got the most responses.
         let mut best = BTreeMap::new();
         for lead_time in LEAD_TIMES {
             if replicas.len() < 2 || best.len() == replicas.len() || !progress.is_leader() {
@@ -327,7 +332,7 @@ async fn receive(
 ) -> Option<Digest> {
     let mut response = pin!(response);
     let started = Instant::now();
-    while node.peers.connection_state(peer).0 && started.elapsed() < DIGEST_TIMEOUT {
+    while node.is_connected_to(peer) && started.elapsed() < DIGEST_TIMEOUT {
         if let Ok(response) = timeout(Duration::from_secs(1), &mut response).await {
             return serde_json::from_slice(&response.ok()?).ok();
         }

@@ -74,6 +74,7 @@ pub async fn status(main: &GroupHandle) -> Result<Status, ApiError> {
     status.range_advice = range_advice(&main.node);
     status.used_ids = main.node.peers.roster.used_ids().0;
     let levels = status.members.iter().map(|member| member.level);
+    // A member's feature level is 0 while it is unknown.
     let known = levels.filter(|level| *level > 0);
     status.level = known.min().unwrap_or(LEVEL);
     let cuts = main.node.peers.links.cuts();
@@ -140,7 +141,8 @@ fn voter_problems(node: &LocalNode, status: &Status) -> Vec<HealthProblem> {
     let ids_ever_used = used.fold(0, u64::saturating_add);
     let had_three =
         ids_ever_used >= 3 || status.members.len().max(status.initial_members.len()) >= 3;
-    // Only an operator leaves a cluster with a single member, or starts it that way.
+    // Report one or two voters only in a cluster that once had three members. A cluster with a
+    // single member is exempt, because only an operator can have made it that small.
     if (1..3).contains(&voters) && status.members.len() > 1 && had_three {
         let count = if voters == 1 {
             "one voter"

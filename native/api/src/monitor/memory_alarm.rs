@@ -115,7 +115,8 @@ async fn compact_as_follower(
     mut usage: watch::Receiver<Option<MemoryUsage>>,
 ) {
     while usage.changed().await.is_ok() {
-        // This is twice the leader's limit, so similar nodes leave the work to the leader.
+        // A leader limits the history to half of its free memory (`headroom`). A follower acts only
+        // above all of its own, so one with as much memory as the leader never has to.
         let Some(usage) = usage
             .borrow()
             .filter(|latest| latest.history > latest.headroom)
@@ -132,12 +133,12 @@ async fn compact_as_follower(
 }
 
 async fn compact(groups: &GroupRouter, name: &str, usage: MemoryUsage) -> Result<(), ApiError> {
-    let group = groups.named(name.as_bytes(), false).await?;
+    let group = groups.named(name.as_bytes(), /* forwarded */ false).await?;
     let leader = group.leader.borrow().leader;
     if !group.has_store() || leader.is_none_or(|id| id == groups.node.id) {
         return Ok(());
     }
-    let store = group.store(false).await?;
+    let store = group.stale_store().await?;
     let oldest = store.oldest_revision();
     let bytes = store.history_bytes();
     let excess = bytes.saturating_sub(usage.history_limit(bytes));

@@ -27,8 +27,8 @@ const NUMBERS_BYTES: usize = 64;
 /// An upper bound on the size of one key and value in a response.
 const MAX_ITEM_BYTES: usize = Limits::MAX.value_bytes + (64 << 10);
 
-/// Rejects a transaction that visits too many keys. Deletions are exempt, because they cannot be
-/// repeated.
+/// Rejects a transaction that visits too many keys. Deletions do not count, because a transaction
+/// can delete each key only once.
 pub fn check_work(transaction: &Transaction, store: &Store) -> Result<(), TooExpensive> {
     let read = larger_branch(transaction, &|operation| match operation {
         Operation::Range(range) => keys_visited(range, store),
@@ -60,8 +60,10 @@ pub fn compares_intervals(transaction: &Transaction) -> bool {
 /// The maximum response size. `is_remote` means that the response comes from another node.
 pub fn max_response_bytes(is_remote: bool) -> usize {
     if is_remote {
+        // A store result may use half of a forwarded reply.
         FORWARDED_REPLY_BYTES / 2
     } else {
+        // The largest message that gRPC clients accept.
         i32::MAX as usize
     }
 }
@@ -138,8 +140,11 @@ pub fn response_memory(
     if is_remote {
         let mut lengths = reads.iter().flat_map(|range| store.lengths_read(range));
         bytes += lengths.by_ref().take(COUNTED_KEYS).sum::<usize>();
-        // The event loop shares this thread, so stop counting and assume the maximum.
-        bytes += lengths.next().map_or(0, |_| OUTBOUND_BYTES);
+        // Counting more keys would block the Raft event loop, which runs on this thread. If any are
+        // left, assume that the response needs the whole outbound budget.
+        if lengths.next().is_some() {
+            bytes += OUTBOUND_BYTES;
+        }
     }
     Ok(bytes)
 }
@@ -253,6 +258,8 @@ mod tests {
         };
         let nested = |times| in_both_branches(Operation::Transaction(inner.clone()), times);
         assert!(compares_intervals(&nested(1)) && !compares_intervals(&nested(0)));
+        // 4 transactions in each of 2 branches, with 128 comparisons of 1,024 keys each, are
+        // exactly the limit.
         assert!(check_work(&nested(4), &store).is_ok());
         assert!(check_work(&nested(5), &store).is_err());
     }
@@ -270,14 +277,14 @@ mod tests {
                 1,
             )
         };
-        assert!(may_exceed(&delete(true), &store, max_response_bytes(true)));
-        assert!(!may_exceed(
-            &delete(false),
-            &store,
-            max_response_bytes(true)
-        ));
-        assert!(check_response(&delete(true), &store, bytes).is_err());
-        assert!(check_response(&delete(true), &store, bytes + 1).is_ok());
+        let with_previous_values = delete(true);
+        let without_values = delete(false);
+        let forwarded_limit = max_response_bytes(/* is_remote */ true);
+        assert!(may_exceed(&with_previous_values, &store, forwarded_limit));
+        assert!(!may_exceed(&without_values, &store, forwarded_limit));
+        assert!(check_response(&with_previous_values, &store, bytes).is_err());
+        assert!(check_response(&with_previous_values, &store, bytes + 1).is_ok());
+        // A sorted read scans every key, but only the one that it returns counts.
         let last = Range {
             limit: 1,
             order: Order::ModRevision,
@@ -305,9 +312,11 @@ mod tests {
         };
         for (read, keys) in [(&all, 1_000), (&page, 10), (&sorted, 1_000)] {
             let bytes = |is_remote| response_memory(std::slice::from_ref(read), &store, is_remote);
+            // A local response shares the store's data. A remote one copies 100 bytes per key.
             assert_eq!(bytes(false), Ok(keys * KEY_BYTES));
             assert_eq!(bytes(true), Ok(keys * (KEY_BYTES + 100)));
         }
+        // 1,000 reads of 1,000 keys stay below `TRANSACTION_KEYS`, but 1,100 reads do not.
         assert!(response_memory(&vec![all.clone(); 1_000], &store, true).is_ok());
         assert!(response_memory(&vec![all; 1_100], &store, false).is_err());
     }

@@ -71,9 +71,10 @@ pub struct RangeScope {
     keys: Keys,
     number: u32,
     was_recovered: bool,
-    /// The settings were confirmed after the range had reached this revision.
+    /// Watch events up to this revision need no further read of `main`: the users and roles were
+    /// updated after the range had reached it.
     confirmed_revision: AtomicU64,
-    /// Held during such a confirmation, so that watches share it.
+    /// Held during that read of `main`, so that concurrent watches share one read.
     confirming: Mutex<()>,
     /// The token secret when the range was last notified that authentication is enabled. Enabling
     /// it again generates a new secret, and so requires a new notice.
@@ -168,7 +169,7 @@ impl GroupHandle {
     /// Its replica on this node.
     ///
     /// # Panics
-    /// Unless it [has one](Group::has_store), as `main` always does.
+    /// If the group has no replica on this node. `main` always has one.
     pub fn local(&self) -> &ReplicaHandle {
         self.replica
             .as_ref()

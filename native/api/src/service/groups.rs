@@ -27,6 +27,7 @@ pub fn set_routed_range(headers: &mut HeaderMap, range: &str) {
         HEADER_RANGE,
         HeaderValue::from_str(range).expect("range names are valid header values"),
     );
+    // 1 is a placeholder. The actual generation is filled in if the request is proxied.
     headers.insert(HEADER_ROUTED, HeaderValue::from(1));
 }
 
@@ -134,7 +135,10 @@ impl GroupRouter {
 
     /// The group of a range, if it has a replica on this node.
     pub fn with_replica(&self, number: u32) -> Option<Arc<GroupHandle>> {
-        let group = self.for_range(self.node.settings().ranges.group(number)?, true);
+        let group = self.for_range(
+            self.node.settings().ranges.group(number)?,
+            /* forwarded */ true,
+        );
         group.has_store().then_some(group)
     }
 
@@ -145,7 +149,7 @@ impl GroupRouter {
             return Ok(Arc::clone(&self.main));
         }
         if self.node.settings().ranges.named(&name).is_none() {
-            Box::pin(self.main.refresh_settings(true)).await?;
+            Box::pin(self.main.fetch_latest_settings()).await?;
         }
         let group = self
             .node
@@ -184,14 +188,16 @@ impl GroupRouter {
         match map.route(&keys) {
             Ok(None) => Ok(Arc::clone(&self.main)),
             _ if forwarded => Err(old_map()),
-            Ok(Some(range)) => Ok(self.for_range(range, false)),
+            Ok(Some(range)) => Ok(self.for_range(range, /* forwarded */ false)),
             Err((first, second)) => Err(across_ranges(first, second)),
         }
     }
 
     /// The group with this number in `map`, or `main` if there is none.
     pub fn numbered(&self, map: &RangeMap, number: u32) -> Arc<GroupHandle> {
-        let range = map.group(number).map(|range| self.for_range(range, false));
+        let range = map
+            .group(number)
+            .map(|range| self.for_range(range, /* forwarded */ false));
         range.unwrap_or_else(|| Arc::clone(&self.main))
     }
 }
@@ -211,35 +217,41 @@ impl Context<'_> {
             .owner(self.origin.forwarded, &|| vec![keys.clone()])
     }
 
-    /// One of the [`Context::parts`], and the origin for reading its share of the keys.
+    /// The group with this name, which is one of [`Context::parts`], and the request context for
+    /// reading its share of the keys.
     pub async fn part(
         &self,
         name: &str,
     ) -> Result<(Arc<GroupHandle>, RequestContext<'_>), ApiError> {
-        let group = self.groups.named(name.as_bytes(), false).await?;
-        let names_range = group.range.is_none();
+        let group = self
+            .groups
+            .named(name.as_bytes(), /* forwarded */ false)
+            .await?;
+        // Select `main` explicitly, or it would reject an interval that overlaps a range.
+        let is_main = group.range.is_none();
         Ok((
             group,
             RequestContext {
-                has_explicit_range: names_range,
+                has_explicit_range: is_main,
                 ..self.origin
             },
         ))
     }
 
-    /// Checks after a merged read that its `parts` still have all the keys.
+    /// Checks after a read of several groups that the groups named in `parts` still own the keys.
     pub async fn check_parts(
         &self,
         keys: &Keys,
-        fresh: bool,
+        linearizable: bool,
         parts: &[String],
     ) -> Result<(), ApiError> {
-        let is_unchanged = self.parts(keys, fresh).await? == parts;
+        let is_unchanged = self.parts(keys, linearizable).await? == parts;
         is_unchanged.then_some(()).ok_or_else(old_map)
     }
 
-    /// The groups whose results a list or watch has to merge. Empty if no merging is needed.
-    pub async fn parts(&self, keys: &Keys, fresh: bool) -> Result<Vec<String>, ApiError> {
+    /// The names of the groups whose results a list or watch of `keys` has to merge. Empty if the
+    /// request stays in its current group. If `linearizable` is set, updates the range map when necessary.
+    pub async fn parts(&self, keys: &Keys, linearizable: bool) -> Result<Vec<String>, ApiError> {
         let owners = || -> Vec<String> {
             self.groups
                 .node
@@ -254,8 +266,8 @@ impl Context<'_> {
             return Ok(Vec::new());
         }
         // A range that this node does not know yet may have taken some of `main`'s keys.
-        if fresh && owners()[0] == MAIN {
-            self.groups.main.refresh_settings(true).await?;
+        if linearizable && owners()[0] == MAIN {
+            self.groups.main.fetch_latest_settings().await?;
         }
         Ok(owners())
     }

@@ -26,7 +26,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// The timeout for each copy during a renewal, which must finish well within the shortest TTL.
+/// A lease has a copy in each group to which some of its keys have migrated. This is the time to
+/// wait for each copy during a renewal, which must finish well within the shortest TTL.
 const RENEWAL_SCOPE: SearchScope = SearchScope::Within(Duration::from_millis(500));
 /// The timeout for each copy when root revokes a lease.
 const ROOT_SCOPE: SearchScope = SearchScope::Within(Duration::from_secs(2));
@@ -72,7 +73,8 @@ impl GroupRouter {
                 first_term.get_or_insert(term);
             }
         }
-        // Even without a reservation, the ticket fails the write if a migration shares a lease first.
+        // The write gets a ticket even if no lease has copies yet. The ticket makes it fail if a
+        // migration copies one of the leases before the write is applied.
         let term = first_term.unwrap_or_default();
         Ok(Some(Box::new(
             ticket.with_step(TicketStep::Attach { term }),
@@ -90,7 +92,8 @@ impl GroupRouter {
     ) -> Result<u64, ApiError> {
         let is_root = self.node.is_root(&ticket.user);
         if !is_root {
-            // A user who is denied must not cancel the reservations of others.
+            // Check permissions first. The steps below cancel other users' reservations of the
+            // lease, which a user without permission must not be able to do.
             let query = ReadQuery::LeaseToChange(id);
             self.search(group, as_user(&ticket.user), query, SearchScope::All)
                 .await?;
@@ -100,11 +103,12 @@ impl GroupRouter {
             self.check_all_copies(group, ticket, id).await?;
         }
         take_step(&self.main, &ticket.with_step(TicketStep::Check), id).await?;
-        let main = self.main.store(true).await?;
+        let main = self.main.linearizable_store().await?;
         if let Some(lease) = reserved.result.and_then(|lease| lease.shared())
             && main.lease_log().is_some_and(|log| log.has_ended(lease))
         {
-            // The write then finds no lease, instead of adding a key that is about to be deleted.
+            // The lease has ended, so delete this group's copy now. The write then finds no lease,
+            // instead of attaching a key that is about to be deleted.
             let release = shared_entry(LeaseStep::Release, lease);
             let released = group
                 .write_despite_alarms(RequestContext::NODE, release)
@@ -128,7 +132,7 @@ impl GroupRouter {
         let query = ReadQuery::LeaseToChange(id);
         let (search, map) = self.search(group, origin, query, SearchScope::All).await?;
         // A migration may have moved keys to a group that was already checked, or made another copy.
-        self.main.refresh_settings(true).await?;
+        self.main.fetch_latest_settings().await?;
         let progress = |map: &RangeMap| {
             (
                 map.migration_count,
@@ -141,7 +145,8 @@ impl GroupRouter {
         Ok((search, map))
     }
 
-    /// The group that renews or revokes a lease of `group`. If that is unavailable, any copy will do.
+    /// Chooses the group in which to renew or revoke a lease. That is `group`, unless it has no
+    /// leader and another group has a copy of the lease.
     pub async fn serving_lease(&self, group: &Arc<GroupHandle>, lease: i64) -> Arc<GroupHandle> {
         let query = ReadQuery::LeaseToChange(lease);
         if self.is_leaderless(group)
@@ -181,10 +186,12 @@ impl GroupRouter {
         let (mut search, mut map) = self
             .search(group, as_user(caller), query, RENEWAL_SCOPE)
             .await?;
-        // If it has just ended, the next attempt reports that.
+        // If no copy was found, the lease has just ended. `old_map` causes a retry, which reports
+        // that.
         let lease = search.lease().ok_or_else(old_map)?;
-        // A copy whose expiry `main` rejected during an upgrade revokes itself, and the lease log cannot
-        // stop that. So the first renewal also restarts the copies, which fails if one is being revoked.
+        // During an upgrade, `main` may refuse to log a copy's expiry, and that copy's group then
+        // revokes it directly. So until the lease appears in the lease log, also renew each copy,
+        // which fails if one is being revoked.
         if !search.has_gap() && !Box::pin(self.is_logged(lease)).await {
             let renewal = self.search(
                 group,
@@ -220,14 +227,15 @@ impl GroupRouter {
             }
         }
         if search.has_gap() {
-            // A copy is gone, unless a migration only makes it seem so.
-            self.main.refresh_settings(true).await?;
+            // A group that should have a copy has none. A concurrent migration can cause that too,
+            // so retry if there was one.
+            self.main.fetch_latest_settings().await?;
             if search.overlaps_migration(&map)
                 || self.node.settings().ranges.migration_count != map.migration_count
             {
                 return Err(old_map());
             }
-            let main = self.main.store(true).await?;
+            let main = self.main.linearizable_store().await?;
             if !main.lease_log().is_some_and(|log| log.has_ended(lease)) {
                 return Ok(false);
             }
@@ -269,7 +277,8 @@ impl GroupRouter {
             }
             Ok((search, map))
         };
-        // An unavailable copy may have keys that the caller must not delete.
+        // Only root may skip a copy whose group is unavailable, because that copy may have keys
+        // that another user must not delete.
         let is_root = self.node.is_root(caller);
         let (mut search, mut map) = find(if is_root {
             ROOT_SCOPE
@@ -280,8 +289,9 @@ impl GroupRouter {
         let lease = search.lease().ok_or_else(old_map)?;
         let entry = shared_entry(LeaseStep::Release, lease);
         group.check_alarms(&entry).await?;
-        // Log the revocation. For users other than root, a ticket orders it with concurrent
-        // attachments.
+        // Record the revocation in the lease log in `main`. A user other than root needs a ticket,
+        // which ensures that no key is attached between the permission check and the revocation.
+        // The result is `None` if a member is too old for the lease log.
         let was_alive = if is_root {
             self.log(caller, LeaseStep::Revoke, lease).await?
         } else {
@@ -310,7 +320,8 @@ impl GroupRouter {
         map: &RangeMap,
         entry: Payload,
     ) -> Result<Revoked, ApiError> {
-        // The client's group comes last: it leads to the others on a retry, and its revision is returned.
+        // Delete the copy in the client's group last. A retry needs that copy to find the others,
+        // and the response carries that group's revision.
         let mut last = Err(old_map());
         for number in search.found().iter().rev() {
             let group = self.numbered(map, *number);
@@ -335,7 +346,7 @@ impl GroupRouter {
         caller: &Caller,
         lease: SharedLease,
     ) -> Result<Option<Revoked>, ApiError> {
-        // As above, the client's group comes last.
+        // Delete the copy in the client's group last, because a retry needs it to find the others.
         let mut last = None;
         for number in search.found().iter().rev() {
             let group = self.numbered(map, *number);
@@ -349,7 +360,7 @@ impl GroupRouter {
         let (existed, revoked) = last.ok_or_else(old_map)?;
         let end = async {
             // A migration may have made another copy, whose keys nobody has checked.
-            self.main.refresh_settings(true).await?;
+            self.main.fetch_latest_settings().await?;
             let settings = self.node.settings();
             if search.overlaps_migration(&settings.ranges)
                 || settings.ranges.migration_count != map.migration_count
@@ -370,7 +381,8 @@ impl GroupRouter {
         caller: &Caller,
         lease: SharedLease,
     ) -> Result<(bool, Revoked), ApiError> {
-        // An older leader has no guard, and accepts a release only from a node.
+        // An older leader cannot check a user's permission for the keys of a lease, and accepts a
+        // release only from a node.
         let leader = group.leader.borrow().leader;
         let level = leader.and_then(|leader| self.node.peers.levels.of(leader));
         let origin = match level {
@@ -389,7 +401,8 @@ impl GroupRouter {
         }
     }
 
-    /// Writes to the lease log. Returns whether the lease was alive, or `None` if a member is too old.
+    /// Records a renewal or revocation in the lease log, which `main` keeps for leases with copies
+    /// in several groups. Returns whether the lease was alive, or `None` if a member is too old.
     ///
     /// The caller's permissions have been checked, but an anonymous one is rejected if authentication
     /// has been enabled since.
@@ -403,7 +416,8 @@ impl GroupRouter {
         log_result(Box::pin(self.main.write_despite_alarms(as_user(caller), entry)).await)
     }
 
-    /// Like [`GroupRouter::log`], if the ticket's reservation still holds.
+    /// Records a revocation like [`GroupRouter::log`], but fails if a concurrent request has
+    /// cancelled the ticket's reservation of the lease.
     async fn log_revocation(
         &self,
         ticket: &LeaseTicket,
@@ -430,7 +444,8 @@ impl GroupRouter {
     }
 
     async fn has_copies(&self, group: &GroupHandle, lease: i64) -> Result<bool, ApiError> {
-        // Only a restore can have brought a shared lease here, so the leader need not be asked.
+        // A cluster that never had ranges can only have got a shared lease from a restore, so the
+        // local store is enough to tell.
         if self.was_never_sharded() {
             let store = self.main.store_now().await;
             return Ok(store.is_some_and(|store| store.shared_lease(lease).is_some()));
@@ -449,13 +464,14 @@ impl GroupRouter {
         query: ReadQuery,
         scope: SearchScope,
     ) -> Result<(CopySearch, RangeMap), ApiError> {
-        self.main.refresh_settings(true).await?;
+        self.main.fetch_latest_settings().await?;
         let map = self.node.settings().ranges.clone();
         let origin = RequestContext {
             skips_confirmation: true,
             ..origin
         };
-        // A replica that lags may lack a key, so only the leader can approve another user.
+        // A user other than root needs permission for the keys of every copy, so no group may be
+        // skipped. The query goes to each leader, because a follower may lack a key.
         let is_root = self.node.is_root(origin.caller);
         let scope = if is_root { scope } else { SearchScope::All };
         let mut search = CopySearch::new(first.number());
@@ -513,7 +529,8 @@ fn new_ticket(user: &Caller) -> LeaseTicket {
     }
 }
 
-/// Takes a ticket's step without checking any key. In `main`, the ID may belong to an unrelated lease.
+/// Executes the ticket's current step for lease `id` at the leader of `group`. This checks no key
+/// permissions, because in `main` the ID may belong to an unrelated lease.
 async fn take_step(
     group: &GroupHandle,
     ticket: &LeaseTicket,
@@ -527,6 +544,8 @@ async fn take_step(
     Ok(Box::pin(read).await.map_err(pre_write_error)?.typed())
 }
 
+/// Interprets a write to the lease log: whether the lease was alive, or `None` if a member is too
+/// old for the log.
 fn log_result(applied: Result<AppliedWrite, ApiError>) -> Result<Option<bool>, ApiError> {
     match applied.map(|applied| applied.result) {
         Ok(CommandResult::Compared { succeeded, .. }) => Ok(Some(succeeded)),

@@ -19,7 +19,8 @@ impl Operation for RenewLease {
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let group = cx.groups.serving_lease(cx.group, self.0).await;
         let renew_copies = || Box::pin(cx.groups.renew_copies(&group, cx.origin.caller, self.0));
-        // `Some` if the copies in other groups were renewed first, with whether the lease is alive.
+        // Key migrations can copy a lease to other groups. If one of those copies may have ended,
+        // renew them first. `is_alive` is the result, or `None` if they were not renewed yet.
         let is_alive = match cx.groups.may_lack_copy(&group, self.0).await? {
             true => Some(renew_copies().await?),
             false => None,
@@ -37,7 +38,9 @@ impl Operation for RenewLease {
                     Some(known) => known,
                     None => renew_copies().await?,
                 };
-                renewed.result.take_if(|_| !is_alive);
+                if !is_alive {
+                    renewed.result = None;
+                }
             }
             // A client that learns of the expiry must not find the keys at this node afterwards.
             None if group.has_store() && renewed.node != group.node.id => {
@@ -89,8 +92,8 @@ impl Operation for LeaseKeys {
         measured.await.map_err(|_| ApiError::stopping())
     }
 
-    fn response_bytes(reply: &Self::Reply) -> usize {
-        reply.1
+    fn response_bytes((_store, list_bytes): &Self::Reply) -> usize {
+        *list_bytes
     }
 }
 

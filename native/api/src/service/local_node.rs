@@ -56,7 +56,7 @@ pub struct LocalNode {
     pub data: PathBuf,
     /// `--expect` is given, so the cluster adds and removes members by itself.
     pub autoscales: bool,
-    /// How long a confirmation of the range map lasts.
+    /// How long range replicas may rely on the range map after the leader of `main` confirms it.
     pub confirmed_for: Span,
     /// The readiness conditions that apply only after a start.
     pub startup: Startup,
@@ -68,7 +68,8 @@ pub struct LocalNode {
     /// The limit in effect, which follows the cgroup by default.
     pub memory_limit: watch::Sender<Option<u64>>,
     pub memory_full: AtomicBool,
-    /// The warning for a node that other machines can reach, with authentication disabled and enabled.
+    /// The security warning if other machines can reach this node. Index 0 applies while
+    /// authentication is disabled, and index 1 while it is enabled.
     exposure_warning: [Option<String>; 2],
     pool: ConnectionPool,
 }
@@ -144,6 +145,12 @@ impl LocalNode {
         url.tls |= self.own_url.tls;
         let members = self.peers.roster.members()?;
         members.contains(&member).then_some(url)
+    }
+
+    /// Whether this node has an open connection to `peer`.
+    pub fn is_connected_to(&self, peer: u64) -> bool {
+        let (is_connected, _reason) = self.peers.connection_state(peer);
+        is_connected
     }
 
     /// The URL of a node.

@@ -37,16 +37,19 @@ impl Requester for Internal<'_> {
     }
 }
 
-/// How an operation ensures that the caller's permissions are current.
+/// Users and roles are stored in the Raft group `main`, and this node's copy may be outdated. This
+/// says how an operation verifies that the copy was current.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Confirmation {
-    /// By a quorum read before it runs.
+    /// A linearizable read of `main` precedes the operation.
     Before,
-    /// By its own read of `main`, or the one that follows its read of a range.
+    /// The operation is a linearizable read. In `main` that is enough, and in a range a read of
+    /// `main` follows it.
     ByRead,
-    /// By its own commit in `main`. In a range, as [`Confirmation::Before`].
+    /// The operation is a write, which the leader of `main` rejects if the copy was outdated. In a
+    /// range, this acts like [`Confirmation::Before`].
     ByCommit,
-    /// It must work without a leader, so the local settings decide.
+    /// The operation must work without a leader, so it trusts the local copy.
     Never,
 }
 
@@ -83,7 +86,8 @@ pub(crate) trait Operation: Sync + Sized {
         cx: &Context<'_>,
     ) -> impl Future<Output = Result<Self::Reply, ApiError>> + Send;
 
-    /// The memory to reserve before the handler encodes a reply. Only for reads, because it can fail.
+    /// The memory to reserve before the handler encodes a reply. The reservation can fail, so a
+    /// write that has already executed must return 0.
     fn response_bytes(_reply: &Self::Reply) -> usize {
         0
     }

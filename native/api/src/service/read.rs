@@ -53,7 +53,8 @@ pub struct Scan {
     pub path: Option<ReadPath>,
     pub keys: Vec<Keys>,
     pub range_check: RangeCheck,
-    /// A health probe may read a key of a sibling range.
+    /// Whether this is a health probe, which may read its key even if a split has given that key to
+    /// another range.
     pub is_probe: bool,
 }
 
@@ -106,7 +107,8 @@ pub async fn read_keys(
             .await
             .map_err(|_| ApiError::stopping())?
     };
-    // A lock call keeps its reservation while it waits.
+    // Release the memory that the result does not need, because a lock call holds its reservation
+    // for as long as it waits.
     response::shrink(
         found
             .as_ref()
@@ -127,7 +129,7 @@ pub fn count_keys(store: &Store, keys: &Keys) -> u64 {
 /// Takes a copy of the local store, for a request that returns no keys.
 pub struct CopyStore {
     /// Whether the read is linearizable.
-    pub fresh: bool,
+    pub linearizable: bool,
     /// The request needs no authentication.
     pub is_public: bool,
 }
@@ -136,7 +138,7 @@ impl Operation for CopyStore {
     type Reply = Store;
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
-        let path = cx.group.local_path(self.fresh).await;
+        let path = cx.group.local_path(self.linearizable).await;
         let store = cx.group.copy(cx.origin, path).await?.result;
         // The node may have learned only now that authentication is enabled.
         if !self.is_public {

@@ -61,12 +61,14 @@ impl Operation for ChangeAccess {
 impl GroupRouter {
     /// Waits until no node serves a range without knowing that authentication has been enabled.
     ///
-    /// Each range gets a notice in its log. If one stays unavailable, this waits until every confirmation of
-    /// the range map from before the change has expired. A node that has not read `main` since is then paused.
+    /// This writes a notice to the log of each range. If a range is unavailable, it waits out
+    /// `confirmed_for` instead: a node stops serving ranges after that long without reading `main`,
+    /// and reading `main` tells it about the change.
     pub async fn announce_authentication(&self) {
         // The margin allows for a slower clock at the other node.
         let lifetime = self.node.confirmed_for.0 + self.node.confirmed_for.0 / 10;
-        // This node may not have applied the change yet. If it cannot, the whole lifetime passes here.
+        // This node may not have applied the change yet. If it cannot catch up within `lifetime`,
+        // it has already waited long enough.
         let sync = async {
             while self.main.sync_settings(RequestContext::NODE).await.is_err() {
                 sleep(NOTICE_RETRY).await;
@@ -96,7 +98,7 @@ impl GroupRouter {
             let Some(range) = settings.ranges.group(number) else {
                 return;
             };
-            let group = self.for_range(range, false);
+            let group = self.for_range(range, /* forwarded */ false);
             if group
                 .announce_authentication(RequestContext::NODE)
                 .await
@@ -120,7 +122,7 @@ impl Operation for ReadAccess {
     }
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
-        cx.group.refresh_settings(true).await?;
+        cx.group.fetch_latest_settings().await?;
         let settings = cx.group.node.settings();
         settings.access.permissions(cx.origin.caller)?.root()?;
         Ok(settings)

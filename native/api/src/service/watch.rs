@@ -36,7 +36,8 @@ impl Operation for Subscribe {
         let range_check = self.range_check;
         let keys = &self.watch.keys;
         check(group, cx.origin.caller, range_check, keys)?;
-        // These clients treat one group as the whole store, so it must hold every watched key.
+        // etcd clients treat one group as the whole store, so it must hold every watched key. The
+        // scan fails if it does not.
         if matches!(range_check, RangeCheck::Always | RangeCheck::AfterMigration)
             && (group.range.is_some() || group.node.settings().ranges.migration_count > 0)
         {
@@ -90,7 +91,8 @@ fn check(
 /// Why a watch has ended.
 pub enum WatchError {
     Compacted(Compacted),
-    /// The caller has lost its permission, that cannot be confirmed, or the group has lost the keys.
+    /// The caller may no longer read the keys, its permissions cannot be verified, or the keys have
+    /// migrated to another group.
     Rejected(ApiError),
 }
 
@@ -154,7 +156,7 @@ impl Subscription {
             is_full: false,
             compacted: None,
         };
-        // `complete` counts the events of whole revisions.
+        // `complete` is the number of events in the batch whose revision has been read to its end.
         let mut bytes = 0;
         let mut complete = 0;
         while !batch.is_full {
@@ -167,7 +169,7 @@ impl Subscription {
                 // An event may carry both the new and the previous version of its key.
                 response::wait(2 * KEY_BYTES * (batch.events.len() + rest)).await;
             } else if batch.fragment {
-                // The event loop shares this thread.
+                // Yield now and then, because the Raft event loop runs on this thread.
                 consume_budget().await;
             }
             let update = match self.watcher.try_next() {
@@ -209,7 +211,8 @@ impl Subscription {
         self.watcher.progress()
     }
 
-    /// Whether a range has taken some of its keys, which produces no event.
+    /// Whether some of the watched keys have migrated to another range. A migration produces no
+    /// watch event, so the caller has to check this.
     pub fn has_lost_keys(&self) -> bool {
         self.group
             .check_range(self.range_check, self.watcher.keys())

@@ -46,6 +46,8 @@ impl Write {
     ) -> Result<AppliedWrite, ApiError> {
         let group = cx.group;
         let command = &self.request.command;
+        // If the keys belong to another group, the client will retry there. Use up the write's
+        // session sequence number first, so that the write cannot execute in both groups.
         if let Err(error) = self.check_scope(group, cx.origin) {
             Box::pin(self.void_sequence(&cx.groups.main)).await?;
             return Err(error);
@@ -57,6 +59,7 @@ impl Write {
         }
         response::mark_write();
         self.authorize(cx)?;
+        // The same applies to keys that a split has given to another range.
         if let Err(error) = group.check_sibling_write(command).await {
             if error.kind() == ErrorKind::WrongRange {
                 Box::pin(self.void_sequence(group)).await?;
@@ -64,8 +67,8 @@ impl Write {
             return Err(error);
         }
         group.announce_authentication(cx.origin).await?;
-        // A lease may have copies in other groups. The ticket orders this write with revocations
-        // there.
+        // If the write attaches a key to a lease that has copies in other groups, it needs a
+        // ticket, which orders it with concurrent revocations of that lease.
         let ticket = cx.groups.check_copies(group, cx.origin.caller, command);
         let ticket = ticket.await?;
         let origin = RequestContext {
@@ -110,13 +113,14 @@ impl Write {
 
     /// Uses up the write's session sequence number with a no-op.
     ///
-    /// After `wrong_range`, a client repeats its write in another group. This ensures that no other attempt
-    /// was executed in the session's `group`, or will be if the keys move there later.
+    /// After a `wrong_range` error, a client retries its write in another group. The no-op prevents
+    /// a delayed attempt from also executing in `group`, which holds the session. This fails if an
+    /// earlier attempt has already executed there.
     async fn void_sequence(&self, group: &GroupHandle) -> Result<(), ApiError> {
         let Some(tag) = self.request.session else {
             return Ok(());
         };
-        if group.range.is_none() && !is_session_of(&group.store(true).await?, tag) {
+        if group.range.is_none() && !is_session_of(&group.linearizable_store().await?, tag) {
             return Ok(());
         }
         let entry = Request::tagged(tag.session, tag.sequence, Command::void()).encode();
@@ -125,6 +129,7 @@ impl Write {
             .await?
             .result
         {
+            // The no-op always fails with `NoSuchMigration`, so that error means it was applied.
             CommandResult::Rejected(StoreError::NoSuchMigration)
             | CommandResult::UnknownSession => Ok(()),
             // No key has ever moved, so the cached result belongs to another write.
@@ -160,8 +165,9 @@ impl Operation for Write {
 
 /// Whether a write continues a session in `main`, whose keys can migrate.
 ///
-/// A client may have forgotten to select the range of its session. If the ID is a log index, it can match
-/// another client's session in `main`, whose sequence must not jump ahead.
+/// The session may really belong to a range that the client forgot to select. An ID that is a log
+/// index is not unique across groups, so it could match another client's session in `main`. Such an
+/// ID counts only if the sequence number does not skip ahead.
 fn is_session_of(main: &Store, tag: SessionTag) -> bool {
     let is_unique = tag.session > main.applied();
     let session = main.sessions().find(|session| session.id == tag.session);

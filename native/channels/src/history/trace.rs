@@ -42,7 +42,8 @@ impl Trace {
 
     pub fn record(&mut self, now: u64, report: &Report) {
         let mut report = Box::new(report.clone());
-        // The fields quote keys and values, and their size varies.
+        // Drop the message's detail fields. They quote keys and values, so a record would no longer
+        // have a bounded size.
         if let ReportKind::Sent { content, .. } = &mut report.kind {
             content.fields = Vec::new();
             content.node_fields = Vec::new();

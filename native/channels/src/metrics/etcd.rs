@@ -119,11 +119,13 @@ impl Metrics {
     ) {
         self.calls.register(registry);
         let etcd = registry.sub_registry_with_prefix("etcd");
+        // The `role` gauge is 3 for a leader.
+        let is_leader = self.role.get() == 3;
         let pending = self.last.get().saturating_sub(self.commit.get());
         #[rustfmt::skip]
         let gauges = [
             ("server_has_leader", "1 if a leader is known", self.leader.get().min(1)),
-            ("server_is_leader", "1 if this node is the leader", (self.role.get() == 3).into()),
+            ("server_is_leader", "1 if this node is the leader", is_leader.into()),
             ("server_is_learner", "1 if this node is a learner", self.learner.get()),
             ("server_proposals_committed_total", "Commit index", self.commit.get()),
             ("server_proposals_applied_total", "Applied index", self.applied.get()),

@@ -35,6 +35,7 @@ impl<L: Copy + Ord, V: Default> Labeled<L, V> {
 
     /// The labels that have occurred, in order, with their values.
     pub fn all(&self) -> Vec<(L, &V)> {
+        // Each link is a tuple of a label, its value, and the rest of the list.
         let links = std::iter::successors(self.0.get(), |link| link.2.0.get());
         let mut all = Vec::from_iter(links.map(|link| (link.0, &link.1)));
         all.sort_unstable_by_key(|(label, _)| *label);

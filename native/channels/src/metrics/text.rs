@@ -227,11 +227,11 @@ fn to_prometheus_text(open_metrics: &str) -> String {
             let help = lines.pop().unwrap_or_default();
             lines.push(help.replacen(name, &total, 1));
             lines.push(format!("# TYPE {total} counter"));
-        // Rewrite a finite bucket bound with six decimals.
         } else if let Some((start, rest)) = line.split_once(",le=\"")
             && let Some((bound, end)) = rest.split_once('"')
             && let Some(bound) = bound.parse().ok().filter(|bound: &f64| bound.is_finite())
         {
+            // This is a finite bucket bound, so rewrite it with six decimals.
             lines.push(format!("{start},le=\"{bound:.6}\"{end}"));
         } else {
             lines.push(line.to_string());

@@ -123,7 +123,8 @@ pub(super) fn token(
     purpose: Purpose,
 ) -> String {
     let fields = format!("{}.{since}.{expiry}", BASE64.encode(name));
-    // Older nodes ignore further fields. So they accept a proxy token, and a lease token needs its own prefix.
+    // Older nodes ignore extra fields, so they accept a proxy token as a login token. They must not
+    // accept a lease token that way, so it has a different prefix.
     let claim = match purpose {
         Purpose::Login => format!("token.{fields}"),
         Purpose::Proxy => format!("token.{fields}.proxy"),
@@ -182,6 +183,7 @@ fn feistel(
     let key = key(&access.secret);
     let mask = (1 << HALF_BITS) - 1;
     rounds.fold(number, |number, round| {
+        // Even rounds hash the low half and change the high half. Odd rounds do the opposite.
         let source_shift = round % 2 * HALF_BITS;
         let text = format!("session {round} {} {name}", (number >> source_shift) & mask);
         let signature = hmac::sign(&key, text.as_bytes());

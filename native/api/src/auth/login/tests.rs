@@ -26,6 +26,7 @@ async fn token_is_invalidated_by_expiry_password_or_secret() {
             .identify(access, Credentials::Token(token.into()))
             .await
     };
+    // The numbers are the revision at which the password was set, and the expiry in milliseconds.
     let token = secrets::token(&access, ROOT, 1, u128::MAX, Purpose::Login);
     assert_eq!(
         identify(&access, &token).await,
@@ -36,6 +37,7 @@ async fn token_is_invalidated_by_expiry_password_or_secret() {
     for bad in [&expired, &prolonged, "", "...."] {
         assert_eq!(identify(&access, bad).await, Err(AccessError::BadToken));
     }
+    // `enabled()` generates a new signing secret.
     assert_eq!(
         identify(&enabled(), &token).await,
         Err(AccessError::BadToken)

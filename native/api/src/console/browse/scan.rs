@@ -101,6 +101,7 @@ struct PageBuilder<'a> {
     page: BrowsePage,
     /// The last name visited.
     last: Option<Vec<u8>>,
+    /// The bytes searched so far. The page ends early at [`SEARCH_BYTES`].
     work: usize,
 }
 
@@ -113,7 +114,9 @@ impl PageBuilder<'_> {
             self.page.end_at(self.last.as_deref());
             return false;
         }
-        self.page.items.extend(is_match.then(entry));
+        if is_match {
+            self.page.items.push(entry());
+        }
         self.last = Some(name.to_vec());
         self.work += work;
         true
@@ -249,7 +252,9 @@ pub fn versions(
             (entry, deleted_at)
         };
         page.more = page.items.len() == limit;
-        page.items.extend((!page.more).then_some(entry));
+        if !page.more {
+            page.items.push(entry);
+        }
         revision = written - 1;
     }
     page

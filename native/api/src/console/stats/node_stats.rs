@@ -105,6 +105,7 @@ fn node_metrics(status: &Status) -> NodeMetrics {
     let mut problems = status.all_problems();
     // The console attributes each problem to the node that reports it.
     problems.retain(|problem| problem.node.is_none_or(|node| node == status.node));
+    // Problems are sorted by severity, so the first one about this node itself is the worst.
     let worst = problems
         .iter()
         .find(|problem| problem.node.is_some() && !problem.concerns_peer());
@@ -185,7 +186,7 @@ fn add_watched(group: &GroupHandle, stats: &mut NodeStats) {
 /// Adds the leases of this store.
 pub async fn add_leases(group: &GroupHandle, stats: &mut NodeStats) {
     group.local().metrics.internal_reads.inc();
-    if let Ok(Ok(store)) = timeout(STATS_TIMEOUT / 2, group.store(false)).await {
+    if let Ok(Ok(store)) = timeout(STATS_TIMEOUT / 2, group.stale_store()).await {
         stats.add_leases(
             &store,
             group.range.as_ref().map(|range| range.name.as_str()),

@@ -103,9 +103,13 @@ impl Sampler {
             ))
         });
         let main = self.groups.main.local();
-        let all = [(0, Arc::clone(&main.inbox), Arc::clone(&main.metrics))]
-            .into_iter()
-            .chain(replicas);
+        let all = [(
+            raftwerk_node::node::MAIN,
+            Arc::clone(&main.inbox),
+            Arc::clone(&main.metrics),
+        )]
+        .into_iter()
+        .chain(replicas);
         let groups = all.map(|(group, inbox, metrics)| {
             let progress = inbox.progress();
             let revision = progress.revision();
@@ -118,7 +122,8 @@ impl Sampler {
                 .get(&group)
                 .map_or([revision, applied, reads], |old| *old);
             counters.insert(group, [revision, applied, reads.max(old_reads)]);
-            // After a restore or a recovery, one entry skips many revisions.
+            // After a restore or a recovery, one log entry skips many revisions. So count at most
+            // one write per applied entry.
             let entries = applied.saturating_sub(old_applied);
             GroupSample {
                 group,

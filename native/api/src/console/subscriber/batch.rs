@@ -95,7 +95,8 @@ pub struct Batch {
     is_sent: bool,
     /// The number of the current sampling window.
     window: u64,
-    /// Items seen per kind in this window, and the messages that were included.
+    /// Maps the hash of each kind to the number of its items in this window. It also holds the hash
+    /// of each included `Sent` message, so that a later `Dropped` item can find it.
     seen: BTreeMap<u64, usize>,
 }
 
@@ -131,8 +132,13 @@ impl Batch {
         match class {
             Class::Essential => true,
             Class::Newest(_) => {
-                if let Some(index) = self.items.iter().rposition(|item| item.1 == class) {
-                    self.bytes -= self.items.remove(index).2.len();
+                if let Some(index) = self
+                    .items
+                    .iter()
+                    .rposition(|(_, queued, _)| *queued == class)
+                {
+                    let (_, _, text) = self.items.remove(index);
+                    self.bytes -= text.len();
                 }
                 true
             }
@@ -142,7 +148,10 @@ impl Batch {
             }
             Class::Sent(kind_key, message) => {
                 let is_included = self.sample(kind_key, 1, OBSERVE_QUEUED_ITEMS);
-                self.seen.extend(is_included.then_some((message, 1)));
+                if is_included {
+                    // Remember the message, so that a report of its loss is included too.
+                    self.seen.insert(message, 1);
+                }
                 is_included
             }
             Class::Dropped(message) => self.seen.remove(&message).is_some(),
@@ -213,6 +222,7 @@ mod tests {
     fn busy_second(batch: &mut Batch, begin: u64, rounds: u64) {
         for round in 0..rounds {
             let now = begin + round * SECOND / rounds;
+            // 1, 2 and 3 identify kinds of items, and `100 + now` identifies one message.
             batch.add(now, (Class::Sent(1, 100 + now), now), || "sent".into());
             batch.add(now, (Class::Dropped(100 + now), now), || "dropped".into());
             batch.add(now, (Class::Routine(2), now), || "routine".into());

@@ -29,16 +29,18 @@ fn required_access(call: &EtcdCall) -> RequiredAccess {
     }
 }
 
-/// The fast path: identifies the caller from the local settings, for methods that revalidate those
-/// settings as they execute. Returns false if the call needs [`admit`].
+/// The fast path of authentication: identifies the caller from this node's copy of the users, which
+/// may be outdated. That is safe only for methods whose own read or write detects an outdated copy.
+/// Returns false if the call needs [`admit`].
 pub fn recognize(call: &mut EtcdCall) -> bool {
-    let confirms = match service_and_method(call).1 {
+    let detects_outdated_users = match service_and_method(call).1 {
         "Range" | "Put" | "Txn" | "DeleteRange" => true,
-        // In a range, each further page would authenticate the caller again.
+        // Outside the `main` group, the fast path would authenticate the caller again for every
+        // page of the stream.
         "RangeStream" => !call.names_range(),
         _ => false,
     };
-    if confirms
+    if detects_outdated_users
         && call.caller.is_anonymous()
         && let Some((caller, revision)) = call.etcd.users.recognize(call.credentials())
     {

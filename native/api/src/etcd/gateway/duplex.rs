@@ -81,6 +81,7 @@ struct Scanner {
 }
 
 impl Scanner {
+    /// Consumes the next input byte. Returns whether it ends the top-level object.
     fn ends_at(&mut self, byte: u8) -> bool {
         match byte {
             _ if self.is_escaped => self.is_escaped = false,

@@ -72,7 +72,8 @@ impl JsonEncoder {
             return Some(if in_list { "]}" } else { "}" }.into());
         }
         // etcd's messages use only two wire types: varint (0) and length-delimited (2). The low
-        // three bits of the key are the wire type, and the rest is the field number.
+        // three bits of the key are the wire type, and the rest is the field number. The varint
+        // after the key is the field's value for type 0, and its length for type 2.
         let key = self.input.number()?;
         let number = self.input.number()?;
         let length = if key & 7 == 2 { number as usize } else { 0 };
@@ -84,6 +85,7 @@ impl JsonEncoder {
             field.name(),
             if field.is_list() { "[" } else { "" }
         );
+        // The separator depends on the previous field: none, the same list, or another field.
         let mut text = match object.last.replace(field.clone()) {
             None => name.clone(),
             Some(last) if last == field => ",".into(),
@@ -105,6 +107,7 @@ impl JsonEncoder {
                 encode_varint(number, &mut single_field);
                 single_field.extend(self.input.take(length)?);
                 let json = to_json(single_field.into(), field.parent_message().clone());
+                // `json` is `{"name":VALUE}`, or `{"name":[VALUE]}` for a list.
                 let end = json.len() - 1 - usize::from(field.is_list());
                 text.extend(json.get(1 + name.len()..end)?);
             }

@@ -31,7 +31,8 @@ type Socket = WebSocketStream<TokioIo<Upgraded>>;
 /// Methods whose request may be as large as an HTTP body.
 const WITH_VALUES: [&str; 3] = ["Put", "Txn", "Proclaim"];
 
-/// A fragmented message has no known length, so each one reserves the maximum.
+/// Limits the sockets that are receiving a large message. The length of a fragmented message is not
+/// known in advance, so each of these sockets reserves memory for the largest possible one.
 static LARGE_SOCKETS: Semaphore = Semaphore::const_new(GATEWAY_LARGE_SOCKETS);
 
 /// The close code and reason.
@@ -110,7 +111,8 @@ pub async fn serve(
     let _ = timeout(HEALTH_TIMEOUT, close).await;
 }
 
-/// Reads the start of a request into `first`, then reserves memory if the request is large.
+/// Buffers the start of the first WebSocket message in `first`. Returns a permit and a memory
+/// reservation if the message is large, and `None` if it is small.
 async fn admit(
     connection: &mut (impl AsyncRead + Unpin),
     first: &mut Vec<u8>,
@@ -248,9 +250,11 @@ mod tests {
         let large = frame(GATEWAY_BODY_BYTES, Data::Text, true);
         // Admission waits until it can tell whether the message is large.
         assert!(try_admit(&[]).is_none() && try_admit(&large[..GATEWAY_FRAME_BYTES]).is_none());
+        // Start more large messages than the limit allows, and keep the permits of those admitted.
         let admitted: Vec<_> = (0..12)
             .filter_map(|_| try_admit(&large[..=GATEWAY_FRAME_BYTES])?.ok()?)
             .collect();
+        // A small message needs no permit, so it is admitted as soon as its last fragment arrives.
         let small = [
             frame(9, Data::Text, false),
             frame(60_000, Data::Continue, true),

@@ -45,6 +45,7 @@ pub async fn acquire(
     let _permit = permit.map_err(|_| BUSY)?;
     let mut lease = request.lease;
     let is_large = request.value.len() > BUDGET_SMALL;
+    // If the client names no lease, grant one for this call.
     let owns_lease = lease == 0;
     if owns_lease {
         let ttl = DEFAULT_TTL;
@@ -75,7 +76,7 @@ pub async fn acquire(
     let mut request = Some(request);
     loop {
         match next.recv().await.ok_or(STOPPED)? {
-            LockStep::Read(range) => match call.range(range, true).await {
+            LockStep::Read(range) => match call.range(range, /* linearizable */ true).await {
                 Ok((revision, found)) => {
                     node.send(NodeInput::LockReadDone(number, revision, found.items))
                 }
@@ -87,8 +88,8 @@ pub async fn acquire(
             LockStep::Write(command) => {
                 guard = tokio::spawn(write(call.clone(), guard, command)).await??;
             }
-            // The store no longer has this large value, so waiting would pin its memory
-            // indefinitely.
+            // Another call with the same lease has overwritten this call's large value. Fail,
+            // because the request would otherwise hold that memory for as long as it waits.
             LockStep::Waiting {
                 is_overwritten: true,
             } if is_large => return Err(REPLACED),
@@ -111,6 +112,8 @@ pub async fn acquire(
     }
 }
 
+/// Executes a write for the lock state machine, and reports its revision back. The revision is
+/// `None` if the write timed out.
 async fn write(
     call: EtcdCall,
     mut guard: QueueGuard,

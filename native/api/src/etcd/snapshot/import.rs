@@ -59,7 +59,8 @@ pub fn to_backup(
     let mut writer = Writer::new(to, &preamble)?;
     for (done, (offset, length)) in (1..).zip(locations.into_values()) {
         let mut item = item(decode(&database.bytes_at(offset, length)?)?)?;
-        // The key's lease is missing. etcd also keeps such a key permanently.
+        // If the key's lease is not in the snapshot, detach the key (lease 0 means none). etcd also
+        // keeps such a key permanently.
         if !preamble.has_lease(item.lease) {
             item.lease = 0;
         }
@@ -138,8 +139,8 @@ fn compaction(database: &mut Database<impl Read + Seek>) -> Result<u64, BackupEr
     Ok(revision)
 }
 
-/// Recovers the Raftwerk header, which says whether the snapshot was stale. It is ignored if etcd
-/// has changed the file since.
+/// Builds the backup header. A snapshot that Raftwerk exported stores the original header in an
+/// extra bucket. That header is reused unless etcd has since changed the revision.
 fn head(
     database: &mut Database<impl Read + Seek>,
     revision: u64,
@@ -218,7 +219,8 @@ fn users(database: &mut Database<impl Read + Seek>) -> Result<Vec<u8>, BackupErr
     Ok(users)
 }
 
-/// Parses a stored password. Returns `None` if no password could match it, in etcd either.
+/// Parses a stored password hash: bcrypt from etcd, or JSON from a Raftwerk export. Returns `None`
+/// for anything else, which would not match any password in etcd either.
 fn password(stored: &[u8]) -> Option<Password> {
     match str::from_utf8(stored).ok()? {
         hash if hash.starts_with("$2") => Some(Password::Bcrypt(hash.to_string())),

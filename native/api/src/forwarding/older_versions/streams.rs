@@ -26,7 +26,7 @@ use tokio::time::{Instant, timeout};
 
 /// The maximum number of concurrent streams per peer.
 const FORWARDED_STREAMS: usize = ETCD_CALLS + raftwerk_net::limits::WATCHES;
-/// Uncharged bytes that a stream may buffer for its client.
+/// The bytes that a stream may buffer for its client without reserving memory.
 const STREAM_CHUNK_BYTES: usize = 64 << 10;
 /// The chunk size for large responses.
 const STREAM_LARGE_CHUNK_BYTES: usize = 1 << 20;
@@ -272,8 +272,9 @@ struct Large {
 }
 
 impl Unsent {
-    /// Small responses are not charged to the budget, so buffer only a few unless a pull is
-    /// pending.
+    /// Whether another response may be buffered. Small responses do not count toward the memory
+    /// budget, so only a few are buffered, unless the peer is already waiting for a chunk
+    /// (`is_requested`).
     fn has_capacity(&self, is_requested: bool) -> bool {
         let max_bytes = if is_requested {
             STREAM_CHUNK_BYTES

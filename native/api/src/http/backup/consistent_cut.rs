@@ -70,13 +70,17 @@ impl ConsistentCut {
         let (_keep_alive, dropped) = oneshot::channel();
         tokio::spawn(coordinator.clone().send_keep_alives(dropped));
         let mut all_groups = vec![Arc::clone(&groups.main)];
-        all_groups.extend(ranges.iter().map(|range| groups.for_range(range, false)));
+        all_groups.extend(
+            ranges
+                .iter()
+                .map(|range| groups.for_range(range, /* forwarded */ false)),
+        );
         let max_write_pause = Span(MAX_WRITE_PAUSE.as_micros() as u64);
         let deadline = clock::now() + REQUEST_TIMEOUT;
         let mut rounds = BackupRounds::new(map.clone(), max_write_pause, deadline);
         let pins = coordinator.find_cut(&mut rounds, &all_groups).await?;
         // The cut is valid only if the ranges have not changed meanwhile.
-        groups.main.refresh_settings(true).await?;
+        groups.main.fetch_latest_settings().await?;
         if !rounds.is_valid_for(&groups.node.settings().ranges) {
             return Err(old_map());
         }
@@ -143,12 +147,11 @@ impl Coordinator {
         loop {
             match next {
                 RoundStep::Round {
-                    pause,
+                    pause: delay,
                     pauses_writes,
                 } => {
-                    // `pause` is the delay before this round.
-                    if pause > Span(0) {
-                        sleep(Duration::from_micros(pause.0)).await;
+                    if delay > Span(0) {
+                        sleep(Duration::from_micros(delay.0)).await;
                     }
                     pins = self.pin_all(groups, pauses_writes).await?;
                     let revisions = pins.iter().map(|pin| pin.revision).collect();

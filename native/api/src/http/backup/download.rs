@@ -150,7 +150,8 @@ impl Operation for Download<'_> {
     }
 }
 
-/// The local replica of a migration's source, which has no name after a merge.
+/// The local replica of the group that key migration `id` moves keys from. It is found by the
+/// migration's ID, because a range that is being merged away no longer has a name.
 fn source_of(groups: &GroupRouter, id: u64) -> Result<Arc<GroupHandle>, ApiError> {
     let settings = groups.node.settings();
     let state = settings
@@ -159,7 +160,7 @@ fn source_of(groups: &GroupRouter, id: u64) -> Result<Arc<GroupHandle>, ApiError
         .as_ref()
         .filter(|migration| migration.id == id);
     let local = state.and_then(|state| match state.source {
-        0 => Some(Arc::clone(&groups.main)),
+        raftwerk_node::node::MAIN => Some(Arc::clone(&groups.main)),
         source => groups.with_replica(source),
     });
     local.ok_or_else(|| {

@@ -117,11 +117,14 @@ impl Pins {
         }
     }
 
+    /// Resumes writes, if backup `id` has paused them.
     fn resume(&self, id: u64) {
         let mut pause = self.pause.lock().unwrap_or_else(PoisonError::into_inner);
-        if pause.0 == id {
-            pause.1 = Time(0);
-            self.node.send(NodeInput::PauseWrites(pause.1));
+        let (paused_by, expiry) = &mut *pause;
+        if *paused_by == id {
+            // An expiry in the past ends the pause.
+            *expiry = Time(0);
+            self.node.send(NodeInput::PauseWrites(*expiry));
         }
     }
 

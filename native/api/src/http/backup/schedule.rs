@@ -82,7 +82,8 @@ struct BackupFile {
 
 impl Backups {
     pub fn new(schedule: BackupSchedule, cluster: &str, node: u64, data: &Path) -> Backups {
-        // The lock file is never written, and the identity only by some upgrades and recoveries.
+        // Estimate when the data directory was created from two files that rarely change: the lock
+        // file is never modified, and `identity.json` only by some upgrades and recoveries.
         let times = ["lock", "identity.json"].map(|name| modified(&data.join(name)));
         Backups {
             created: times
@@ -107,7 +108,8 @@ impl Backups {
         ("backup_age_seconds", help, age as usize)
     }
 
-    /// Where backups go while they would shadow those of a lost cluster.
+    /// The subdirectory for this cluster's backups while the main directory holds those of a lost
+    /// cluster that has not been restored.
     pub fn unrestored_dir(&self) -> PathBuf {
         self.schedule
             .dir
@@ -123,8 +125,9 @@ impl Backups {
         newest
             .filter(|file| self.predates(file))
             .is_some_and(|newest| {
-                // A wiped cluster may keep its ID and overtake the old revision. The subdirectory records
-                // that it was once behind, which a replaced node never is.
+                // A wiped cluster may keep its ID, and in time pass the old revision. The
+                // subdirectory shows that its revision was once lower, which never happens if only
+                // one node was replaced.
                 let is_new = newest.cluster != self.cluster || self.unrestored_dir().exists();
                 !is_restored && (is_new || revision < newest.revision)
             })
@@ -149,6 +152,7 @@ impl Backups {
         };
         let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
         created.map_err(failed)?;
+        // A store starts at revision 1, so nothing has been written yet.
         if revision <= 1 {
             return Ok(None);
         }
@@ -157,7 +161,8 @@ impl Backups {
             "{}-node{}-{time}-r{revision}.backup",
             self.cluster, self.node
         ));
-        // The disk may be full, for example until a lower --backup-keep takes effect.
+        // Also prune before writing, because the disk may be full of surplus backups, for example
+        // after --backup-keep was lowered.
         self.prune(revision);
         let partial =
             PartialBackup::create(&path).map_err(|err| ScheduleError::File(err.into()))?;
@@ -193,7 +198,8 @@ impl Backups {
         expired_files.into_iter().map(|file| file.path).collect()
     }
 
-    /// A writer locks its partial file, but not every network file system shares locks between hosts.
+    /// Whether nobody is writing a partial file any more. A writer locks its file, but not every
+    /// network file system shares locks between hosts, so another node's file must also be old.
     fn is_abandoned(&self, partial: &BackupFile) -> bool {
         let written = modified(&partial.path);
         let is_old = written
@@ -275,6 +281,7 @@ pub async fn run_schedule(groups: &GroupRouter) {
             .failure
             .send_replace(outcome.as_ref().err().map(ToString::to_string));
         wait = match outcome {
+            // The cluster has no data yet, so no file was written.
             Ok(None) => {
                 backups.newest.store(started_at, Relaxed);
                 interval.min(RETRY_SECONDS)
@@ -320,7 +327,11 @@ async fn back_up(
         return Err(ScheduleError::Diverged(problem.message));
     }
     let permit = queued_permit().await.map_err(ScheduleError::Read)?;
-    let store = groups.main.store(true).await.map_err(ScheduleError::Read)?;
+    let store = groups
+        .main
+        .linearizable_store()
+        .await
+        .map_err(ScheduleError::Read)?;
     let is_restored = is_restored(&store);
     let (content, revision) = content(groups, store).await.map_err(ScheduleError::Read)?;
     let saved = spawn_blocking(move || {
@@ -379,7 +390,13 @@ mod tests {
         };
         let backups = Backups::new(schedule, "c", 1, temp_dir.path());
         let full: WriteBackup = Box::new(|_| Err(io::ErrorKind::StorageFull.into()));
-        assert!(backups.save(full, later, 5, false).is_err());
+        assert!(
+            backups
+                .save(
+                    full, later, /* revision */ 5, /* is_restored */ false
+                )
+                .is_err()
+        );
         // The oldest backup and the partial file go. The newest one and that of a later revision
         // stay.
         assert_eq!(files.map(|file| file.exists()), [false, true, false, true]);
@@ -400,15 +417,22 @@ mod tests {
     fn new_cluster_does_not_shadow_a_lost_clusters_backups() {
         let dir = tempfile::tempdir().unwrap();
         let [same, other] = ["c", "d"].map(|cluster| after_cluster_loss(dir.path(), cluster));
-        assert!(!same.would_shadow(5, false), "only a node was replaced");
+        let restored = true;
+        let not_restored = false;
+        // The cluster is still at revision 5, like the backup.
+        assert!(
+            !same.would_shadow(5, not_restored),
+            "only a node was replaced"
+        );
         // The cluster was wiped, and starts again at revision 1.
         assert_eq!(
-            same.save(Box::new(|_| Ok(())), now(), 1, false).unwrap(),
+            same.save(Box::new(|_| Ok(())), now(), 1, not_restored)
+                .unwrap(),
             None
         );
         for new in [same, other] {
-            assert!(new.would_shadow(2, false) && new.would_shadow(9, false));
-            assert!(!new.would_shadow(2, true));
+            assert!(new.would_shadow(2, not_restored) && new.would_shadow(9, not_restored));
+            assert!(!new.would_shadow(2, restored));
         }
     }
 
@@ -423,6 +447,8 @@ mod tests {
             (path, file)
         };
         let (abandoned, _) = partial("c-node2-8-r99", SystemTime::UNIX_EPOCH);
+        // These three are kept: a locked file, a recent one, and one that is not a scheduled
+        // backup.
         let (_, locked) = partial("c-node3-8-r99", SystemTime::UNIX_EPOCH);
         locked.lock().unwrap();
         partial("d-node2-8-r2", SystemTime::now() + ABANDONED_AFTER);

@@ -58,6 +58,7 @@ pub fn with_etag(request_headers: &HeaderMap, mut response: Response<Body>) -> R
         return response;
     };
     let tag = format!("\"{revision}\"");
+    // Returns `None` if the header is absent. A `strong` comparison rejects weak (`W/`) tags.
     let matches_etag = |name: HeaderName, strong: bool| {
         let mut lists = request_headers.get_all(name).iter().peekable();
         lists.peek()?;
@@ -66,11 +67,11 @@ pub fn with_etag(request_headers: &HeaderMap, mut response: Response<Body>) -> R
             matches_tag(list, &tag) && !(strong && list.contains("W/"))
         }))
     };
-    if matches_etag(header::IF_MATCH, true) == Some(false) {
+    if matches_etag(header::IF_MATCH, /* strong */ true) == Some(false) {
         let message = format!("the condition does not hold: the key has revision {revision}");
         return ApiError::precondition(message, revision).into_response();
     }
-    if matches_etag(header::IF_NONE_MATCH, false) == Some(true) {
+    if matches_etag(header::IF_NONE_MATCH, /* strong */ false) == Some(true) {
         *response.status_mut() = axum::http::StatusCode::NOT_MODIFIED;
         *response.body_mut() = Body::empty();
         response.headers_mut().remove(header::CONTENT_TYPE);

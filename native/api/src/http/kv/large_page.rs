@@ -48,6 +48,7 @@ fn encode(mut page: Page) -> (usize, impl Iterator<Item = Bytes>) {
     let lengths: Vec<usize> = lengths
         .take_while(|bytes| fits(*bytes, &mut left))
         .collect();
+    // Encode the page with an empty item list, and split that text where the items belong.
     let mut after = json(&without_items(&page, lengths.len()));
     // The first item has no comma.
     let length = after.len() + lengths.iter().sum::<usize>().saturating_sub(1);

@@ -78,7 +78,7 @@ impl Operation for Listing {
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let keys = Keys::prefix(&self.prefix);
-        match &cx.parts(&keys, false).await?[..] {
+        match &cx.parts(&keys, /* linearizable */ false).await?[..] {
             [first, second, ..] if self.at_revision.is_some() => Err(across_ranges(first, second)),
             parts @ [_, _, ..] => {
                 let page = merged::page(cx, self, parts).await;
@@ -138,7 +138,8 @@ pub async fn read(
 
 /// As much of a page as fits in a response.
 pub fn to_json_page(page: &Page) -> ListPage {
-    let items = take_fitting(&page.items, &mut { LIST_BYTES });
+    let mut bytes_left = LIST_BYTES;
+    let items = take_fitting(&page.items, &mut bytes_left);
     let rest = without_items(page, items.len());
     ListPage { items, ..rest }
 }

@@ -54,8 +54,9 @@ pub(super) async fn record_used_ids(main: &GroupHandle) {
     }
 }
 
-/// Called periodically on the leader, which also covers the members that the autopilot will remove. A cluster
-/// that has only had its initial members writes nothing.
+/// Runs [`record_used_ids`] if necessary. The leader calls this periodically, so that members that
+/// are removed automatically are recorded too. A cluster that has only had its initial members
+/// writes nothing.
 pub async fn sync_used_ids(main: &GroupHandle) {
     if has_unrecorded_ids(main)
         && let Ok(status) = main.status().await

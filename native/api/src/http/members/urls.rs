@@ -30,7 +30,7 @@ use tokio::time::{Instant, sleep, timeout};
 const CONFLICT_WAIT: Duration = Duration::from_secs(2);
 const CONFLICT_CHECK: Duration = Duration::from_millis(50);
 
-/// A release that takes longer is left to the leader.
+/// The time limit for deleting a failed addition's reservation. After that, the leader expires it.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// No request lasts this long, so an older reservation is abandoned.
@@ -107,7 +107,8 @@ async fn reserve(main: &GroupHandle, id: u64, url: &PeerUrl) -> Result<(), ApiEr
     let deadline = Instant::now() + CONFLICT_WAIT;
     let mut is_first_attempt = true;
     loop {
-        // Read before the barrier, so each of these IDs is then known to be a member or removed.
+        // Read the used IDs before `update_settings` catches up with the leader. Each of them is
+        // then either in the member list or has been removed.
         let used = main.node.peers.roster.used_ids();
         // The result of `claim` on the newest settings. The update may run it several times.
         let mut decision = Err(ApiError::no_leader());
@@ -124,7 +125,8 @@ async fn reserve(main: &GroupHandle, id: u64, url: &PeerUrl) -> Result<(), ApiEr
         }
         match decision {
             Err(err) if err.kind() == ErrorKind::ChangePending && Instant::now() < deadline => {}
-            // The event loop may end the barrier just before it publishes the members.
+            // Retry any conflict once, because the member list may have been slightly older than
+            // the settings.
             Err(_) if is_first_attempt => {}
             decision => return decision,
         }
@@ -189,7 +191,7 @@ fn claim(
     Ok(())
 }
 
-/// Deletes an entry, unless its ID has become a member.
+/// Deletes the reservation of `id` and `url` from the settings, unless that ID has become a member.
 async fn release(main: &GroupHandle, id: u64, url: &str) -> Result<(), ApiError> {
     let release = |settings: &mut Settings| {
         let members = main.node.peers.roster.members();
@@ -202,7 +204,8 @@ async fn release(main: &GroupHandle, id: u64, url: &str) -> Result<(), ApiError>
     main.change_settings(release).await
 }
 
-/// When this node first saw each entry that names no member.
+/// When this node first saw each reservation: an ID and URL in the settings whose ID is not a
+/// member.
 #[derive(Default)]
 pub struct Reservations(BTreeMap<(u64, String), Instant>);
 

@@ -66,7 +66,7 @@ pub async fn usage(
 
 /// The migration that a change would start.
 pub async fn plan(ranges: &Ranges, change: &RangeChange) -> Result<Option<Migration>, ApiError> {
-    ranges.groups.main.refresh_settings(true).await?;
+    ranges.groups.main.fetch_latest_settings().await?;
     let Some(mut migration) = ranges.view().await?.plan(change).map_err(impossible)? else {
         return Ok(None);
     };
@@ -97,7 +97,10 @@ async fn checked_size(ranges: &Ranges, migration: &Migration) -> Result<Migratio
 }
 
 async fn usage_of(ranges: &Ranges, name: &str, migration: &Migration) -> Result<Usage, ApiError> {
-    let group = ranges.groups.named(name.as_bytes(), false).await?;
+    let group = ranges
+        .groups
+        .named(name.as_bytes(), /* forwarded */ false)
+        .await?;
     let parts = range_keys(&migration.from, &migration.to);
     Ok(usage(&group, RequestContext::NODE, parts).await?.result)
 }

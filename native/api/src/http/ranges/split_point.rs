@@ -10,8 +10,8 @@ use raftwerk_wire::ranges::{DNS_PREFIX, KeyRange, MAIN};
 
 /// The first key of the range `new`, which is being split off `name`.
 pub async fn split_key(groups: &GroupRouter, name: &str, new: &str) -> Result<String, ApiError> {
-    groups.main.refresh_settings(true).await?;
-    let group = groups.named(name.as_bytes(), false).await?;
+    groups.main.fetch_latest_settings().await?;
+    let group = groups.named(name.as_bytes(), /* forwarded */ false).await?;
     let settings = groups.node.settings();
     let map = &settings.ranges;
     let source = settings.ranges.named(name);

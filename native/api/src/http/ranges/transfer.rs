@@ -22,6 +22,8 @@ impl Ranges {
     ) -> Result<Served<Transferred>, ApiError> {
         let done = transfer_leadership(group, origin, to).await?;
         let leader = done.result.leader;
+        // Record the new leader in the range map, or load balancing would move leadership back.
+        // Retry if the map changes concurrently.
         for _ in 0..ATTEMPTS {
             let mut map = self.node.settings().ranges.clone();
             let range = map.group(group.number());

@@ -27,13 +27,13 @@ pub async fn prepare(
     map: &Ranges,
     saved: &[SavedRange],
 ) -> Result<(), ApiError> {
-    let main = groups.main.store(true).await?;
+    let main = groups.main.linearizable_store().await?;
     let present = groups.node.settings().ranges.ranges.clone();
     let mut is_empty = main.keys() == 0;
     for range in &present {
         is_empty = is_empty
             && saved.iter().any(|saved_range| saved_range.matches(range))
-            && count_keys(&groups.for_range(range, false)).await? <= Some(0);
+            && count_keys(&groups.for_range(range, /* forwarded */ false)).await? <= Some(0);
     }
     if !is_empty && main.is_importing() {
         let message = "an interrupted restore left keys or other ranges behind. Nothing was done. \
@@ -47,8 +47,8 @@ pub async fn prepare(
         return Err(ApiError::new(ErrorKind::NotEmpty, message));
     }
     if saved.len() > present.len() {
-        // This also proves that no member is too old, before adding ranges that would remain after
-        // a failure.
+        // An abort fails if any member is too old for a restore. Find that out now, because the
+        // ranges added below would remain after a failure.
         abort_in(&groups.main).await?;
     }
     for range in saved {
@@ -60,7 +60,7 @@ pub async fn prepare(
     Ok(())
 }
 
-/// Adds a range unless it exists, and restores its span.
+/// Adds a range from a backup unless it exists, and restores its `span` field.
 struct AddRange<'a>(&'a Ranges, &'a SavedRange);
 
 impl Operation for AddRange<'_> {
@@ -72,7 +72,7 @@ impl Operation for AddRange<'_> {
         let SavedRange { name, from, to, .. } = SavedRange::clone(saved);
         let change = RangeChange::Add { name, from, to };
         // A new cluster has no revisions to preserve, so it needs no migration.
-        if groups.main.store(true).await?.revision() > 1 {
+        if groups.main.linearizable_store().await?.revision() > 1 {
             map.change(change.clone()).await?;
             map.await_migration().await;
         }
@@ -101,16 +101,17 @@ impl Operation for AddRange<'_> {
     }
 }
 
-/// Restores a recovered range's migration state. Its bounds cannot change until it has its keys.
+/// Prepares a range that was recreated after losing its quorum for the restore of its keys.
 ///
-/// After that, the source of an incoming migration drops its sealed keys. So the restore must
-/// confirm that it includes them, by naming the migration in `included_migration`.
+/// If keys were migrating into the range, the source group deletes them once the restore is done.
+/// The client must therefore confirm that the restore includes those keys, by passing the
+/// migration's ID as `included_migration`.
 pub async fn prepare_range(
     groups: &GroupRouter,
     group: &GroupHandle,
     included_migration: Option<u64>,
 ) -> Result<(), ApiError> {
-    groups.main.refresh_settings(true).await?;
+    groups.main.fetch_latest_settings().await?;
     let map = &groups.node.settings().ranges;
     let range = map.group(group.number()).ok_or_else(old_map)?;
     if let Some(state) = map.incoming_migration(range.group)
@@ -134,7 +135,9 @@ pub async fn prepare_range(
 /// Finishes the imports of these ranges, each with its key count and revision.
 pub async fn finish(groups: &GroupRouter, id: u64, ranges: &[SavedRange]) -> Result<(), ApiError> {
     let finished = ranges.iter().map(|range| async move {
-        let group = groups.named(range.name.as_bytes(), false).await?;
+        let group = groups
+            .named(range.name.as_bytes(), /* forwarded */ false)
+            .await?;
         let keys = range.keys;
         let revision = range.revision;
         let entry = entry(id, ImportStep::Finish { keys, revision })?;
@@ -147,9 +150,9 @@ pub async fn finish(groups: &GroupRouter, id: u64, ranges: &[SavedRange]) -> Res
 
 /// Aborts the imports of all ranges, except where that would make a recovered range appear empty.
 pub async fn abort(groups: &GroupRouter) -> Result<(), ApiError> {
-    groups.main.refresh_settings(true).await?;
+    groups.main.fetch_latest_settings().await?;
     for range in &groups.node.settings().ranges.ranges {
-        let group = groups.for_range(range, false);
+        let group = groups.for_range(range, /* forwarded */ false);
         if count_keys(&group).await? == Some(0) {
             abort_in(&group).await?;
         }
@@ -157,6 +160,7 @@ pub async fn abort(groups: &GroupRouter) -> Result<(), ApiError> {
     Ok(())
 }
 
+/// Aborts any import in `group`. An abort needs no import ID, so it passes 0.
 async fn abort_in(group: &GroupHandle) -> Result<(), ApiError> {
     let entry = entry(0, ImportStep::Abort)?;
     propose(group, RequestContext::NODE, &entry).await.map(drop)
@@ -186,7 +190,7 @@ impl Operation for Recover<'_> {
             let message = format!("{reason}. Nothing was changed");
             ApiError::new(ErrorKind::NotPossible, message)
         };
-        let main = groups.main.store(true).await?;
+        let main = groups.main.linearizable_store().await?;
         let view = map.view().await?;
         let range = view.map.group(group.number());
         let range = range.ok_or_else(|| {
@@ -197,7 +201,7 @@ impl Operation for Recover<'_> {
         })?;
         if !view.has_lost_majority(range) {
             return match count_keys(group).await? {
-                // The step was repeated.
+                // The range is already waiting for its keys, so this request is a retry.
                 None => Ok(()),
                 Some(_) => Err(impossible(&format!("range {} has a majority", range.name))),
             };
@@ -206,7 +210,8 @@ impl Operation for Recover<'_> {
             .recover(range)
             .map_err(|err| impossible(&err.to_string()))?;
         if !main.is_importing() {
-            // This only raises the feature level, because an older member would misread the new
+            // No import is running, so this abort changes no data. Its log entry raises the
+            // cluster's feature level, which keeps out older members that would misread the new
             // map.
             abort_in(&groups.main).await?;
         }

@@ -49,6 +49,7 @@ struct Merged {
     /// The group whose event is being sent. The others wait until it is complete.
     sending: Option<GroupWatch>,
     has_ended: bool,
+    /// The revision up to which each group's events have been sent. This forms the event ID.
     covered: Positions,
 }
 
@@ -71,7 +72,7 @@ pub async fn open(
     let resumed = resumed.transpose()?;
     let follows = follows(&query)?;
     for name in resumed.iter().flat_map(Positions::keys) {
-        let found = groups.named(name.as_bytes(), false).await;
+        let found = groups.named(name.as_bytes(), /* forwarded */ false).await;
         let may_be_gone = groups.node.settings().ranges.migration_count > 0;
         found.map_err(|reason| match reason.kind() {
             ErrorKind::NoSuchRange if may_be_gone => range_is_gone(),
@@ -79,7 +80,8 @@ pub async fn open(
         })?;
     }
     match (&resumed, &names[..]) {
-        // Every group starts at revision 1, but later revisions are not comparable across groups.
+        // Each group has its own revisions, so a watch of several groups cannot start at a given
+        // one. The exception is `from=1`, which is the beginning of every group.
         (None, [first_name, second_name, ..]) if query.number("from")? > Some(1) => {
             return Err(across_ranges(first_name, second_name));
         }
@@ -117,6 +119,8 @@ pub async fn open(
         covered: Positions::new(),
     };
     let mut first = Bytes::new();
+    // Each call returns a progress event. Only the last is sent, because it has the starting
+    // revisions of all groups.
     for (start, part) in started_parts.into_iter().flatten() {
         first = merged.begin(start, part);
     }
@@ -218,7 +222,8 @@ impl GroupWatch {
                 Ok(start) => return Ok(start.map(|start| (start, self))),
                 // This node chose the range, not the client, so its range map is outdated.
                 Err(err) if err.kind() == ErrorKind::NoSuchRange => return Err(old_map()),
-                // Give up on a permanent error, or once transient errors have lasted too long.
+                // Statuses from 503 up and `NotLeader` are transient, except for an outdated range
+                // map. Give up on any other error, or once transient ones have lasted too long.
                 Err(err)
                     if (err.kind().status() < 503 && err.kind() != ErrorKind::NotLeader)
                         || err.kind() == ErrorKind::OldMap

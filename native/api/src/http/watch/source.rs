@@ -25,7 +25,8 @@ pub struct Start {
 }
 
 pub enum Source {
-    /// The update is not encoded until it is sent: waiting for another group must not hold memory.
+    /// A local watch, and the update that is waiting to be sent. The update is encoded only when
+    /// its turn comes, so that it holds no response memory while another group's event is sent.
     Local(Box<Stream>, Option<Update>),
     Remote(Events),
 }
@@ -66,7 +67,8 @@ impl Source {
                 None if stream.inside_event => stream.next().await,
                 None => Ok(None),
             },
-            // The groups that wait for this event may hold the memory that it needs.
+            // The timeout breaks a possible deadlock: the groups that are queued behind this event
+            // may hold the memory that it needs.
             Source::Remote(events) => timeout(SLOW_TIME, events.next_chunk()).await?,
         }
     }
@@ -142,7 +144,9 @@ impl Events {
         let mut length = 0;
         while self.open_lines > 0 && !rest.is_empty() {
             length += rest.skip_until(b'\n')?;
-            self.open_lines -= u8::from(self.unread[length - 1] == b'\n');
+            if self.unread[length - 1] == b'\n' {
+                self.open_lines -= 1;
+            }
         }
         Ok(Some(self.unread.split_to(length)))
     }

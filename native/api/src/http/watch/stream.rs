@@ -63,14 +63,14 @@ impl Stream {
             let source = CacheKey::Update(update.clone(), continues);
             EVENT_CACHE.text(source, encode).await?
         };
-        Ok(delivery::track_buffered(text, false))
+        Ok(delivery::track_buffered(text, /* is_write */ false))
     }
 }
 
 /// Encodes a `WatchUpdate`, or its next fragment if `continues` is set.
 async fn encode(update: &Update, mut continues: bool) -> Bytes {
-    // Escaping expands a byte to at most six, and base64 adds two. The wait ends, because clients
-    // that hold memory without reading are disconnected.
+    // Escaping expands a byte to at most six, and base64 adds two. This cannot wait forever,
+    // because clients that hold memory without reading are disconnected.
     let reservation = OUTBOUND
         .wait_shared(8 * event_cache::bytes(update), &Reservation::default())
         .await;

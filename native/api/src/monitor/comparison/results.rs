@@ -21,8 +21,8 @@ type Divergences = BTreeMap<u32, Divergence>;
 pub struct LocalDivergences(Mutex<Divergences>);
 
 impl LocalDivergences {
-    /// Returns `recorded` plus any dropped local records. `is_local` takes a group and a replica
-    /// ID.
+    /// Returns the records in the settings (`recorded`), plus the records about local replicas that
+    /// an older node has erased from the settings. `is_local` takes a group and a replica ID.
     fn restore_dropped(
         &self,
         recorded: &Divergences,
@@ -68,7 +68,8 @@ fn name_of(map: &RangeMap, group: u32) -> &str {
 /// The node of a replica, unless the replica has left its range.
 fn host_of(map: &RangeMap, group: u32, replica: u64) -> Option<u64> {
     match group {
-        0 => Some(replica),
+        // In `main`, a replica's ID is its node ID.
+        raftwerk_node::node::MAIN => Some(replica),
         _ => map.group(group)?.node_of(replica),
     }
 }
@@ -142,7 +143,9 @@ mod tests {
     fn three_consecutive_misses_are_reported() {
         let mut misses = Misses::default();
         let reported = [true, true, false, true, true, true, false].map(|is_missed| {
-            misses.end_round(&[(0, 2)][..usize::from(is_missed)]);
+            let (group, node) = (0, 2);
+            let missed = Vec::from_iter(is_missed.then_some((group, node)));
+            misses.end_round(&missed);
             misses.problems(&RangeMap::default()).len()
         });
         assert_eq!(reported, [0, 0, 0, 0, 0, 1, 0]);
@@ -158,7 +161,9 @@ mod tests {
         divergence.replicas.insert(3);
         let diverged = Divergences::from([(0, divergence)]);
         assert_eq!(known(&diverged), diverged);
+        // The settings lose the record about the local replica 3, but this node remembers it.
         assert_eq!(known(&Divergences::new()), diverged);
+        // Only a record without that replica clears it.
         assert_eq!(known(&cleared), cleared);
         assert!(known(&Divergences::new()).is_empty());
     }

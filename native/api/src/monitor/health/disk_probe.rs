@@ -18,6 +18,7 @@ const TOO_MANY_OPEN_FILES: [i32; 2] = [23, 24];
 #[derive(Default)]
 pub struct DiskProbe {
     running: Option<JoinHandle<io::Result<()>>>,
+    /// Ticks since the last write was due. It only exceeds [`SECONDS`] while a write is hanging.
     seconds: usize,
     /// Why the last write failed, if the disk is at fault.
     pub error: Option<String>,

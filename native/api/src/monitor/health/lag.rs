@@ -20,12 +20,13 @@ use tokio::time::sleep;
 /// How long progress may be overdue before it is reported.
 pub(super) const SECONDS: usize = 3;
 
-/// The recent values of a target, such as the commit index, oldest first.
+/// One sample per second of a counter that something else must catch up with, oldest first. For
+/// example, the applied index must catch up with the commit index.
 #[derive(Default)]
 struct Targets([u64; SECONDS]);
 
 impl Targets {
-    /// Adds a sample. Returns the value that should have been reached by now.
+    /// Adds a sample. Returns the one from [`SECONDS`] ago, which should have been reached by now.
     fn sample(&mut self, target: u64) -> u64 {
         let due = std::mem::replace(&mut self.0[0], target);
         self.0.rotate_left(1);
@@ -86,7 +87,8 @@ impl ReplicaTargets {
         }
         let led_term = progress.is_leader().then(|| progress.term());
         // A new leader does not know its followers' progress yet.
-        if std::mem::replace(&mut self.led_term, led_term) != led_term || led_term.is_none() {
+        let previous_led_term = std::mem::replace(&mut self.led_term, led_term);
+        if led_term.is_none() || led_term != previous_led_term {
             return;
         }
         for member in group
@@ -96,7 +98,7 @@ impl ReplicaTargets {
         {
             let host = peers.groups.node_of(group.number(), NodeId(member.id));
             // A broken link is already a problem of its own.
-            if member.is_voter && member.match_index < due && peers.connection_state(host).0 {
+            if member.is_voter && member.match_index < due && group.node.is_connected_to(host) {
                 let names = overdue.followers.entry(host).or_default();
                 names.push(name_of(group).to_string());
             }

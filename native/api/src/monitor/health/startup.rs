@@ -47,7 +47,8 @@ impl Replicas {
 }
 
 impl Startup {
-    /// Whether a leader has been waiting for a replica on `node` since the start. `map` may be outdated.
+    /// Whether a range leader reports a replica on `node` as lagging, and the node has not caught
+    /// up at any time since it started. `map` may be outdated.
     pub fn is_behind(&self, node: u64, map: &RangeMap, reports: &[LeaderReport]) -> bool {
         let replicas = Replicas::on(node, map, reports);
         let newest = reports.iter().map(|report| report.generation).max();
@@ -74,13 +75,15 @@ impl Startup {
         self.has_caught_up.load(Relaxed) || (replicas == Replicas::Unreported && now >= deadline)
     }
 
-    /// With `--expect`: an unreachable voter whose place the learner `node` is about to take. A pod that has
-    /// lost its volume returns as such a learner, usually at a new address.
+    /// Returns an unreachable voter that the learner `node` is about to replace, in a cluster that
+    /// manages its own membership (`--expect`). A pod that has lost its volume returns as such a
+    /// learner, usually at a new address.
     pub fn voter_to_replace(&self, node: u64, members: &[MemberStatus]) -> Option<u64> {
         let is_learner = |member: &MemberStatus| member.id == node && member.kind == "learner";
         let mut voters = members.iter().filter(|member| member.kind == "voter");
         let unreachable = voters.find(|voter| !voter.connected);
         let voter = unreachable.filter(|_| members.iter().any(is_learner));
+        // Once there has been no such voter, later failures must not make this node unready again.
         if voter.is_none() {
             self.has_no_voter_to_replace.store(true, Relaxed);
         }

@@ -89,7 +89,8 @@ impl GroupHandle {
         pending.memory = memory;
         pending.envelope = envelope.as_ref().map(Arc::downgrade).unwrap_or_default();
         async move {
-            // The node has only a weak reference, so dropping this future stops any forwarding.
+            // The event loop has only a weak reference to the envelope, so dropping this future
+            // stops any forwarding.
             let _envelope = envelope;
             let inbox = &self.node.handle.inbox;
             self.node.check_admitted(forwarded)?;
@@ -114,7 +115,8 @@ impl GroupHandle {
         }
     }
 
-    /// The wire form of an operation that the receiver authorizes.
+    /// Builds the message that forwards `operation` to another node. It includes the caller, so
+    /// that the receiver can check permissions.
     pub fn envelope(&self, origin: RequestContext, operation: ForwardedOperation) -> Envelope {
         let traffic_class = operation.traffic_class();
         let settings = &self.node.local_settings;

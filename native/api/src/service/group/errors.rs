@@ -78,6 +78,7 @@ impl GroupHandle {
             AttemptError::LeaderDeposed => {
                 kind.outcome_unknown("a newer leader was elected meanwhile")
             }
+            // `true` means that the replica had received the request before it stopped.
             AttemptError::Stopped(true) if kind != RequestKind::Read => {
                 kind.outcome_unknown("this node stopped")
             }
@@ -85,11 +86,11 @@ impl GroupHandle {
             AttemptError::Retired => old_map(),
             AttemptError::NotAdmitted => self
                 .node
-                .check_admitted(false)
+                .check_admitted(/* forwarded */ false)
                 .err()
                 .unwrap_or_else(ApiError::no_leader),
             AttemptError::StaleSettings => stale_settings(),
-            // A node of any release retries a forwarded request after this kind of error.
+            // `NoLeader` is used because nodes of every version retry a forwarded request after it.
             AttemptError::LoadingSnapshot => ApiError::new(
                 ErrorKind::NoLeader,
                 "the new leader is still loading a snapshot. Nothing was done; try again shortly",

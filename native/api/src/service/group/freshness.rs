@@ -20,13 +20,14 @@ use tokio::time::{Instant, sleep, timeout};
 const GUARD_RETRY: Duration = Duration::from_millis(10);
 
 impl GroupHandle {
-    /// Whether a caller's permissions can change.
+    /// Whether the caller is subject to permission checks: authentication may be enabled, and the
+    /// caller is not the node itself or its supervisor.
     pub fn is_checked(&self, caller: &Caller) -> bool {
         self.node.local_settings.may_require_auth() && *caller != Caller::Supervisor
     }
 
-    /// The read of `main` that must follow a read of this group to make the permissions current, if
-    /// one is needed.
+    /// Users and roles are stored in `main`, so a read of another group does not update them.
+    /// Returns the kind of read of `main` that must follow it, or `None` if none is needed.
     fn settings_read(
         &self,
         caller: &Caller,
@@ -71,8 +72,9 @@ impl GroupHandle {
 
     /// Writes to a range's log that authentication is enabled, unless this node already has.
     ///
-    /// Until a node knows that, it serves ranges without consulting `main`. So the notice precedes every
-    /// client's write, and no replica gets a protected value without it.
+    /// A node that believes authentication to be disabled serves ranges without consulting `main`.
+    /// This log entry, the notice, precedes every client write. A replica therefore learns that
+    /// authentication is enabled before it receives any protected value.
     pub async fn announce_authentication(
         &self,
         origin: RequestContext<'_>,
@@ -92,7 +94,8 @@ impl GroupHandle {
         let entry = Request::from(notice).encode().into();
         let written = Box::pin(self.write_despite_alarms(origin.as_node(), entry)).await;
         written.map_err(|error| match error.kind().status() {
-            // The client's write has not begun.
+            // A timeout (504) would tell the client that its write may have executed, but only the
+            // notice was sent.
             504 => self.with_advice(ApiError::no_leader()),
             _ => error,
         })?;
@@ -107,8 +110,9 @@ impl GroupHandle {
 
     /// Makes the settings at least as new as the result of a read.
     ///
-    /// If another node served it, that node checked the permissions by settings no older than `before`.
-    /// The read then has to be repeated if those permissions have changed.
+    /// `server` is the node that served the read, and `before` holds the local settings from before
+    /// the read. Another node has checked permissions with settings no older than those. If the
+    /// caller's permissions have changed since, this fails so that the read is repeated.
     pub(super) async fn confirm_read(
         &self,
         origin: RequestContext<'_>,
@@ -136,8 +140,10 @@ impl GroupHandle {
         path: Option<ReadPath>,
         revision: u64,
     ) -> Result<(), ApiError> {
-        let (Some(range), Some(path)) = (&self.range, self.settings_read(caller, path, false))
-        else {
+        let (Some(range), Some(path)) = (
+            &self.range,
+            self.settings_read(caller, path, /* is_confirmed_elsewhere */ false),
+        ) else {
             return Ok(());
         };
         let is_confirmed = || revision <= range.confirmed_revision.load(Relaxed);
@@ -168,9 +174,11 @@ impl GroupHandle {
         }
     }
 
-    /// Repeats a request with [`RequestContext::leases`] until its guard holds or the caller is denied.
+    /// Runs a request that changes [`RequestContext::leases`]. The leader executes it only if the
+    /// caller may write the keys of those leases (see [`GroupHandle::lease_guard`]).
     ///
-    /// The leader rejects a request whenever the guard may fail, so only a linearizable read proves a denial.
+    /// The leader also rejects the request when it cannot tell yet. So a rejection is retried until
+    /// a linearizable read shows that the caller really lacks permission.
     pub(super) async fn guarded<T, F: Future<Output = Result<T, ApiError>>>(
         &self,
         origin: RequestContext<'_>,
@@ -219,7 +227,8 @@ impl GroupHandle {
     }
 }
 
-/// The service repeats a request from the start after this kind of error.
+/// The error for a lease reservation that a concurrent request has cancelled. Its kind is `OldMap`,
+/// because that makes the service retry the whole request.
 fn lost_reservation() -> ApiError {
     let detail = "conflict with concurrent changes of a shared lease. Nothing was done; try again";
     ApiError::new(ErrorKind::OldMap, detail)

@@ -19,7 +19,8 @@ pub enum RangeCheck {
     Reroute,
     /// It fails with `wrong_range`, because an empty result would suggest that the keys do not exist.
     Always,
-    /// The same once any keys have migrated, for a client that selected `main`.
+    /// Like `Always`, but only after the cluster's first key migration. This is for a client that
+    /// selected `main` explicitly.
     AfterMigration,
 }
 
@@ -63,7 +64,8 @@ impl GroupHandle {
         }
     }
 
-    /// Rejects keys that belong to a range if this group is `main`.
+    /// If this group is `main`, fails with `wrong_range` when the range map assigns any of the keys
+    /// to a range. Other groups always pass.
     pub fn check_claims(&self, keys: impl FnOnce() -> Vec<Keys>) -> Result<(), ApiError> {
         let settings = self.node.settings();
         if self.range.is_some() || settings.ranges.ranges.is_empty() {
@@ -93,7 +95,8 @@ impl GroupHandle {
         self.check_claims(|| keys().into_iter().filter(is_single).collect())
     }
 
-    /// Checks that keys still belong to the store that was read. The map has to be at least as new.
+    /// Checks that `keys` still belong to the store that was read. The local range map must be at
+    /// least as new as `store`.
     pub fn check_store(
         &self,
         origin: RequestContext,

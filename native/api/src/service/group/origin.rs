@@ -26,17 +26,20 @@ pub struct RequestContext<'a> {
     pub forwarded: bool,
     /// The client selected the group. Otherwise it was routed by key, with a map that may be outdated.
     pub has_explicit_range: bool,
-    /// A write has a session and a sequence number.
+    /// The request is a write with a session and a sequence number.
     pub has_session: bool,
-    /// The settings revision that authenticated the caller, unless it is confirmed to be current.
+    /// The revision of the settings (users and roles) that authenticated the caller, if they may be
+    /// outdated. `None` once they are known to be current.
     pub unconfirmed_settings: Option<u64>,
-    /// For an anonymous change: see [`raftwerk_node::node::Call::auth_epoch`].
+    /// Lets the node reject an anonymous change if authentication is enabled while it waits. See
+    /// [`raftwerk_node::node::Call::auth_epoch`].
     pub auth_epoch: Option<u64>,
-    /// Another step of the request confirms the settings, so a read of a range does not.
+    /// A read of a range is normally followed by a check that the settings are current. This skips
+    /// the check, because another step of the request makes it.
     pub skips_confirmation: bool,
     /// The leases that the request changes. The leader checks that the caller may write their keys.
     pub leases: &'a [i64],
-    /// Orders that check with those in the other groups that share the leases.
+    /// If other groups have copies of those leases, orders this request with changes made there.
     pub ticket: Option<&'a LeaseTicket>,
     /// The client's deadline, if it sent one.
     pub deadline: Option<Instant>,

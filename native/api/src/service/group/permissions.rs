@@ -27,14 +27,16 @@ impl GroupHandle {
         })?)
     }
 
-    /// Runs a query and then checks it, when permissions and range map are at least as new as the result.
+    /// Runs a query, and then checks the caller's permissions and that this group owns the keys.
+    /// The checks come last, so that they use settings that are at least as new as the result.
     pub async fn read_checked(
         &self,
         origin: RequestContext<'_>,
         path: Option<ReadPath>,
         query: ReadQuery,
     ) -> Result<Served<QueryResult>, ApiError> {
-        // A denied list should cost the event loop nothing.
+        // Also check a multi-key read beforehand, so that a denied one never reaches the event
+        // loop.
         if let ReadQuery::Range(range) = &query
             && !matches!(range.keys, Keys::One(_))
         {
@@ -70,14 +72,15 @@ impl GroupHandle {
         }
     }
 
-    /// A renewal takes effect as it is read, so it is checked beforehand, like a write.
+    /// Renews a lease if the caller may. A renewal runs as a read but restarts the TTL, so
+    /// permissions are checked beforehand, as for a write.
     async fn renew_checked(
         &self,
         origin: RequestContext<'_>,
         path: Option<ReadPath>,
         lease: i64,
     ) -> Result<Served<QueryResult>, ApiError> {
-        // A keep-alive stream may have been admitted long ago.
+        // Permissions may have changed since a keep-alive stream was opened, so update them.
         if self.range.is_some() && !origin.skips_confirmation {
             self.main().sync_settings(origin).await?;
         }
@@ -90,7 +93,8 @@ impl GroupHandle {
             .await
     }
 
-    /// Renews a lease. Its keys are checked only if it is in [`RequestContext::leases`].
+    /// Renews a lease. The leader checks the caller's permission for its keys only if the lease is
+    /// listed in [`RequestContext::leases`].
     pub async fn renew(
         &self,
         origin: RequestContext<'_>,
@@ -118,7 +122,8 @@ impl GroupHandle {
         }
     }
 
-    /// Checks a read that the local replica has just served, so its store has all keys of a lease.
+    /// Checks that the caller may see the result of a read. The local replica must have just served
+    /// the read, so that its store is recent enough to list the keys of a lease.
     async fn check_result(
         &self,
         caller: &Caller,
@@ -128,7 +133,7 @@ impl GroupHandle {
         let has_lease = matches!(query, ReadQuery::Lease(_) | ReadQuery::LeaseToChange(_));
         let mut store = None;
         if has_lease && !self.node.is_root(caller) {
-            store = Some(Box::pin(self.store(false)).await?);
+            store = Some(Box::pin(self.stale_store()).await?);
         }
         let store = store.as_ref().unwrap_or(&NO_LEASES);
         Ok(self.node.authorize(caller, |permissions| {

@@ -27,7 +27,7 @@ impl GroupHandle {
         let settings = self.node.settings();
         let leader = self.leader.borrow().leader;
         let range = settings.ranges.group(self.number()).filter(|_| !forwarded);
-        let is_reachable = |node| node == self.node.id || self.node.peers.connection_state(node).0;
+        let is_reachable = |node| node == self.node.id || self.node.is_connected_to(node);
         let best = range
             .and_then(|range| raftwerk_node::node::best_replica_node(range, leader, is_reachable));
         best.ok_or_else(|| match settings.ranges.is_retired(self.number()) {
@@ -40,7 +40,7 @@ impl GroupHandle {
     pub async fn proxy_get(&self, call: &HttpCall) -> HttpResult {
         let node = self.replica_host(call.forwarded())?;
         check_size(&call.target, &self.proxy_headers(call))?;
-        self.node.check_admitted(false)?;
+        self.node.check_admitted(/* forwarded */ false)?;
         let opened = timeout(FORWARD_TIMEOUT, self.get_at(node, call)).await;
         opened
             .map_err(|_| self.with_advice(ApiError::no_leader()))?
@@ -56,7 +56,7 @@ impl GroupHandle {
     ) -> Result<(Requests, Responses), ApiError> {
         let node = self.replica_host(forwarded)?;
         check_size(path, headers)?;
-        self.node.check_admitted(false)?;
+        self.node.check_admitted(/* forwarded */ false)?;
         self.call_at(node, path, headers)
             .await
             .ok_or_else(|| self.unreachable())
@@ -68,7 +68,8 @@ impl GroupHandle {
         token.ok()?.try_into().ok()
     }
 
-    /// The service reroutes after either of these errors.
+    /// The error for a replica that cannot be reached. Both possible errors make the caller route
+    /// the request again.
     fn unreachable(&self) -> ApiError {
         match self.node.settings().ranges.is_retired(self.number()) {
             true => crate::old_map(),

@@ -45,7 +45,8 @@ impl GroupHandle {
         Ok(found)
     }
 
-    /// [`GroupHandle::read`] without the read of `main` that confirms the settings.
+    /// Like [`GroupHandle::read`], but does not check afterwards that this node's users and roles
+    /// are up to date.
     pub(super) async fn read_unconfirmed(
         &self,
         origin: RequestContext<'_>,
@@ -55,7 +56,8 @@ impl GroupHandle {
         let result = {
             let subject = query.subject();
             let mut call = self.prepare(origin, Request::Read { path, subject });
-            // Splits and moves start replicas on running nodes, which clients should not notice.
+            // After a split or a move, the local replica of a range may still be starting. A stale
+            // read then falls back to another node instead of failing.
             call.falls_back = path.is_none() && self.range.is_some();
             let envelope = match call.policy.executor {
                 Executor::Local | Executor::LocalLeader | Executor::Direct => None,
@@ -76,21 +78,32 @@ impl GroupHandle {
         }
     }
 
-    /// The path for a read of the local replica. A read that is not `fresh` still sees the writes that this
-    /// node has acknowledged.
-    pub async fn local_path(&self, fresh: bool) -> Option<ReadPath> {
-        if !fresh {
+    /// Chooses how to read the local replica: as a follower read if `linearizable` is set, and otherwise
+    /// as a stale read (`None`). Before a stale read, this waits briefly until the replica has
+    /// applied the writes that this node has acknowledged.
+    pub async fn local_path(&self, linearizable: bool) -> Option<ReadPath> {
+        if !linearizable {
             self.catch_up().await;
         }
-        fresh.then_some(ReadPath::Follower)
+        linearizable.then_some(ReadPath::Follower)
     }
 
-    /// A copy of the local store. See [`GroupHandle::local_path`] for `fresh`.
-    pub async fn store(&self, fresh: bool) -> Result<Store, ApiError> {
+    /// A copy of the local store. See [`GroupHandle::local_path`] for `linearizable`.
+    pub async fn store(&self, linearizable: bool) -> Result<Store, ApiError> {
         Ok(self
-            .copy(RequestContext::NODE, self.local_path(fresh).await)
+            .copy(RequestContext::NODE, self.local_path(linearizable).await)
             .await?
             .result)
+    }
+
+    /// A copy of the local store that includes every write that completed before this call.
+    pub fn linearizable_store(&self) -> impl Future<Output = Result<Store, ApiError>> {
+        self.store(/* linearizable */ true)
+    }
+
+    /// A copy of the local store that may lack writes made through other nodes.
+    pub fn stale_store(&self) -> impl Future<Output = Result<Store, ApiError>> {
+        self.store(/* linearizable */ false)
     }
 
     /// A copy of the local store. It shares the store's data, so it is cheap.
@@ -234,7 +247,8 @@ impl GroupHandle {
                 let message = "this node is installing a snapshot; try again shortly";
                 Err(ApiError::new(ErrorKind::Starting, message))
             }
-            // A range that was recreated after losing its quorum is empty until it is restored.
+            // A range that was recreated after losing its quorum is empty, at revision 1, until its
+            // keys are restored.
             _ if found.revision == 1 && self.was_recovered() => Err(self.awaiting_keys()),
             QueryResult::Undecided(StoreError::Sealed) => Err(old_map()),
             QueryResult::Undecided(err) => Err(crate::http::txn::rejected(err)),

@@ -50,6 +50,7 @@ impl GroupHandle {
     }
 }
 
+/// Appends `advice` as a new sentence. It must start with a noun, such as "range users is paused".
 fn append_advice(error: ApiError, advice: Option<String>) -> ApiError {
     let mut problem = error.problem().clone();
     match advice {

@@ -11,14 +11,20 @@ use raftwerk_wire::problem::ErrorKind;
 use tokio::time::Instant;
 
 impl GroupHandle {
-    /// Refreshes the local settings if they are known to be stale, or if `always` is set.
-    pub async fn refresh_settings(&self, always: bool) -> Result<(), ApiError> {
-        if always || self.node.local_settings.is_behind() {
+    /// Waits until the local settings include every change that completed before this call.
+    pub fn fetch_latest_settings(&self) -> impl Future<Output = Result<(), ApiError>> {
+        self.sync_settings(RequestContext::NODE)
+    }
+
+    /// Like [`GroupHandle::fetch_latest_settings`], but only if newer settings are known to exist.
+    pub async fn refresh_settings_if_stale(&self) -> Result<(), ApiError> {
+        if self.node.local_settings.is_behind() {
             self.sync_settings(RequestContext::NODE).await?;
         }
         Ok(())
     }
 
+    /// Like [`GroupHandle::fetch_latest_settings`], within the deadline of the request `origin`.
     pub async fn sync_settings(&self, origin: RequestContext<'_>) -> Result<(), ApiError> {
         self.read_settings(origin, ReadPath::Follower).await
     }

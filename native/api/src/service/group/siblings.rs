@@ -23,14 +23,16 @@ impl GroupHandle {
         Ok(())
     }
 
-    /// Checks a read. One that overlaps the range's bounds returns the keys that the range has.
+    /// Rejects a read whose keys all lie outside this range, if some belong to a sibling: a range
+    /// on the other side of an earlier split. A read that overlaps this range is allowed, and
+    /// returns only this range's keys.
     pub async fn check_sibling_read(&self, keys: &Keys) -> Result<(), ApiError> {
         let is_outside = self
             .range
             .as_ref()
             .is_some_and(|range| range.keys.overlap(keys).is_none());
         if is_outside && !self.sibling_parts(keys).is_empty() {
-            Box::pin(self.reject_sibling(keys, false)).await?;
+            Box::pin(self.reject_sibling(keys, /* is_put */ false)).await?;
         }
         Ok(())
     }
@@ -39,7 +41,7 @@ impl GroupHandle {
     /// stored here.
     async fn reject_sibling(&self, keys: &Keys, is_put: bool) -> Result<(), ApiError> {
         // A merge may have just given these keys to this range.
-        self.main().refresh_settings(true).await?;
+        self.main().fetch_latest_settings().await?;
         let parts = self.sibling_parts(keys);
         let Some(first) = parts.first() else {
             return Ok(());

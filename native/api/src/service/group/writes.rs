@@ -105,6 +105,7 @@ impl GroupHandle {
         let result = {
             let call = self.prepare(origin, raftwerk_node::Request::Write(entry));
             let envelope = (!origin.forwarded).then(|| self.write_envelope(origin, traffic_class));
+            // A write reads nothing, so it passes the empty query, `Barrier`.
             self.call(origin, call, ReadQuery::Barrier, envelope, memory)
         };
         // Revision 1 in a recovered group means that its keys have not been restored yet.
@@ -160,7 +161,8 @@ fn reject_if_migrated(
         CommandResult::Rejected(err @ (StoreError::Sealed | StoreError::Moved)) => {
             Err(origin.missing_keys_error(err))
         }
-        // The session remembers that this write was rejected (`Command::void`).
+        // An earlier attempt found that the keys had moved, and used up this sequence number with
+        // `Command::void`. The session has now returned that command's cached error.
         CommandResult::Rejected(StoreError::NoSuchMigration) if origin.has_session => {
             Err(crate::http::txn::rejected(StoreError::Moved))
         }

@@ -50,6 +50,7 @@ proptest! {
         }
         let within = allowed.iter().filter_map(|part| part.overlap(&Keys::prefix(&prefix)));
         let readable = Vec::from_iter(within);
+        // The expected listing maps each folder to its key count, and each plain key to `None`.
         let mut expected = BTreeMap::<Vec<u8>, Option<u64>>::new();
         let seen = keys.iter().filter(|key| key.starts_with(&prefix) && !key.starts_with(&hidden));
         for key in seen.clone() {
@@ -58,6 +59,7 @@ proptest! {
                 None => drop(expected.insert(key.clone(), None)),
             }
         }
+        // Divide the keys between two stores at `split_key`, and page through the merged results.
         let stores = [true, false].map(|low| store_of(keys.iter().filter(|key| (**key < split_key) == low)));
         let mut listing = Listing { prefix: prefix.clone(), limit, ..listing(Show::Folders, "") };
         let mut found = Vec::new();
@@ -104,6 +106,7 @@ fn search_matches_keys_and_values_ignoring_case() {
 fn long_search_stops_early_and_resumes() {
     let mut store = Store::new();
     let value = vec![b'x'; 1 << 20];
+    // 34 values of 1 MiB are more than one page may search, so the match is on the second page.
     for number in 10..44 {
         apply(&mut store, Command::put(format!("k{number}"), &value));
     }
@@ -128,10 +131,12 @@ fn preview_is_text_only_for_valid_utf8() {
     let [text, torn] = &page(&store, &[Keys::all()], &listing(Show::Keys, "")).items[..] else {
         panic!("two keys");
     };
+    // The 160-byte preview would end inside a "ü", so it has 159 of the 201 bytes.
     assert_eq!(
         (text.value.as_ref().map(String::len), text.bytes),
         (Some(159), Some(201))
     );
+    // A value that itself ends inside a character is not text, so it is returned in base64.
     assert_eq!(
         (&torn.value, torn.value_base64.as_deref()),
         (&None, Some("eMM="))
@@ -146,6 +151,7 @@ fn versions_span_deletions_back_to_compaction() {
     let seconds = 60;
     apply(&mut store, Command::GrantLease { lease, seconds });
     let key = Payload::from(&b"k"[..]);
+    // An empty value stands for a deletion. `k` changes at revisions 3, 5, 7, 9 and 11.
     for value in ["a", "b", "", "c", ""] {
         apply(&mut store, Command::put("other", value));
         let command = match value {

@@ -91,7 +91,8 @@ async fn messages_of_any_size_return_in_bounded_chunks() {
     }
 }
 
-/// The sending node's end of a connection.
+/// The sending node's end of a connection. Its methods take a stream ID and a `head`. A non-empty
+/// head opens the stream, and selects the behavior of [`Echo`].
 struct Peer<'a> {
     steps: mpsc::UnboundedSender<ForwardedRequest>,
     replies: stream::LocalBoxStream<'a, ForwardedResponse>,
@@ -126,6 +127,7 @@ impl Peer<'_> {
     async fn echo(&mut self, stream: u64, head: &'static str) -> ForwardedResponse {
         self.step(stream, StreamStep::Send, head).await;
         let reply = self.step(stream, StreamStep::Next, "").await;
+        // The echoed message follows its four-byte length.
         assert_eq!(reply.result, "\0\0\0\x02hi");
         reply
     }
@@ -154,6 +156,8 @@ async fn unread_stream_blocks_no_other_and_can_be_closed() {
     for _ in 0..100 {
         peer.echo(2, "").await;
     }
+    // Stream 1 has produced only the chunk that was read and a small buffer. Each of those may
+    // overshoot by one message of 1,000 bytes.
     assert!(node.produced.load(Relaxed) <= STREAM_CHUNK_BYTES + BUDGET_SMALL + 2_000);
     peer.step(1, StreamStep::Close, "").await;
     node.running.closed().await;
