@@ -135,9 +135,11 @@ pub async fn run(flags: PlayFlags) -> Result<()> {
 fn inherited_listener(port: u16) -> Option<std::net::TcpListener> {
     let socket = TcpStream::from(std::io::stdin().as_fd().try_clone_to_owned().ok()?);
     let address = socket.local_addr().ok()?;
+    // `--port 0` accepts any port.
     let is_expected_address =
-        address.ip() == Ipv4Addr::LOCALHOST && [0, address.port()].contains(&port);
-    (is_expected_address && socket.peer_addr().is_err()).then(|| OwnedFd::from(socket).into())
+        address.ip() == Ipv4Addr::LOCALHOST && (port == 0 || port == address.port());
+    let is_listening = socket.peer_addr().is_err();
+    (is_expected_address && is_listening).then(|| OwnedFd::from(socket).into())
 }
 
 fn into_async(listener: std::net::TcpListener) -> Result<TcpListener> {

@@ -39,14 +39,14 @@ pub const MAX_FRAME_BYTES: usize = MAX_COMMAND_BYTES + (1 << 20);
 /// The maximum number of entries per append: twice what 256 KiB of minimal entries needs.
 pub const MAX_FRAME_ENTRIES: usize = 16_384;
 
-/// Version, kind, checksum.
+/// The size of the frame header: the version (1 byte), the kind (1) and the checksum (4).
 const HEADER_BYTES: usize = 6;
 const KIND_HELLO: u8 = 1;
 const KIND_MESSAGE: u8 = 2;
 const KIND_CHUNK: u8 = 3;
 const KIND_CHUNK_ACK: u8 = 4;
 const KIND_LEADERS: u8 = 5;
-/// Group, serial, boot.
+/// The size of the fields before a message: `group`, `serial` and `boot` of [`Frame`].
 const ENVELOPE_BYTES: usize = 20;
 
 /// The handshake: the first frame in each direction of a connection.
@@ -161,7 +161,8 @@ impl PeerHello {
     }
 }
 
-/// Encodes a Raft message frame.
+/// Encodes a Raft message frame. `group` is the Raft group, `serial` is the message's sequence
+/// number, and `boot` identifies the sender's process ([`PeerHello::boot`]).
 ///
 /// # Errors
 ///

@@ -54,8 +54,7 @@ impl NodeView {
             learners: members.map_or_else(Vec::new, |membership| ids(&membership.learners)),
             outgoing: members.map_or_else(Vec::new, |membership| ids(&membership.outgoing)),
             demote_later: members.map_or_else(Vec::new, |membership| ids(&membership.demote_later)),
-            // Who has persisted an uncommitted membership entry.
-            confirmed: confirmed(view),
+            confirmed: membership_persisted_by(view),
             log: log(view, 0),
             first: view.first().0,
             snapshot: snapshot(view),
@@ -98,9 +97,10 @@ fn ids(nodes: &[raftwerk_core::NodeId]) -> Vec<u64> {
 
 /// The nodes that have persisted the latest membership, while it is uncommitted. The initial
 /// membership does not count as a change.
-fn confirmed(view: View<'_>) -> Option<Vec<u64>> {
+fn membership_persisted_by(view: View<'_>) -> Option<Vec<u64>> {
     let index = view.membership()?.index();
-    if view.role() != Role::Leader || index <= view.commit() || index.0 <= 1 {
+    let is_initial = index.0 <= 1;
+    if view.role() != Role::Leader || index <= view.commit() || is_initial {
         return None;
     }
     let local = (view.durable() >= index).then_some(view.id().0);

@@ -37,9 +37,12 @@ pub fn find_partitions(
             .iter()
             .filter(|node| voters.contains(node) && running.contains(node))
             .count();
-        // Sort by size, then by lowest node ID.
-        let is_before =
-            |other: &PartitionView| (members.len(), &other.nodes) < (other.nodes.len(), &members);
+        // Keep the partitions sorted: larger ones first, and those of equal size by their lowest
+        // node ID.
+        let is_before = |other: &PartitionView| {
+            other.nodes.len() > members.len()
+                || (other.nodes.len() == members.len() && other.nodes < members)
+        };
         let position = partitions.partition_point(is_before);
         partitions.insert(
             position,
@@ -63,6 +66,7 @@ mod tests {
 
     const ALL: [u64; 5] = [1, 2, 3, 4, 5];
 
+    /// The cuts that separate two sets of nodes in both directions.
     fn split(left: &[u64], right: &[u64]) -> Vec<(u64, u64)> {
         left.iter()
             .flat_map(|a| right.iter().flat_map(|b| [(*a, *b), (*b, *a)]))
@@ -81,7 +85,9 @@ mod tests {
     #[test]
     fn a_partition_counts_running_voters() {
         let cuts = split(&[1, 2], &[3, 4, 5]);
-        let partitions = find_partitions(&ALL, &cuts, &ALL, &[1, 2, 3, 4]);
+        // Node 5 is down, so neither side has three running voters.
+        let running = [1, 2, 3, 4];
+        let partitions = find_partitions(&ALL, &cuts, &ALL, &running);
         assert_eq!(partitions.len(), 2);
         assert_eq!(partitions[0].nodes, [3, 4, 5]);
         assert_eq!(
@@ -93,6 +99,7 @@ mod tests {
 
     #[test]
     fn one_way_isolation_separates() {
+        // Node 5 can still send, but receives nothing.
         let cuts: Vec<(u64, u64)> = [1, 2, 3, 4].map(|from| (from, 5)).to_vec();
         let partitions = find_partitions(&ALL, &cuts, &ALL, &ALL);
         assert_eq!(partitions[0].nodes, [1, 2, 3, 4]);

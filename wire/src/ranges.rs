@@ -41,8 +41,10 @@ pub use steps::{LeaderReport, ReconfigureStep};
 
 use serde::{Deserialize, Serialize};
 
-/// The name of group 0.
+/// The name of the default Raft group, which stores every key that no range (shard) covers.
 pub const MAIN: &str = "main";
+/// The group ID of [`MAIN`]. The IDs of ranges start at 1.
+pub const MAIN_GROUP: u32 = 0;
 /// The maximum number of ranges.
 pub const MAX_RANGES: usize = 64;
 /// The maximum number of ranges over a cluster's lifetime, including removed ones.
@@ -287,7 +289,7 @@ impl RangeMap {
         }
     }
 
-    /// Whether this map is the generation after `other`.
+    /// Whether this map is the direct successor of `other`. Each change increments the generation.
     #[must_use]
     pub fn follows(&self, other: &RangeMap) -> bool {
         self.generation == other.generation + 1

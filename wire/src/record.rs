@@ -161,6 +161,7 @@ impl Header {
         let u32_at =
             |at: usize| u32::from_le_bytes([head[at], head[at + 1], head[at + 2], head[at + 3]]);
         let u64_at = |at: usize| u64::from(u32_at(at)) | (u64::from(u32_at(at + 4)) << 32);
+        // Bytes 5 to 7 are reserved, and the last four bytes are the checksum of the others.
         if head[..4] != MAGIC || u32_at(36) != crc32fast::hash(&head[..36]) || head[5..8] != [0; 3]
         {
             return None;
@@ -261,6 +262,7 @@ mod tests {
             heads: vec![GroupState::default()],
         };
         push(&mut out, RecordKind::Open, 1, 0, &start);
+        // Add 64 bytes of padding to the record, which starts at offset 0.
         pad(&mut out, 0, 64);
         let first = Header::read(&out).expect("the first record");
         assert_eq!(
@@ -272,6 +274,7 @@ mod tests {
         assert_eq!((read, first.padding), (Some(identity), 64));
         let at = first.record_bytes();
         assert_eq!((at, at % 8), (out.len(), 0));
+        // Append record 2, which says that record 1 has been synced.
         push(&mut out, RecordKind::Change, 2, 1, &change());
         let second = Header::read(&out[at..]).expect("the second record");
         assert_eq!(
@@ -316,6 +319,7 @@ mod tests {
             let mut newer = good.clone();
             newer[at] = value;
             assert!(!Header::is_newer(&newer), "its checksum is wrong");
+            // Repair the header's checksum, which is in its last four bytes.
             let sum = checksum(&newer[..36]);
             newer[36..40].copy_from_slice(&sum.to_le_bytes());
             assert!(Header::is_newer(&newer) && Header::read(&newer).is_none());

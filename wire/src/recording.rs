@@ -165,7 +165,8 @@ pub fn priority(kind: &Kind) -> EventPriority {
     }
 }
 
-/// Whether an event is a step of an election or a change of leader. Nodes do not sample around these.
+/// Whether an event is a step of an election or a change of leader. A busy node normally reports
+/// only a sample of its routine events, but suspends that sampling during an election.
 #[must_use]
 pub fn is_election(kind: &Kind) -> bool {
     matches!(

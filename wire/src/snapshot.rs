@@ -103,6 +103,7 @@ impl SnapshotHeader {
         }
         let sum = checksum(&bytes[PREFIX_BYTES..]);
         let length = u32::try_from(length).expect("checked above");
+        // The 8 magic bytes are followed by the header's length and checksum, 4 bytes each.
         bytes[8..12].copy_from_slice(&length.to_le_bytes());
         bytes[12..PREFIX_BYTES].copy_from_slice(&sum.to_le_bytes());
         Ok(bytes)
@@ -130,6 +131,7 @@ impl SnapshotHeader {
         if checksum(header) != u32_at(12) {
             return Err(SnapshotFileError::BadHeader);
         }
+        // Check the format version first, because it determines the layout of the rest.
         match postcard::take_from_bytes::<u16>(header) {
             Ok((FORMAT, _)) => {}
             Ok((format, _)) => return Err(SnapshotFileError::Version { format }),

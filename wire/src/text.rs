@@ -27,8 +27,12 @@ pub const FILES: &[&str] = &[
     include_str!("../text/views.txt"),
 ];
 
+/// The index of English in [`LANGUAGES`].
+const ENGLISH: usize = 0;
+
 thread_local! {
-    static LANGUAGE: Cell<usize> = const { Cell::new(0) };
+    /// This thread's language, as an index into [`LANGUAGES`].
+    static LANGUAGE: Cell<usize> = const { Cell::new(ENGLISH) };
 }
 
 /// Looks up a message. `t!("key")` is a `&'static str`; `t!("key", node, count = 2)` is a `String`.
@@ -134,12 +138,12 @@ pub fn language() -> &'static str {
 
 /// Selects this thread's language. An unknown code selects English.
 pub fn set_language(code: &str) {
-    LANGUAGE.set(position(code).unwrap_or(0));
+    LANGUAGE.set(position(code).unwrap_or(ENGLISH));
 }
 
 /// Runs `work` in English, for output that must not depend on the reader.
 pub fn in_english<T>(work: impl FnOnce() -> T) -> T {
-    let before = LANGUAGE.replace(0);
+    let before = LANGUAGE.replace(ENGLISH);
     let result = work();
     LANGUAGE.set(before);
     result

@@ -247,6 +247,7 @@ impl Panel {
         draw_text(svg, x + 36.0, y + 4.0, "start", "", &series.name);
         let has_points = !self.points.is_empty();
         if has_points && index + 1 == self.series.len() {
+            // Draw a diamond in the neutral color of the last style (`c5`).
             let y = y + 26.0;
             let _ = writeln!(
                 svg,
@@ -261,6 +262,7 @@ impl Panel {
 
 /// Draws a circle, square or triangle, depending on the series.
 fn draw_marker(svg: &mut String, index: usize, x: f64, y: f64) {
+    // Each shape is an SVG path of about 8 pixels, centered on the point.
     let shape = match index % 3 {
         0 => format!("M {:.1} {y:.1} a 4 4 0 1 0 8 0 a 4 4 0 1 0 -8 0", x - 4.0),
         1 => format!("M {:.1} {:.1} h 8 v 8 h -8 z", x - 4.0, y - 4.0),

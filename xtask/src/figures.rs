@@ -17,6 +17,7 @@ use crate::workspace::Workspace;
 /// Results from the paper's text: minimum and maximum election timeout (ms), time without a leader
 /// (ms), percentage of trials, and a label.
 const PUBLISHED: [(u64, u64, f64, f64, &str); 4] = [
+    // The fields are the minimum and maximum timeout, the time, the percentile and the label.
     (
         150,
         150,
@@ -45,6 +46,7 @@ const PUBLISHED: [(u64, u64, f64, f64, &str); 4] = [
 pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     crate::reject_unknown(args, &["--json"])?;
     let result = run_experiment(workspace, &[], &["--json"])?;
+    // A second run changes one assumption at a time, which needs the mutants.
     let variants = run_experiment(
         workspace,
         &["--features", "mutants"],

@@ -344,6 +344,7 @@ mod tests {
             runner.run(BUILD, &STEPS[0])
         });
         fs::remove_dir_all(&dir).unwrap();
+        // Status 77 skips the step, and the last line of its output is the reason.
         assert_eq!(results[3].1, "because");
         let verdicts = results.map(|(verdict, _)| verdict);
         assert_eq!(format_counts(&verdicts), "2 passed, 2 failed, 1 skipped");

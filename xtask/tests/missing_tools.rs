@@ -45,6 +45,7 @@ fn packages_are_installed_only_on_request() {
         fs::write(tools.join(name), format!("#!/bin/sh\n{body}\n")).unwrap();
         fs::set_permissions(tools.join(name), Permissions::from_mode(0o755)).unwrap();
     }
+    // Returns whether xtask called `apt-get`, and its output. `ci` is the value of `$CI`.
     let run = |args: &[&str], ci: &str| {
         let mut xtask = Command::new(env!("CARGO_BIN_EXE_raftwerk-xtask"));
         xtask
@@ -57,8 +58,10 @@ fn packages_are_installed_only_on_request() {
     };
     let (called, output) = run(&[], "");
     assert!(!called && output.contains("pass --install"), "{output}");
-    assert!(run(&["--install"], "").0);
-    assert!(run(&[], "true").0);
+    let (called_with_flag, _) = run(&["--install"], "");
+    assert!(called_with_flag);
+    let (called_in_ci, _) = run(&[], "true");
+    assert!(called_in_ci);
 }
 
 #[test]

@@ -137,7 +137,9 @@ fn backup(file: &BackupFile) -> Output {
 
 /// Formats a recorded Unix time as RFC 3339, which ends with the year 9999.
 fn date(seconds: u64) -> Option<String> {
-    let time = (1..253_402_300_800)
+    const START_OF_YEAR_10000: u64 = 253_402_300_800;
+    // A backup that records no time has 0.
+    let time = (1..START_OF_YEAR_10000)
         .contains(&seconds)
         .then(|| UNIX_EPOCH + Duration::from_secs(seconds))?;
     Some(humantime::format_rfc3339_seconds(time).to_string())

@@ -187,6 +187,7 @@ pub async fn del(endpoints: &Endpoints, flags: &DelFlags) -> Result<Output, Fail
 /// The output of a successful write.
 fn write_output(action: &str, response: &WriteResult, prev: bool) -> Result<Output, Failure> {
     let revision = response.revision;
+    // A put prints only its revision. A delete also says whether the key existed.
     let mut line = match action {
         "written" => format!("revision {revision}"),
         action => format!("{action}, revision {revision}"),
@@ -194,6 +195,7 @@ fn write_output(action: &str, response: &WriteResult, prev: bool) -> Result<Outp
     match &response.previous {
         Some(item) => {
             let value = decode_json_bytes(&item.value, item.value_base64.as_deref());
+            // The write has been applied, so this error must not claim that nothing was changed.
             let value = value.map_err(|failure| Failure {
                 unknown: true,
                 ..failure

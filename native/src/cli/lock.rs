@@ -153,7 +153,9 @@ async fn acquire<'a>(
         let own_key = queue
             .wait_for_turn(&key, keeper, || contended.notify_one())
             .await?;
-        // After an outage, the lease has to be renewed before anything relies on it.
+        // After an outage, the lease may be close to the point at which the job would be
+        // terminated. If more than half of that time has passed, wait for a renewal before the job
+        // starts.
         while keeper.time_until(TERM_AT_PERCENT / 2).is_none() {
             sleep(RETRY_DELAY).await;
         }

@@ -198,6 +198,7 @@ pub async fn run(flags: NodeCommand) -> Result<()> {
             return Ok(());
         }
     };
+    // The block keeps `?` from returning before the log is flushed.
     let result = async {
         raftwerk_server::run(options?, signals)
             .await

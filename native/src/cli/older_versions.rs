@@ -72,7 +72,8 @@ pub fn plan(view: &RangesView, change: &RangeChange) -> Result<Option<Migration>
     else {
         return Ok(view.plan(&change)?);
     };
-    // Any key inside the source gives the same nodes and rejections.
+    // Substitute a split key: any key inside the range gives the same replica placement and the
+    // same errors. Appending a NUL gives the first key after the range's start.
     *at = match view.map.named(name) {
         Some(range) => Some(format!("{}\0", range.from)),
         None => {

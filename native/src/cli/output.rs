@@ -60,7 +60,8 @@ impl Failure {
         }
     }
 
-    /// The exit status.
+    /// The exit status: 1 for a definite failure, 2 for an unknown outcome, and 3 for a false
+    /// condition. For a lookup, 1 means a missing key, and 2 any other failure.
     pub fn code(&self, kind: CommandKind) -> u8 {
         match self.server_error {
             _ if self.is_outcome_unknown(kind) => 2,
@@ -83,7 +84,8 @@ impl Failure {
         json!({"outcome": outcome, "status": self.server_error.map(ErrorKind::status), "kind": self.kind, "detail": self.message(kind)})
     }
 
-    /// A node's "nothing was done" covers one request, and must not read as the command's outcome.
+    /// The error message. If the command's outcome is unknown, a node's "nothing was done" is
+    /// reworded, because it describes only the last attempt.
     fn message(&self, kind: CommandKind) -> String {
         let mut text = self.detail.clone();
         if self.is_outcome_unknown(kind) {
@@ -244,6 +246,7 @@ mod tests {
             server_error: Some(kind),
             ..Failure::new(kind.name(), "")
         };
+        // Each row has the exit statuses for a write, a query and a lookup.
         for (failure, codes) in [
             (down, [1, 1, 2]),
             (unknown, [2, 1, 2]),

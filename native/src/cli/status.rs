@@ -287,6 +287,8 @@ impl Overview {
 
     /// The problems with other members that a node reports, and that those members' rows already show.
     fn explained_by_rows(&self, report: &Status) -> Vec<HealthProblem> {
+        // A member's row shows a problem if the member is unreachable or has a replication error. A
+        // member without a row is no longer in the cluster.
         let is_shown = |member: &&MemberStatus| {
             let row = self.rows.iter().find(|row| row.member.id == member.id);
             row.is_none_or(|row| row.report.is_err() || row.member.last_error.is_some())

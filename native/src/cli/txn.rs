@@ -56,6 +56,7 @@ pub async fn txn(endpoints: &Endpoints, flags: &TxnFlags) -> Result<Output, Fail
     let result: TxnResult = parse_json(&response)?;
     let branch = if result.succeeded { "then" } else { "else" };
     let mut plain = format!("{branch}, revision {}\n", result.revision);
+    // The transaction has been applied, so an error here must not claim that nothing was changed.
     format_results(&result.results, &mut plain).map_err(|failure| Failure {
         unknown: true,
         ..failure

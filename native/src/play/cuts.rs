@@ -114,6 +114,7 @@ mod tests {
     #[test]
     fn partition_cuts_both_directions_between_groups() {
         let cuts = partition(&[1, 2, 3, 4, 5], &[vec![1, 2]]).unwrap();
+        // Two directions between each of the two listed nodes and each of the three others.
         assert_eq!(cuts.len(), 2 * 2 * 3);
         assert!(cuts.contains(&(1, 3)) && cuts.contains(&(3, 1)));
         assert!(!cuts.contains(&(1, 2)) && !cuts.contains(&(4, 5)));
@@ -147,8 +148,10 @@ mod tests {
                 restore: vec![2]
             }
         );
+        // Node 1 restores its link to node 2.
         cuts.mark_applied(1, 2, false);
         assert_eq!(cuts.pending_changes(1), LinkChanges::default());
+        // A restarted node has lost its cuts, so the remaining one is pending again.
         cuts.mark_restarted(1);
         assert_eq!(cuts.pending_changes(1).cut, [3]);
         assert_eq!(cuts.pending_changes(2).cut, [1]);

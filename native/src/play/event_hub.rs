@@ -113,12 +113,13 @@ impl EventHub {
         }
         let processes = self.processes();
         self.publish(&processes);
+        // Date a crash from the kill signal, so that it precedes the election that it causes.
         let changed_at = self.fleet.take_kill_time().unwrap_or(clock::now().0);
         self.lock_history().record(changed_at, processes);
     }
 
     /// Records that a node's stream has connected or disconnected.
-    pub fn stream(&self, node: u64, connected: bool) {
+    pub fn set_connected(&self, node: u64, connected: bool) {
         let mut records = self.lock();
         let record = records.entry(node).or_default();
         if record.connected != connected {

@@ -87,8 +87,9 @@ async fn if_conclusive(response: Response, is_write: bool) -> Option<Response> {
     Some(Response::from_parts(head, Body::from(body)))
 }
 
-/// Whether a node returns this error before it looks up the session, for a reason that may not have
-/// applied to an earlier attempt: permissions, ranges, members or the connection.
+/// Whether this error can reject a retried write although an earlier attempt was applied. A node
+/// returns these errors before it checks the client's session for a duplicate, and their causes
+/// (permissions, ranges, members or the connection) can change between attempts.
 fn may_reject_only_the_retry(kind: ErrorKind) -> bool {
     use ErrorKind::{AcrossRanges, BrokenBody, NoSuchRange, NotLeader, SlowBody, TooOld};
     let is_denied = matches!(kind.status(), 401 | 403);
@@ -239,7 +240,8 @@ impl Forwarder {
 mod tests {
     use super::*;
 
-    /// The error that the client gets if a retry fails with `kind`, unless that is inconclusive.
+    /// Simulates a retry that fails with `kind`, after an attempt with an unknown outcome. Returns
+    /// the error that is relayed to the client, or `None` if the outcome remains unknown.
     async fn relayed(kind: ErrorKind, is_write: bool) -> Option<ErrorKind> {
         let response = ApiError::new(kind, "detail").into_response();
         let response = if_conclusive(response, is_write).await?;

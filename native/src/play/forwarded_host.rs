@@ -28,6 +28,8 @@ mod tests {
     use axum::http::Method;
     use raftwerk_net::guard::Guard;
 
+    /// Whether the origin guard accepts a request with these `Host`, `X-Forwarded-Host` and
+    /// `Origin` headers.
     fn passes(method: &Method, host: &str, forwarded: &[&str], origin: Option<&str>) -> bool {
         let mut headers = HeaderMap::new();
         headers.insert(header::HOST, host.parse().unwrap());
@@ -47,8 +49,10 @@ mod tests {
         let foreign = "other.example:8080";
         let proxy_origin = "http://localhost:8080";
         let foreign_origin = "http://other.example:8080";
+        // The proxy's origin is accepted only if the proxy reports its host.
         assert!(passes(&Method::PUT, loopback, &[proxy], Some(proxy_origin)));
         assert!(!passes(&Method::PUT, loopback, &[], Some(proxy_origin)));
+        // A foreign origin is rejected, whichever hosts are forwarded.
         assert!(!passes(
             &Method::PUT,
             loopback,
@@ -67,6 +71,7 @@ mod tests {
             &[proxy, foreign],
             Some(foreign_origin)
         ));
+        // A forwarded host does not excuse a foreign `Host` header.
         assert!(!passes(&Method::GET, foreign, &[proxy], Some(proxy_origin)));
         assert!(
             passes(&Method::PUT, loopback, &[foreign], None),

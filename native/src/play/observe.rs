@@ -84,6 +84,8 @@ async fn serve_range(hub: &EventHub, query: &str, socket: &mut WebSocket) -> Clo
 async fn serve(hub: &EventHub, socket: &mut WebSocket) -> Result<(), CloseReason> {
     let mut subscriber = Subscriber::new(socket);
     let (backlog, mut receiver) = hub.subscribe();
+    // Send the current state first. An item's label is its class and timestamp, and `text` is its
+    // JSON.
     for (label, text) in backlog {
         subscriber.feed(|| label, || text).await?;
     }

@@ -54,12 +54,14 @@ mod tests {
 
     #[test]
     fn ports_are_distinct_and_reused() {
+        // Start the search at any port that is free. `&[]` means that there are no previous ports.
         let base = choose(1, &[], 0).unwrap()[0];
         let first = choose(5, &[], base).unwrap();
         let mut sorted = first.clone();
         sorted.sort_unstable();
         sorted.dedup();
         assert_eq!(sorted.len(), 5);
+        // Each node gets its previous port back, whatever the order.
         let reversed: Vec<u16> = first.iter().rev().copied().collect();
         assert_eq!(choose(5, &reversed, base).unwrap(), reversed);
     }

@@ -47,11 +47,12 @@ async fn relay_node(hub: &EventHub, node: u64) {
     let mut delay = MIN_BACKOFF;
     loop {
         wait_until_up(hub.fleet(), node, &mut changes).await;
+        // Ask the node to resume after the last report that was received.
         let query = Position(hub.position(node)).query().unwrap_or_default();
         if let Some(stream) = dial(hub, node, &query).await {
-            hub.stream(node, true);
+            hub.set_connected(node, true);
             let received = listen(hub, node, stream).await;
-            hub.stream(node, false);
+            hub.set_connected(node, false);
             if received {
                 delay = MIN_BACKOFF;
             }

@@ -46,8 +46,9 @@ fn is_raftwerk_specific(kind: &Kind) -> bool {
         Kind::ReadFellBack { why, .. } => *why != FallBack::NoLease,
         // Of the reasons to halt, only data loss comes from the thesis.
         Kind::Fenced { why } => !matches!(why, Fence::Forgot),
-        // Probing, lease promises, the autopilot, removal notices, snapshot retries and recovery
-        // from log corruption.
+        // The remaining rules of Raftwerk's own concern probing a follower's log, postponing an
+        // election for a lease, the autopilot, notifying removed nodes, retrying snapshots, and
+        // recovering from log corruption.
         Kind::ChangedPace {
             pace: Pace::Probe, ..
         }

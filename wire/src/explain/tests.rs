@@ -162,6 +162,7 @@ fn every_cause_has_text() {
         Cause::Link(NodeId(1)),
         Cause::Snapshot(id(3, 40)),
     ] {
+        // The exact wording is not checked, only that it is more than a stub.
         assert!(cause(&sample).len() > 5);
     }
 }

@@ -6,6 +6,11 @@ use raftwerk_core::{
     Entry, EntryBody, Index, Lane, LogId, Members, Round, SnapshotMeta, Standing, Term,
 };
 
+// Arbitrary values for the envelope of a message frame.
+const GROUP: u32 = 0;
+const SERIAL: u64 = 3;
+const BOOT: u64 = 4;
+
 fn append(entries: Vec<Entry>) -> Message {
     Message {
         cluster: ClusterId(0x1234_5678_9abc_def0_1111_2222_3333_4444),
@@ -69,6 +74,7 @@ fn hello_round_trips() {
 #[test]
 fn version_mismatch_is_reported() {
     let mut bytes = hello().encode();
+    // The first byte of a frame is the protocol version.
     bytes[0] = 9;
     let error = decode(&bytes).expect_err("another version");
     assert_eq!(error, FrameError::Version { theirs: 9 });
@@ -82,7 +88,7 @@ fn limits_hold() {
         body: EntryBody::Command(vec![0; MAX_FRAME_BYTES].into()),
     };
     assert!(matches!(
-        encode(0, 1, 1, &append(vec![big])),
+        encode(GROUP, SERIAL, BOOT, &append(vec![big])),
         Err(FrameError::TooLong { .. })
     ));
     assert!(matches!(
@@ -94,7 +100,7 @@ fn limits_hold() {
         id: LogId::new(1, 1),
         body: EntryBody::Command(vec![0; 2 << 20].into()),
     };
-    assert!(encode(0, 1, 1, &append(vec![largest])).is_ok());
+    assert!(encode(GROUP, SERIAL, BOOT, &append(vec![largest])).is_ok());
     let many = vec![
         Entry {
             id: LogId::new(1, 1),
@@ -102,7 +108,8 @@ fn limits_hold() {
         };
         MAX_FRAME_ENTRIES + 1
     ];
-    let bytes = encode(0, 1, 1, &append(many)).expect("the frame is within the size limit");
+    let bytes =
+        encode(GROUP, SERIAL, BOOT, &append(many)).expect("the frame is within the size limit");
     assert_eq!(decode(&bytes), Err(FrameError::TooManyEntries));
 }
 
@@ -112,7 +119,7 @@ fn bit_flips_and_truncation_are_detected() {
         id: LogId::new(7, 11),
         body: EntryBody::Command((*b"abc").into()),
     };
-    let valid = encode(0, 3, 4, &append(vec![command])).expect("fits");
+    let valid = encode(GROUP, SERIAL, BOOT, &append(vec![command])).expect("fits");
     for at in 0..valid.len() {
         for bit in 0..8 {
             let mut corrupt = valid.clone();
@@ -164,8 +171,8 @@ proptest! {
         boot: u64,
     ) {
         let message = append(entries);
-        let bytes = encode(0, serial, boot, &message).expect("fits");
-        let frame = Frame { group: 0, serial, boot, message };
+        let bytes = encode(GROUP, serial, boot, &message).expect("fits");
+        let frame = Frame { group: GROUP, serial, boot, message };
         prop_assert_eq!(decode(&bytes), Ok(Incoming::Message(Box::new(frame))));
     }
 

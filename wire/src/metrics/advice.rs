@@ -19,6 +19,7 @@ pub fn format_size(bytes: u64) -> String {
     // The unit is the largest power of 1,024 that fits. Below 10 units, show one decimal.
     let power = (bytes.max(1).ilog2() / 10).min(4);
     let unit = ["B", "KiB", "MiB", "GiB", "TiB"][power as usize];
+    // Compute tenths of the unit. A value below 10 is shown with one decimal, except for bytes.
     match bytes.saturating_mul(10) >> (10 * power) {
         tenths if tenths < 100 && power > 0 => format!("{}.{} {unit}", tenths / 10, tenths % 10),
         tenths => format!("{} {unit}", tenths / 10),
@@ -86,9 +87,11 @@ impl ClusterMetrics {
 }
 
 impl RangeMetrics {
-    /// Why the range is unavailable, and the remedy. The console detects this for `main` by itself.
+    /// Why the range (shard) is unavailable, and the remedy. Returns `None` for the default group,
+    /// `main`, whose outages the web UI detects by itself.
     fn unavailability(&self, view: &RangesView) -> Option<(String, String)> {
         let advice = view.advice(view.map.named(&self.name)?).unwrap_or_default();
+        // The advice has two sentences: the problem, and then the remedy.
         if let Some((problem, remedy)) = advice.split_once(". ") {
             return Some((format!("The {problem}."), remedy.replace('`', "")));
         }
@@ -100,7 +103,8 @@ impl RangeMetrics {
             None => "Ranges are unavailable while main has no leader. Start the stopped nodes.",
         };
         let problem = format!("Range {} has no leader.", self.name);
-        (self.leader == 0).then(|| (problem, remedy.to_string()))
+        let has_no_leader = self.leader == 0;
+        has_no_leader.then(|| (problem, remedy.to_string()))
     }
 }
 
@@ -138,10 +142,12 @@ mod tests {
     fn split_is_advised_for_full_or_hot_range() {
         // The hard limit is 10,000 bytes. An empty `expected` means that there is no advice.
         for (nodes, quota, bytes, writes, expected) in [
+            // Around the size threshold of 80%, with the default limit and with a quota.
             (5, 0, 8_000, 1_999, ""),
             (5, 0, 8_001, 9_000, "of its 9.7 KiB limit"),
             (3, 0, 6_400 << 20, 0, "half of its keys for 80 seconds."),
             (3, 1_000, 801, 0, "uses 801 B of its 1000 B limit"),
+            // A split spreads the load only if there are enough nodes.
             (5, 0, 0, 2_000, "is hot: it receives 2000 of 3000"),
             (4, 0, 0, 2_000, ""),
             (3, 0, 0, 50_000, ""),
@@ -181,8 +187,10 @@ mod tests {
         };
         view.map
             .apply(&view.add("users", "u", "v").unwrap().unwrap());
+        // All three nodes are alive, so the range may only be holding an election.
         let users = advised(&view, 3, 0, RangeMetrics::default());
         assert!(users.stopped && users.remedy.starts_with("An election"));
+        // Nodes 2 and 3 stop responding.
         view.nodes[1].health = Health::Silent;
         view.nodes[2].health = Health::Dead;
         let users = advised(&view, 3, 0, RangeMetrics::default());

@@ -20,16 +20,19 @@ impl RangeMap {
         range: &KeyRange,
         last_finished: u64,
     ) -> Option<(String, String)> {
-        let (from, to) = match self
+        // The saved store has missed a completed migration, whose bounds are no longer known.
+        if last_finished < range.received {
+            return None;
+        }
+        let unfinished = self
             .incoming_migration(range.group)
-            .filter(|migration| migration.id > last_finished)
-        {
-            // The store has missed a completed migration.
-            _ if last_finished < range.received => return None,
+            .filter(|migration| migration.id > last_finished);
+        let (from, to) = match unfinished {
             None => (&range.from, &range.to),
             // Exclude the incoming interval, which is at the range's upper or lower end.
             Some(state) if state.from != range.from => (&range.from, &state.from),
             Some(state) if state.to != range.to => (&state.to, &range.to),
+            // The incoming interval covers the whole range.
             Some(_) => return None,
         };
         Some((from.clone(), to.clone()))

@@ -18,10 +18,13 @@ pub struct CopySearch {
     /// The queried groups, followed by the pending ones.
     groups: Vec<u32>,
     queried: usize,
+    /// Identifies the lease across its copies, once a copy has been found.
     lease: Option<SharedLease>,
+    /// The groups that responded with a copy.
     found: Vec<u32>,
-    /// The groups that should have a copy, and those that responded without one.
+    /// The groups that should have a copy: the client's group, and those that a copy points to.
     expected: Vec<u32>,
+    /// The groups that responded without a copy.
     missing: Vec<u32>,
 }
 
@@ -45,15 +48,17 @@ impl CopySearch {
         self.groups.get(self.queried).copied()
     }
 
-    /// Handles the current group's response: its lease with this ID, if any. If that is a copy of
-    /// the same lease, the groups that own its anchor keys are queried too.
+    /// Handles the response of the group that [`Self::next_group`] returned. `lease` is that
+    /// group's lease with the requested ID, if it has one. A copy of the lease points to the other
+    /// copies with anchors, which are keys that their groups own. Those groups are queried too.
     pub fn on_response(&mut self, map: &RangeMap, lease: Option<&Lease>) {
         let group = self.groups[self.queried];
         let is_first = self.queried == 0;
         self.queried += 1;
         let is_copy = |lease: &&Lease| match self.lease {
             Some(known) => lease.shared() == Some(known),
-            // If the client's group was skipped, a copy is recognized by its anchor there.
+            // No copy is known yet. The lease in the client's group counts by definition. A lease
+            // in another group counts if it has an anchor in the client's group.
             None => {
                 is_first
                     || lease
@@ -63,7 +68,8 @@ impl CopySearch {
             }
         };
         let Some(lease) = lease.filter(is_copy) else {
-            return self.missing.push(group);
+            self.missing.push(group);
+            return;
         };
         self.lease = lease.shared();
         self.found.push(group);
@@ -76,15 +82,22 @@ impl CopySearch {
     /// all are queried.
     pub fn skip(&mut self, map: &RangeMap) {
         self.queried += 1;
-        self.add(map.ranges.iter().map(|range| range.group).chain([0]));
+        self.add(
+            map.ranges
+                .iter()
+                .map(|range| range.group)
+                .chain([super::MAIN_GROUP]),
+        );
     }
 
-    /// The lease, if it was found and is shared.
+    /// The identity of the lease, if it was found and key migrations have copied it to several Raft
+    /// groups.
     #[must_use]
     pub fn lease(&self) -> Option<SharedLease> {
         self.lease
     }
 
+    /// Queues the groups that the search has not seen yet.
     fn add(&mut self, groups: impl Iterator<Item = u32>) {
         for other in groups {
             if !self.groups.contains(&other) {
@@ -112,26 +125,28 @@ impl CopySearch {
     /// lease that is not active yet.
     #[must_use]
     pub fn overlaps_migration(&self, map: &RangeMap) -> bool {
-        let state = map.migration.as_ref().filter(|_| self.lease.is_some());
-        state.is_some_and(|migration| {
-            self.groups.contains(&migration.source) || self.groups.contains(&migration.target)
-        })
+        self.lease.is_some()
+            && map.migration.as_ref().is_some_and(|migration| {
+                self.groups.contains(&migration.source) || self.groups.contains(&migration.target)
+            })
     }
 
-    /// Whether the search may have reached a migration's target before it activated its copy.
+    /// Whether a queried group is the target of a key migration and already owns the keys according
+    /// to the map. It may have responded before it activated its copy of the lease.
     #[must_use]
     pub fn awaits_activation(&self, map: &RangeMap) -> bool {
-        let state = map.migration.as_ref().filter(|_| self.lease.is_some());
-        state.is_some_and(|migration| {
-            migration.phase == MigrationPhase::Switched && self.groups.contains(&migration.target)
-        })
+        self.lease.is_some()
+            && map.migration.as_ref().is_some_and(|migration| {
+                migration.phase == MigrationPhase::Switched
+                    && self.groups.contains(&migration.target)
+            })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ranges::{KeyMigration, KeyRange};
+    use crate::ranges::{KeyMigration, KeyRange, MAIN_GROUP};
     use raftwerk_kv::Copies;
 
     /// Group 1 owns `b..c`, and group 2 owns `c..`.
@@ -148,8 +163,11 @@ mod tests {
         }
     }
 
-    /// A copy of lease 7. `mark` identifies the shared lease, and the anchors are keys of the
-    /// groups that have other copies.
+    /// The mark that all copies of the lease under test share.
+    const MARK: u64 = 5;
+
+    /// A copy of lease 7. Leases with the same `mark` are copies of each other. Each anchor is a key
+    /// of a group that has a copy: "a" points to `main`, "b" to group 1, and "c" to group 2.
     fn copy(mark: u64, anchors: &[&str]) -> Option<Lease> {
         let anchors = anchors.iter().map(|key| key.as_bytes().into()).collect();
         Some(Lease {
@@ -161,8 +179,8 @@ mod tests {
     /// Searches from `main`, which knows only of group 1. `last` is group 2's lease with the same
     /// ID.
     fn search(last: Option<Lease>) -> CopySearch {
-        let leases = [copy(5, &["a", "b"]), copy(5, &["a", "b", "c"]), last];
-        let mut search = CopySearch::new(0);
+        let leases = [copy(MARK, &["a", "b"]), copy(MARK, &["a", "b", "c"]), last];
+        let mut search = CopySearch::new(MAIN_GROUP);
         while let Some(group) = search.next_group() {
             search.on_response(&map(), leases[group as usize].as_ref());
         }
@@ -173,9 +191,9 @@ mod tests {
     /// copy, and leaves a gap.
     #[test]
     fn finds_transitive_copies_but_not_unrelated_leases() {
-        let complete = search(copy(5, &["b", "c"]));
+        let complete = search(copy(MARK, &["b", "c"]));
         assert!(complete.found() == [0, 1, 2] && !complete.has_gap());
-        for other in [None, Some(Lease::new(7, 9)), copy(6, &["b", "c"])] {
+        for other in [None, Some(Lease::new(7, 9)), copy(MARK + 1, &["b", "c"])] {
             let search = search(other);
             assert!(search.found() == [0, 1] && search.has_gap());
         }
@@ -185,7 +203,7 @@ mod tests {
     /// every group.
     #[test]
     fn finds_copies_behind_unavailable_group() {
-        let leases = [copy(5, &["a", "b"]), None, copy(5, &["b", "c"])];
+        let leases = [copy(MARK, &["a", "b"]), None, copy(MARK, &["b", "c"])];
         for (first, found) in [(0, [0, 2]), (1, [2, 0])] {
             let mut search = CopySearch::new(first);
             while let Some(group) = search.next_group() {
@@ -198,10 +216,12 @@ mod tests {
         }
     }
 
+    /// The lease in `main` points to group 1, which has no copy. The search reports that gap, and
+    /// does not go on to other groups.
     #[test]
     fn a_missing_copy_does_not_widen_the_search() {
-        let mut search = CopySearch::new(0);
-        search.on_response(&map(), copy(5, &["a", "b"]).as_ref());
+        let mut search = CopySearch::new(MAIN_GROUP);
+        search.on_response(&map(), copy(MARK, &["a", "b"]).as_ref());
         search.on_response(&map(), None);
         assert!(search.has_gap() && search.next_group().is_none());
     }
@@ -211,8 +231,8 @@ mod tests {
     #[test]
     fn an_unavailable_group_neither_hides_a_gap_nor_causes_one() {
         for (anchors, has_gap) in [(&["a", "b"][..], false), (&["a", "b", "c"], true)] {
-            let mut search = CopySearch::new(0);
-            search.on_response(&map(), copy(5, anchors).as_ref());
+            let mut search = CopySearch::new(MAIN_GROUP);
+            search.on_response(&map(), copy(MARK, anchors).as_ref());
             search.skip(&map());
             search.on_response(&map(), None);
             assert_eq!((search.has_gap(), search.next_group()), (has_gap, None));
@@ -240,8 +260,11 @@ mod tests {
                 search.overlaps_migration(&map),
             )
         };
+        // The search visited the target, which owns the keys by now.
         assert_eq!(waits(1, 2, MigrationPhase::Switched), (true, true));
+        // The search visited only the source.
         assert_eq!(waits(2, 3, MigrationPhase::Copying), (false, true));
+        // The search visited neither group.
         assert_eq!(waits(3, 4, MigrationPhase::Switched), (false, false));
     }
 }

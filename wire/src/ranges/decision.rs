@@ -46,9 +46,9 @@ pub enum Action {
     },
     /// Replaces the label of a node.
     Label(NodeLabel),
-    /// The host changes the members of `main`.
+    /// Changes the members of `main`, the default Raft group. The caller has to carry this out.
     Members(MemberChange),
-    /// The host transfers the leadership of `main` to this node.
+    /// Transfers the leadership of `main` to this node. The caller has to carry this out.
     TransferLeadership(u64),
     /// Starts, advances or ends a key migration.
     Migrate(MigrationEvent),
@@ -71,6 +71,8 @@ impl RangeMap {
         self.log(&decision.reason);
         match decision.action {
             Action::Add(ref new) => {
+                // Only a migration can remove a range. Until the first one, the number of ranges is
+                // also the highest group ID, so `last_group` is not maintained.
                 if self.migration_count > 0 {
                     self.last_group = self.last_group.max(new.group);
                 }
@@ -133,6 +135,7 @@ impl RangeMap {
                     self.labels.push(label.clone());
                 }
             }
+            // These actions change the Raft group `main`, and not the map.
             Action::Members(_) | Action::TransferLeadership(_) => {}
         }
     }
@@ -150,6 +153,8 @@ impl RangeMap {
 
     /// The recent decisions for the web UI, newest first.
     pub fn localized_decisions(&self) -> impl Iterator<Item = String> {
+        // `reasons` holds the translatable form of the newest decisions. For the others, fall back
+        // to the stored English sentence.
         let mut reasons = self.reasons.iter().rev();
         self.decisions.iter().rev().map(move |stored| {
             let localized = reasons.next().and_then(Reason::localized);

@@ -53,16 +53,18 @@ impl RangeMap {
         (inside && !key.starts_with(DNS_PREFIX.as_bytes())).then_some(range)
     }
 
-    /// The group of a key; 0 is `main`.
+    /// The ID of the Raft group that owns a key.
     #[must_use]
     pub fn group_of(&self, key: &[u8]) -> u32 {
-        self.range_of(key).map_or(0, |range| range.group)
+        self.range_of(key)
+            .map_or(super::MAIN_GROUP, |range| range.group)
     }
 
     /// Some key that this group owns.
     #[must_use]
     pub fn key_of(&self, group: u32) -> Payload {
         let parts = self.group(group).map(|range| range.keys().without(&dns()));
+        // `main` has no entry in the map, but it always owns the DNS keys.
         match parts.as_deref() {
             Some([part, ..]) => part.first().clone(),
             _ => DNS_PREFIX.as_bytes().into(),
@@ -87,11 +89,13 @@ impl RangeMap {
 
             // Skip a range whose share of the keys is empty, or consists only of DNS keys.
             if part.is_some_and(|part| part.overlap(&dns()) != Some(part)) {
+                // There is a gap if this range starts after the end of the previous one.
                 has_gap |= covered < Some(range.from.as_bytes());
                 covered = Some(range.to.as_bytes()).filter(|to| !to.is_empty());
                 owners.push(range.name.as_str());
             }
         }
+        // There is also a gap if the keys extend beyond the last range.
         has_gap |= covered.is_some_and(|covered| end.is_none_or(|end| covered < end));
         if has_gap || owners.is_empty() {
             owners.insert(0, MAIN);

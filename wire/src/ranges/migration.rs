@@ -10,7 +10,9 @@
 //! No step depends on where the replicas are, so they may move meanwhile.
 
 use super::error::RangeChangeError;
-use super::{Action, Decision, KeyRange, MAIN, RangeMap, RangesView, Reason, range_keys};
+use super::{
+    Action, Decision, KeyRange, MAIN, MAIN_GROUP, RangeMap, RangesView, Reason, range_keys,
+};
 use crate::reason;
 use raftwerk_kv::Keys;
 use serde::{Deserialize, Serialize};
@@ -85,7 +87,8 @@ pub enum MigrationEvent {
 }
 
 impl KeyMigration {
-    /// The migrating intervals, which exclude the DNS keys.
+    /// The migrating keys. The keys of DNS records always stay in `main`, so they can split the
+    /// interval in two.
     #[must_use]
     pub fn intervals(&self) -> Vec<Keys> {
         range_keys(&self.from, &self.to)
@@ -296,10 +299,8 @@ impl RangesView {
             // starts.
             None if name == MAIN => {
                 let next = self.map.ranges.iter().find(|range| *range.from > *at);
-                (
-                    0,
-                    to.or(next.map(|range| &*range.from)).unwrap_or("").into(),
-                )
+                let end = to.or(next.map(|range| &*range.from)).unwrap_or("");
+                (MAIN_GROUP, end.into())
             }
             None => return Err(RangeChangeError::NoSuchRange(name.into())),
         };
@@ -327,9 +328,12 @@ impl RangesView {
         into: &str,
     ) -> Result<Option<Decision>, RangeChangeError> {
         let Some(range) = self.map.named(name) else {
-            // The range has already left the map if this request repeats a merge that has switched.
+            // A merge removes the range from the map before it has finished. If this request
+            // repeats such a merge, there is nothing to do.
             return match self.map.migration.as_ref() {
-                Some(state) if state.source > 0 && self.map.name_of(state.source) == name => {
+                Some(state)
+                    if state.source != MAIN_GROUP && self.map.name_of(state.source) == name =>
+                {
                     Ok(None)
                 }
                 _ if name == MAIN => Err(RangeChangeError::CannotRemoveMain),
@@ -346,7 +350,7 @@ impl RangesView {
                     into: into.into(),
                 });
             }
-            None if into == MAIN => 0,
+            None if into == MAIN => MAIN_GROUP,
             None => return Err(RangeChangeError::NoSuchRange(into.into())),
         };
         Ok(self.begin(KeyMigration {
@@ -379,6 +383,8 @@ impl RangesView {
         let Some(running) = &self.map.migration else {
             return Ok(Some(decision));
         };
+        // Find the target range and the interval of the requested change, to compare them with
+        // those of the running migration.
         let (target, from, to) = match &decision.action {
             Action::Add(new) => (&*new.name, &new.from, &new.to),
             Action::Migrate(MigrationEvent::Begin(next)) => match &next.unrouted_range {

@@ -54,6 +54,7 @@ impl RangesView {
         if progress.is_some() || self.move_in_progress().is_some() {
             return progress;
         }
+        // The placement rules, from most to least urgent. The first one that applies decides.
         let rules = [
             Planner::trim,
             Planner::evacuate,
@@ -65,10 +66,10 @@ impl RangesView {
 
         // A range is eligible if it is not moving and its leader has reported recently.
         let is_ready = |range: &&KeyRange| range.moving == 0 && self.report(range.group).is_some();
-        // Ranges take turns (by `last_replica`), or the first one's clients would suffer every
-        // move.
+        // Ranges with the most replicas on departing nodes come first. Among equals, the range with
+        // the fewest past moves (the lowest `last_replica`) comes first, so that the disruption is
+        // spread over all ranges.
         let mut ready: Vec<&KeyRange> = self.map.ranges.iter().filter(is_ready).collect();
-        // Ranges with the most replicas on departing nodes come first.
         ready.sort_by_key(|range| {
             let departing = planner
                 .hosts_of(range)
@@ -152,12 +153,13 @@ impl<'a> Planner<'a> {
         }
         let staying = range.replicas.iter().filter(|replica| !replica.leaving);
         let nodes: Vec<u64> = staying.clone().map(|replica| replica.node).collect();
-        // The move needs each arriving replica and, if the remaining replicas lack a live majority,
-        // all of them.
+        // Look for a dead node that blocks the move. A new replica always has to be alive. The
+        // other replicas that stay matter only if too few of them are alive for a majority.
         let mut needed = staying.filter(|replica| replica.arriving || !view.has_majority(&nodes));
         let dead = needed
             .find(|replica| view.health(replica.node) == Health::Dead)?
             .node;
+        // If no replica is being added or removed, there is nothing to cancel.
         let mut replicas = range.replicas.iter();
         if !replicas.any(|replica| replica.arriving || replica.leaving) {
             return None;
@@ -203,7 +205,8 @@ impl<'a> Planner<'a> {
                 Some(_) => return None,
             };
             let to = self.best_target(range, Some(from), Health::Alive);
-            // Wait rather than shrink: a dead node may return, and so may an unreachable target.
+            // Without a live target, the replica could only be dropped. Wait instead if its node is
+            // merely dead and may return, or if a node that is currently unreachable could take it.
             let should_wait = host.is_some_and(|host| host.label.accepts_replicas())
                 || self
                     .best_target(range, Some(from), Health::Silent)
@@ -258,7 +261,8 @@ impl<'a> Planner<'a> {
         })
     }
 
-    /// Moves a replica to a node that has at least two fewer, without reducing zone diversity.
+    /// Moves a replica to a node that hosts at least two replicas fewer, unless that would put more
+    /// of the range's replicas in one zone.
     fn balance(&self, range: &KeyRange) -> Option<Decision> {
         let pairs = self.movable_hosts(range)?.into_iter().filter_map(|host| {
             let from = Some(host.label.node);
@@ -278,7 +282,8 @@ impl<'a> Planner<'a> {
         self.plan_move(range, Some(from.label.node), Some(to), cause)
     }
 
-    /// Prefers a leader on a node that leads at least two ranges fewer than the current leader's.
+    /// Moves a range's leadership to the node that leads the fewest ranges, if the current leader's
+    /// node leads at least two more.
     fn spread_leaders(&self, range: &KeyRange) -> Option<Decision> {
         if range.leader_pinned && range.node_of(range.preferred).is_some() {
             return None;

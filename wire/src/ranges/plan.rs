@@ -56,20 +56,24 @@ impl RangesView {
     /// Why the change is not possible.
     pub fn plan(&self, change: &RangeChange) -> Result<Option<Migration>, RangeChangeError> {
         // `new` is the range that the change creates, if any.
-        let (source, target, from, to, new) = match self
-            .request(change)?
-            .map(|decision| decision.action)
-        {
-            Some(Action::Add(new)) => (0, new.group, new.from.clone(), new.to.clone(), Some(new)),
-            Some(Action::Migrate(MigrationEvent::Begin(migration))) => (
-                migration.source,
-                migration.target,
-                migration.from,
-                migration.to,
-                migration.unrouted_range,
-            ),
-            _ => return Ok(None),
-        };
+        let (source, target, from, to, new) =
+            match self.request(change)?.map(|decision| decision.action) {
+                Some(Action::Add(new)) => (
+                    super::MAIN_GROUP,
+                    new.group,
+                    new.from.clone(),
+                    new.to.clone(),
+                    Some(new),
+                ),
+                Some(Action::Migrate(MigrationEvent::Begin(migration))) => (
+                    migration.source,
+                    migration.target,
+                    migration.from,
+                    migration.to,
+                    migration.unrouted_range,
+                ),
+                _ => return Ok(None),
+            };
         let replicas = new.iter().flat_map(|range| &range.replicas);
         Ok(Some(Migration {
             new_replicas: replicas.map(|replica| replica.node).collect(),

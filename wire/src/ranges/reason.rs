@@ -30,6 +30,7 @@ fn stored_template(key: &str) -> Option<&'static str> {
     })
 }
 
+/// Looks up a message template by its key.
 type Templates = fn(&str) -> Option<&'static str>;
 
 /// What was decided, optionally followed by its cause.
@@ -74,6 +75,7 @@ impl Reason {
     /// The sentence for the web UI, or `None` if it uses a message that this version lacks.
     #[must_use]
     pub fn localized(&self) -> Option<String> {
+        // The web UI labels nodes as the Raft paper does: S1, S2 and so on.
         self.render(text::find, "S")
     }
 
@@ -91,6 +93,8 @@ impl Reason {
 }
 
 impl Clause {
+    /// Fills in the clause's template. A value whose name ends in `node` is a node ID, and is shown
+    /// after `node_prefix`.
     fn render(&self, templates: Templates, node_prefix: &str) -> Option<String> {
         let labelled = Vec::from_iter(self.values.iter().map(|(name, value)| {
             let prefix = if name.ends_with("node") {

@@ -28,8 +28,9 @@ impl KeyRange {
         );
         let mut entries = Durable::bootstrap(&initial_members).entries;
 
-        // A recovered group starts inside an import, so it serves no client until its keys are
-        // restored. The high term outranks any leader of the replaced group.
+        // The log of a recovered group starts with the first step of a backup import, so the group
+        // serves no client until its keys are restored. The entry follows the initial membership,
+        // which has index 1. Its high term outranks any leader of the replaced group.
         if self.recoveries > 0 {
             let step = ImportStep::Begin;
             let begin = Request::from(Command::Import { id: u64::MAX, step });

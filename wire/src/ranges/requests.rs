@@ -101,9 +101,10 @@ impl RangesView {
         let planner = Planner::new(self);
         let mut fewest_leaders = usize::MAX;
 
-        // A further replica normally needs three live nodes. If a third node exists but is down or
-        // drained, use two voters of `main`, the default group. With one replica, the range's keys
-        // would be on fewer disks than `main`'s.
+        // A range normally gets more than one replica only if three nodes are alive. The exception
+        // is a cluster whose third node is down or drained: there, the range gets two replicas on
+        // voters of `main`, the default group. With a single replica, its keys would be on fewer
+        // disks than they were in `main`.
         let labels = self.nodes.iter().map(|node| self.map.label(node.id));
         let has_third = labels.filter(|label| !label.leaving).count() >= REPLICAS;
         let may_join = |host: &NodeLoad| {
@@ -150,6 +151,7 @@ impl RangesView {
                 .replica_on(node)
                 .is_some_and(|replica| !replica.leaving)
         };
+        // The move has already been made or started.
         if has_replica(to) && !has_replica(from) {
             return Ok(None);
         }

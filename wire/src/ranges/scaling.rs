@@ -37,6 +37,7 @@ impl RangesView {
         let labels = eligible.map(|node| self.map.label(node.id));
         let candidates =
             labels.filter(|label| label.accepts_replicas() || (is_leaving && !label.leaving));
+        // Prefer a node that is not being drained.
         let to = candidates.min_by_key(|label| label.draining)?.node;
         let summary = reason!("placement.leader", node = to, name = MAIN);
         Action::TransferLeadership(to)
@@ -58,6 +59,8 @@ impl RangesView {
                 && label.accepts_replicas()
                 && !label.full
         });
+        // Nodes are sorted by ID and `false` sorts first, so this picks the next higher ID, and
+        // otherwise wraps around to the lowest one.
         let to = eligible.min_by_key(|node| node.id < full)?.id;
         let summary = reason!("placement.leader", node = to, name = MAIN);
         Action::TransferLeadership(to)
@@ -74,8 +77,13 @@ impl RangesView {
         let present = staying()
             .filter(|node| node.voter || node.health == Health::Steady)
             .count();
-        // Round down to an odd number.
-        let wanted = (present.max(min_nodes).clamp(1, MAX_VOTERS) - 1) | 1;
+        let possible = present.max(min_nodes).clamp(1, MAX_VOTERS);
+        // An even number of voters tolerates no more failures than one voter fewer.
+        let wanted = if possible.is_multiple_of(2) {
+            possible - 1
+        } else {
+            possible
+        };
         let cause = match wanted {
             1 => reason!("placement.one_voter"),
             _ if present < wanted => reason!("placement.keep_voters", wanted),
@@ -101,7 +109,7 @@ impl RangesView {
                 .with_reason(reason!("placement.demote", node = id).due_to(cause));
         }
 
-        // With too few voters, promote such a learner.
+        // If there are too few voters, promote a learner that has been reachable for a while.
         let id = staying()
             .find(|node| !node.voter && node.health == Health::Steady)?
             .id;
@@ -114,6 +122,8 @@ impl RangesView {
     fn remove(&self, min_nodes: Option<usize>) -> Option<Decision> {
         self.nodes.iter().find_map(|node| {
             let id = node.id;
+            // A dead node is removed only if a minimum cluster size is set, and the cluster is
+            // larger.
             let cause = if self.map.label(id).leaving {
                 reason!("placement.remove_leaving", node = id)
             } else if node.health == Health::Dead && self.not_leaving().count() > min_nodes? {

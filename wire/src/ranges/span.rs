@@ -18,9 +18,10 @@ impl RangeMap {
             return hull(span.clone(), extent(range));
         }
 
-        // Older versions (feature level 6) recorded a split only in its source. Find that source by
-        // walking down through adjacent ranges, to an older one that gave away this range's start
-        // key. A range that is not connected to it was added later, as a separate store.
+        // Older versions (feature level 6) stored no span, and recorded a split only in the range
+        // that was split. Look for that range among the lower neighbors that adjoin this range
+        // without a gap: it is older, and has given away this range's start key. A range behind a
+        // gap did not come from the split.
         let mut span = extent(range);
         let mut border = &range.from;
         let has_start = |keys: &Keys| keys.contains(range.from.as_bytes());
@@ -35,8 +36,8 @@ impl RangeMap {
         span
     }
 
-    /// Before a merge, extends the target's span by the source's, because it takes over the
-    /// source's clients.
+    /// Prepares a merge: extends the target's span (the interval that it was split from) by the
+    /// source's span, because the source's clients will use the target.
     pub(super) fn merge_spans(&mut self, source: u32, target: u32) {
         let source = self.group(source).filter(|range| range.span.is_some());
         let at = self.ranges.iter().position(|range| range.group == target);
@@ -46,7 +47,9 @@ impl RangeMap {
         }
     }
 
-    /// The keys of a range's siblings, except those that its store rejects by itself.
+    /// The keys that belong to a range's siblings, the other ranges that were split from the same
+    /// interval. Keys that the range once owned are omitted, because its store already rejects
+    /// them.
     #[must_use]
     pub fn sibling_keys(&self, range: &KeyRange) -> Vec<Keys> {
         let [start, end] = self.span_of(range);
@@ -100,6 +103,7 @@ mod tests {
         );
         assert!(siblings(&map, 0).is_empty() && siblings(&map, 2).is_empty());
 
+        // A recorded span takes precedence over the inferred one.
         map.ranges[1].span = Some(["g".into(), String::new()]);
         assert_eq!(siblings(&map, 1), range_keys("m", ""));
     }

@@ -57,6 +57,7 @@ fn the_name_of_a_range_is_not_taken_for_an_abort() {
     let abort = view.map.reasons.last().cloned();
     let end = view.map.migration_decision(MigrationEvent::End).unwrap();
     view.map.apply(&end);
+    // A later decision quotes an error that contains the word. It must not count as an abort.
     let quoted = Reason::from("the transaction is aborted".to_string());
     view.map
         .apply(&Action::TransferLeadership(1).with_reason(quoted).unwrap());
@@ -161,6 +162,7 @@ fn the_last_replica_of_a_leaving_node_goes_to_a_drained_one() {
     let mut view = cluster(2);
     apply_request(&mut view, &RangeChange::Drain { node: 1 });
     add(&mut view, "a", "b");
+    // Node 2 hosts the only replica and leaves. The minimum cluster size is 1.
     view.map.apply(&view.leave(2, 1).unwrap());
     run_placement(&mut view);
     assert_eq!([1, 2].map(|node| view.map.groups_on(node).count()), [1, 0]);
@@ -172,6 +174,7 @@ fn the_last_replica_of_a_leaving_node_goes_to_a_drained_one() {
 fn only_leaving_leader_transfers_to_drained_node() {
     let mut view = cluster(2);
     apply_request(&mut view, &RangeChange::Drain { node: 1 });
+    // Node 2 leaves. Here and in `decide`, the minimum cluster size is 1.
     view.map.apply(&view.leave(2, 1).unwrap());
     view.leader = Some(2);
     assert_eq!(
@@ -201,6 +204,7 @@ fn a_range_keeps_one_replica_until_there_are_three_nodes() {
         add(&mut view, "c", "d");
         run_placement(&mut view);
         assert_eq!(replica_counts(&view), [1, 1, 1]);
+        // The second node gets the new range only if it is a voter of `main`, the default group.
         assert_eq!(view.map.groups_on(2).count(), usize::from(voter));
         join(&mut view);
         view.nodes[2].voter = voter;
@@ -270,7 +274,8 @@ fn leaders_are_spread_over_the_nodes() {
     view.reports = view.map.ranges.iter().map(report).collect();
     // As if node 1 had won all elections.
     for range in &mut view.map.ranges {
-        range.preferred = 0;
+        let no_preference = 0;
+        range.preferred = no_preference;
     }
     // The number of ranges that each node leads.
     let mut leads = [6, 0, 0];
@@ -339,6 +344,7 @@ proptest! {
         for range in &view.map.ranges {
             prop_assert_eq!(range.replicas.len(), REPLICAS);
             let is_used = |zone: &u64| range.replicas.iter().any(|candidate| candidate.node % zones == *zone);
+            // There are at most three zones, so every zone that has a node must have a replica.
             prop_assert_eq!((0..zones).filter(is_used).count() as u64, zones.min(nodes));
         }
         let loads = || (1..=nodes).map(|node| view.map.groups_on(node).count());
@@ -354,6 +360,8 @@ proptest! {
     ) {
         let mut view = cluster(1);
         bounds.iter().for_each(|(from, to)| add(&mut view, from, to));
+        // Compute the expected owners from sample keys, which include every possible start of a
+        // range.
         let keys = ["", DNS_PREFIX, "a", "b", "c", "d", "e", "f"].into_iter();
         let inside = keys.filter(|key| (&*from..&*to).contains(key));
         let owner = |key: &str| view.map.range_of(key.as_bytes()).map_or(MAIN, |range| &range.name);

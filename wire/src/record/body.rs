@@ -86,7 +86,7 @@ pub enum Record {
     },
     /// Ends the records of one fsync. It repeats the groups' state in case earlier records are corrupted.
     Seal {
-        /// `heads` covers every group changed by a record from this number on.
+        /// A record number. `heads` has every group that this record or a later one has changed.
         from: u64,
         /// The state of those groups.
         heads: Vec<GroupState>,

@@ -19,7 +19,8 @@ impl Window {
     /// window is kept too, because it describes the new log entries. `items` must be ordered oldest
     /// first.
     pub fn apply(self, items: &mut Vec<RecordingItem>) {
-        // Drop the items after the window, except each node's first state.
+        // Drop the items that are newer than the window, except for each node's first state sample
+        // (`View`).
         let mut has_later_state = BTreeSet::new();
         items.retain(|item| match &item.item {
             _ if item.age >= self.min_age => true,
@@ -29,7 +30,9 @@ impl Window {
             _ => false,
         });
 
-        // Walk backward from the window's start, and keep only each node's newest state and cuts.
+        // Of the items that are older than the window, keep what describes the cluster at its
+        // start: each node's last state sample, the events after that sample, its last set of cut
+        // links, and the last list of processes. The items are visited newest first.
         let mut states = BTreeSet::new();
         let mut cuts = BTreeSet::new();
         let mut has_processes = false;

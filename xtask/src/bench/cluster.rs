@@ -112,7 +112,11 @@ impl<'a> Servers<'a> {
         };
         for id in cluster.nodes.ids() {
             let address = address(&cluster.nodes, id);
-            let metrics = tls.map_or(address, |tls| cluster.configure_tls(system, tls));
+            // With TLS, the metrics are served on a separate plaintext port.
+            let metrics = match tls {
+                Some(tls) => cluster.configure_tls(system, tls),
+                None => address,
+            };
             cluster.nodes.restart(id);
             cluster.addresses.push(address);
             cluster.metrics.push(metrics);
@@ -201,7 +205,7 @@ impl Cluster {
                 "GET /v1/observe?node={node} HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\n\
                  Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: 1\r\n\r\n"
             )?;
-            let mut status = [0; 12];
+            let mut status = [0; "HTTP/1.1 101".len()];
             stream.read_exact(&mut status)?;
             ensure!(
                 status.ends_with(b"101"),

@@ -106,6 +106,7 @@ impl Comparison<'_> {
         let mut clusters = Vec::new();
         for &system in systems {
             let cluster = self.servers.start(system, 3)?;
+            // Store 10,000 keys for the readers, and the objects for the Kubernetes workloads.
             drive(self.clients.command(&cluster.endpoints(), "fill 10000"))?;
             drive(self.clients.command(&cluster.endpoints(), "objects"))?;
             clusters.push((system, cluster));
@@ -155,6 +156,7 @@ impl Comparison<'_> {
         for &system in systems {
             let cluster = self.servers.start_with(system, 3, Some(tls))?;
             drive(command(&self.clients, &cluster, "fill 10000"))?;
+            // The `user` workload enables authentication, and returns an ordinary user's token.
             let user = drive(command(&self.clients, &cluster, "user"))?;
             let anonymous = drive(command(&self.clients, &cluster, "fill 1"));
             ensure!(anonymous.is_err(), "{system:?} accepts anonymous writes");

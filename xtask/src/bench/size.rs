@@ -155,6 +155,7 @@ fn restart_after_bulk_load(nodes: &mut Nodes, keys: f64) -> Result<Column> {
         "restart after a bulk load: time to the first read, s",
         "restart after a bulk load: transactions after the snapshot",
     ];
+    // `zip` drops the two memory measurements, which this table omits.
     Ok(zip(rows, measure_restart(nodes, keys)?).collect())
 }
 
@@ -198,7 +199,8 @@ fn measure_restart(nodes: &mut Nodes, keys: f64) -> Result<[String; 4]> {
 
 /// Adds a node under load, and measures how long it takes to catch up.
 fn catch_up(nodes: &mut Nodes, _: f64) -> Result<Column> {
-    let load = nodes.load(Some(5_000))?;
+    let writes_per_second = 5_000;
+    let load = nodes.load(Some(writes_per_second))?;
     let started = Instant::now();
     nodes.join();
     let leader = &nodes.all[0];
@@ -220,6 +222,7 @@ fn catch_up(nodes: &mut Nodes, _: f64) -> Result<Column> {
     }
     let seconds = started.elapsed().as_secs_f64();
     let pause = load.longest_pause()?;
+    // `VmHWM` is a process's peak resident memory, and `VmRSS` is its current one.
     let learner_peak = ratio(learner.memory("VmHWM:")?, learner.memory("VmRSS:")?);
     Ok(vec![
         ("new node: time to catch up, s", format!("{seconds:.1}")),
@@ -271,8 +274,11 @@ fn fall_behind(nodes: &mut Nodes, _: f64) -> Result<Column> {
 /// Runs the abusive workloads. This must come last, because it enables authentication.
 fn measure_overload(nodes: &mut Nodes, clients: &Clients) -> Result<Column> {
     nodes.kill_last();
+    // The arguments are the workloads, the APIs, and the duration in seconds.
     let load = format!("overload {},crowd grpc,gateway,http 8", overload::ALL);
     let result = drive(clients.command(&nodes.all[0].address.to_string(), &load))?;
+    // The report has a well-behaved client's results without (`alone`) and with (`beside`) the
+    // abuse.
     let rows = [
         ("overload: baseline p99, ms", "/alone/p99_ms"),
         ("overload: p50, ms", "/beside/p50_ms"),

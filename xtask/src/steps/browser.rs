@@ -42,10 +42,12 @@ pub fn build_release(workspace: &Workspace) -> Result<()> {
     ui::run(workspace, Profile::Release)
 }
 
+/// Runs the tests in [`VIEWS`], a quick check of each view.
 pub fn views(workspace: &Workspace) -> Result<Outcome> {
     passed(BROWSER.run_matching(workspace, VIEWS))
 }
 
+/// Runs all other browser tests, and then the link tests with the mutants compiled in.
 pub fn details(workspace: &Workspace) -> Result<Outcome> {
     let skips = Vec::from_iter(VIEWS.iter().flat_map(|filter| ["--skip", filter]));
     BROWSER.run(workspace, &skips)?;

@@ -36,6 +36,7 @@ pub fn tools(workspace: &Workspace) -> Result<Outcome> {
     if !cfg!(unix) {
         return cargo(workspace, "test -p raftwerk-xtask");
     }
+    // Test every crate even if one fails, and then return the first error.
     let results = TOOLS.map(|name| cargo(workspace, &format!("test -p raftwerk-{name}")));
     results
         .into_iter()

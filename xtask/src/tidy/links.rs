@@ -118,6 +118,8 @@ mod tests {
     use super::*;
     use crate::tidy::files;
 
+    /// The broken references in a file with this path and text, in a repository with two other
+    /// files.
     fn broken(path: &str, text: &str) -> Vec<String> {
         let files = files(&[
             ("docs/a.md", "# Title"),
@@ -133,6 +135,7 @@ mod tests {
 
     #[test]
     fn links_need_an_existing_file_and_heading() {
+        // The links in the first line are valid, and those in the second are broken.
         let page = "# Here\n[](#here) [](../a.md#title) [](./b.md) [](../../src/) [](https://example.org/docs/x.md)\n\
                     [](#title) [](../../../src) [](../A.md) [](../a.md#here) [](a.md)";
         let expected = ["#title", "../../../src", "../A.md", "../a.md#here", "a.md"];
@@ -149,6 +152,8 @@ mod tests {
     #[test]
     fn source_paths_and_functions_must_exist() {
         let page = "`src/a.rs`: `run`, `src/gone.rs`, `src/a.rs`:\n`ru`, `/v1/kv`, `target/checks`, `src/`, `gone/`";
+        // In a guide such as ARCHITECTURE.md, every path must exist. On other pages, `gone/` could
+        // be a key, because no top-level directory has that name.
         let expected = ["gone/", "ru in src/a.rs", "src/gone.rs"];
         assert_eq!(broken("ARCHITECTURE.md", page), expected);
         assert_eq!(broken("docs/b.md", page), expected[1..]);

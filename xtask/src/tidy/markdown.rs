@@ -18,7 +18,9 @@ pub fn links(page: &str) -> Vec<String> {
     let mut links = Vec::new();
     // Code spans end with their paragraph, so a stray backtick cannot hide the rest of the page.
     for paragraph in prose(page).split("\n\n") {
+        // Drop inline code, which is every second segment between backticks.
         let text: String = paragraph.split('`').step_by(2).collect();
+        // A link is either inline, `[text](target)`, or a definition, `[label]: target`.
         let defined = text
             .lines()
             .filter_map(|line| Some(line.strip_prefix('[')?.split_once("]: ")?.1));

@@ -76,7 +76,8 @@ impl BackupFile {
         plan: &Plan<BackupFile>,
         copies: &LeaseCopies,
     ) -> Result<BackupFile, BackupError> {
-        // The new store takes its version and clock fields from the newest source store.
+        // The new store takes its version, its creation time and `lead` (how far its revisions are
+        // ahead of the wall clock) from the newest source store.
         let headers = plan.stores().map(|store| &store.preamble.header);
         let newest =
             headers.max_by_key(|header| (RevisionClock::for_backup(header), header.revision));
@@ -332,11 +333,12 @@ fn check_store(
         if !item.can_be_imported() || item.mod_revision > reader.preamble.header.revision {
             return Err(BackupError::Corrupt("a key has invalid revisions"));
         }
-        if item.lease != 0 && !reader.preamble.has_lease(item.lease) {
+        let has_lease = item.lease != 0;
+        if has_lease && !reader.preamble.has_lease(item.lease) {
             return Err(BackupError::Corrupt("a key refers to a missing lease"));
         }
         keys += 1;
-        leased += u64::from(item.lease != 0);
+        leased += u64::from(has_lease);
         longest_key = longest_key.max(item.key.len());
         progress.update(keys);
     }

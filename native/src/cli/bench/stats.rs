@@ -20,8 +20,10 @@ impl Stats {
     /// Records a successful request that was scheduled for `due` and completed at `now`.
     pub fn record_success(&mut self, due: Duration, now: Duration) {
         let micros = (now - due).as_micros().max(1) as u64;
-        let shift = micros.ilog2().saturating_sub(7);
-        *self.latencies.entry(micros >> shift << shift).or_default() += 1;
+        // Keep the 8 most significant bits, which bounds the histogram's size and its error to 1%.
+        let dropped_bits = micros.ilog2().saturating_sub(7);
+        let bucket = micros >> dropped_bits << dropped_bits;
+        *self.latencies.entry(bucket).or_default() += 1;
         self.longest_gap = self.longest_gap.max(now - self.last_response);
         self.last_response = now;
     }

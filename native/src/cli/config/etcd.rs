@@ -78,7 +78,8 @@ impl EtcdSettings {
             let (name, value) = flag
                 .split_once('=')
                 .unwrap_or((flag, next.unwrap_or("true")));
-            // Some names exist in both programs. Their value decides which syntax is meant.
+            // Some flag names exist in both etcd and Raftwerk, and the value decides which one is
+            // meant. Raftwerk lists members by numeric ID, and only etcd accepts an empty value.
             let is_etcd_flag = match name {
                 "initial-cluster" => !value
                     .split(',')
@@ -114,6 +115,7 @@ impl EtcdSettings {
             self.read_file(&path)
                 .map_err(|message| anyhow!("{path}: {message}"))?;
         }
+        // Raftwerk retains history by time, so a number of revisions cannot be translated.
         if self.value("auto-compaction-mode") == Some("revision") {
             self.0.remove("auto-compaction-retention");
         }
@@ -131,6 +133,7 @@ impl EtcdSettings {
         if !rejected.is_empty() {
             bail!(rejected.join("\n"));
         }
+        // A node that has etcd settings but no `--data` is a drop-in replacement for etcd.
         let replaces_etcd = !has_own_data && !self.0.is_empty();
         if replaces_etcd {
             self.apply_defaults(settings)?;
@@ -188,7 +191,9 @@ impl EtcdSettings {
         self.0.get(name).map(|given| given.value.as_str())
     }
 
-    /// A node with `--data` may share its environment with an etcd, and must not take its ports.
+    /// Reads the `ETCD_` environment variables. If Raftwerk's own `--data` is set (`has_own_data`),
+    /// they only cause warnings: such a node may share its environment with an etcd, and must not
+    /// take its ports.
     fn read_variables(&mut self, has_own_data: bool, warnings: &mut Vec<String>) {
         for (variable, value) in std::env::vars_os() {
             let variable = variable.to_string_lossy();
@@ -208,7 +213,9 @@ impl EtcdSettings {
         }
     }
 
-    /// As in etcd: a stale variable must not open a port that the file keeps closed.
+    /// Discards all etcd flags and variables, with a warning for each, because `--config-file` is
+    /// set. etcd does the same, so that a stale variable cannot open a port that the file keeps
+    /// closed.
     fn drop_for_file(&mut self, warnings: &mut Vec<String>) {
         self.0.retain(|name, given| {
             let names_file = name == "config-file";
@@ -265,8 +272,9 @@ impl EtcdSettings {
         if let Some(identity) = identity.filter(|identity| identity.exists()) {
             let is_given = self.value("initial-cluster").is_some();
             return match flags {
-                // The default list applies only if the stored node ID shows that the node
-                // bootstrapped with it.
+                // Take only the advertised URL from the member list. Without `--initial-cluster`,
+                // the list is etcd's single-node default, which applies only if the stored node ID
+                // shows that the node bootstrapped with it.
                 Ok([(_, id), .., (advertise, url)]) if is_given || has_id(&identity, &id) => {
                     settings.set_default(advertise, &url)
                 }
@@ -311,7 +319,7 @@ impl RawSetting {
             bail!(message);
         }
         match handling_of(name).context("this setting is unknown")? {
-            // These select etcd's default and no quota, respectively.
+            // In etcd, a snapshot count of 0 selects the default, and a negative quota disables it.
             Handling::Flag("snapshot-entries") if value == "0" => Ok(()),
             Handling::Flag("quota-bytes") if value.parse().is_ok_and(i64::is_negative) => Ok(()),
             Handling::Flag(target_flag @ ("etcd-listen" | "listen-metrics-urls")) => {

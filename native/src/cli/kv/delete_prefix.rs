@@ -108,7 +108,9 @@ async fn delete(
             None => return error.map_or(Ok(()), Err),
         };
         // An unknown outcome takes precedence over a definite failure.
-        error = error.filter(|first| first.unknown).or(Some(failure));
+        if error.as_ref().is_none_or(|earlier| !earlier.unknown) {
+            error = Some(failure);
+        }
     }
 }
 
@@ -126,5 +128,6 @@ async fn delete_one(endpoints: &Endpoints, key: &[u8]) -> Result<bool, Failure> 
         ..failure
     })?;
     let response: WriteResult = parse_json(&response)?;
+    // After a retry, a missing key counts as deleted by the first attempt.
     Ok(retried || response.deleted != Some(false))
 }

@@ -36,11 +36,13 @@ pub struct LeaseKeeper {
     pub lease: LeaseTime,
     /// The range that lease requests select.
     range: RefCell<Option<HeaderValue>>,
-    /// An attached key. When it migrates, lease requests follow it.
+    /// A key that is attached to the lease. If the key migrates to another range (shard), lease
+    /// requests are sent to that range.
     key: Option<Vec<u8>>,
     /// When the last successful renewal was sent.
     renewed_at: Cell<Time>,
-    /// The lease token, which survives a password change. Renewing with the password would narrow its scope.
+    /// A token that is valid only for this lease, and survives a password change. Renewals use it
+    /// instead of the password, which would narrow the scope of the next token.
     token: RefCell<Option<HeaderValue>>,
 }
 
@@ -122,7 +124,8 @@ impl LeaseKeeper {
         Ok(())
     }
 
-    /// Sends a lease request. The lease counts as gone only if its key has not moved.
+    /// Sends a request to this lease's path. If the range (shard) does not know the lease, its key
+    /// may have migrated, so the request is repeated in the key's current range.
     async fn request(&self, method: Method) -> Result<Response, Failure> {
         let path = path(self.lease.lease);
         loop {
@@ -162,7 +165,8 @@ impl LeaseKeeper {
             match timeout(limit, self.renew()).await {
                 Ok(Ok(_)) => {}
                 Ok(Err(failure)) if is_gone(&failure) => return failure,
-                // The key may have left an unavailable range.
+                // The renewal failed or timed out. The lease's key may have migrated away from an
+                // unavailable range, so look up its range again before the retry.
                 _ => drop(tokio::join!(
                     timeout(MIN_RENEWAL_TIMEOUT / 2, self.locate()),
                     sleep(RETRY_DELAY)
@@ -171,7 +175,8 @@ impl LeaseKeeper {
         }
     }
 
-    /// Revokes the lease, and deletes the followed key directly. If both fail, the lease expires.
+    /// Revokes the lease, and at the same time deletes its attached key (`self.key`), if any. If
+    /// both fail, the lease expires by itself.
     pub async fn release(&self) {
         // Revoking a migrated lease can involve other ranges, which must not delay the next contender.
         let delete_key = async {

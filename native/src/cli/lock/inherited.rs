@@ -21,7 +21,8 @@ static IGNORED: NumberSet = NumberSet::new();
 static BLOCKED: NumberSet = NumberSet::new();
 static CLOSED: NumberSet = NumberSet::new();
 
-/// Up to 64 consecutive numbers.
+/// A bit set of signal numbers (1 to 64) or file descriptors. Each number uses the bit `number %
+/// 64`.
 struct NumberSet(AtomicU64);
 
 impl NumberSet {
@@ -38,11 +39,13 @@ impl NumberSet {
     }
 }
 
+/// Makes the loader call [`record`] before `main`.
 #[used]
 #[cfg_attr(target_os = "macos", unsafe(link_section = "__DATA,__mod_init_func"))]
 #[cfg_attr(not(target_os = "macos"), unsafe(link_section = ".init_array"))]
 static RECORD: extern "C" fn() = record;
 
+/// Records which signals are ignored or blocked, and which standard streams are closed.
 extern "C" fn record() {
     // SAFETY: These calls only read the process's state into local structs, for which zeros are valid.
     unsafe {

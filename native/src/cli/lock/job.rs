@@ -34,14 +34,18 @@ pub struct Job {
     status: Option<u8>,
     child_signals: unix::Signal,
     has_terminal: bool,
-    /// Whether the wrapper was suspended because the child has stopped.
+    /// Whether the wrapper, the process that the shell waits for, was suspended because the child
+    /// has stopped.
     is_suspended: bool,
+    /// Closing these sockets makes the kernel kill the child's process group, even if this process
+    /// dies of SIGKILL.
     #[cfg(target_os = "linux")]
     _tether: Option<[std::os::unix::net::UnixStream; 2]>,
 }
 
 impl Job {
-    /// Starts a program with additional environment variables. Only a holder process may call this.
+    /// Starts a program with additional environment variables. Only the process that `wrapper::run`
+    /// forks to hold the lease may call this.
     pub fn start(
         program: &OsStr,
         arguments: &[OsString],
@@ -63,6 +67,8 @@ impl Job {
         let child_signals = unix::signal(SignalKind::child())?;
         let session = descendants::own_session();
         let has_terminal = terminal::has_controlling_terminal();
+        // This process must leave the wrapper's process group, so that signals to that group do not
+        // stop the lease renewals. Without a terminal, the job gets a group of its own too.
         if !has_terminal {
             command.process_group(0);
             process::setpgid(None, None)?;
@@ -83,7 +89,8 @@ impl Job {
             child_signals,
             has_terminal,
             is_suspended: false,
-            // If the kernel lacks this feature, the wrapper still stops the job.
+            // This makes the kernel kill the job if this process dies. If that cannot be set up,
+            // the parent process (the wrapper) still kills the job.
             #[cfg(target_os = "linux")]
             _tether: super::tether::tie_group(child).ok(),
         })
@@ -107,7 +114,9 @@ impl Job {
     /// Passes a signal that the wrapper received to those job processes that have not yet got it.
     fn forward(&self, received: Received) {
         let Received { signal, source } = received;
-        // Like any signal to the group, a shell's `fg` has already reached the processes in the wrapper's group.
+        // A signal to the wrapper's whole process group, such as the SIGCONT of a shell's `fg`, has
+        // already reached the job's processes in that group. Only a group that the child has
+        // created still needs it.
         if source == Source::Group || signal == Signal::CONT {
             self.signal_group(signal);
             return;
@@ -126,6 +135,7 @@ impl Job {
         let mut others = self.members();
         others.retain(|process| group.is_none() || process.group != group);
         let mut ids = Vec::from_iter(others.iter().map(|process| process.id));
+        // The scan can miss the child itself, for example on a system without `/proc`.
         if self.status.is_none() && group.is_none() && !ids.contains(&self.child) {
             ids.push(self.child);
         }
@@ -140,8 +150,8 @@ impl Job {
             .filter(|group| process::kill_process_group(*group, signal).is_ok())
     }
 
-    /// Kills the job and its daemons, including processes that they fork in the meantime. Waits for those
-    /// that it may not kill.
+    /// Kills the job and its daemons, including processes that they fork in the meantime. If it
+    /// lacks the permission to kill a process, it waits for that process to exit.
     pub async fn kill(&mut self) -> u8 {
         let mut interval = MIN_POLL_INTERVAL;
         loop {
@@ -181,6 +191,7 @@ impl Job {
             }
             self.mirror_suspension(status);
             if !status.stopped() && !status.continued() {
+                // Like a shell, report death by signal N as status 128 + N.
                 let signaled = status.terminating_signal().map(|signal| 128 + signal);
                 let code = status.exit_status().or(signaled);
                 self.status = code.and_then(|code| code.try_into().ok()).or(Some(u8::MAX));
@@ -193,7 +204,8 @@ impl Job {
         (self.group.is_none() && !self.has_members()).then_some(status)
     }
 
-    /// A shell sees only the wrapper, so the wrapper has to be suspended for as long as the child is.
+    /// Suspends or resumes the wrapper, this process's parent, along with the child. The shell
+    /// waits only for the wrapper, and would not notice Ctrl-Z otherwise.
     fn mirror_suspension(&mut self, status: WaitStatus) {
         let is_suspended = self.has_terminal && status.stopped();
         if is_suspended {

@@ -28,10 +28,11 @@ use std::os::unix::ffi::OsStrExt;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// A slash and up to 16 digits follow a name.
+/// A contender's key is the name, a slash, and its lease ID in up to 16 hexadecimal digits.
 const MAX_NAME_BYTES: usize = MAX_KEY_BYTES - 17;
 
-/// Sorts after the hexadecimal digits.
+/// A byte that sorts after the hexadecimal digits, and so after every lease ID in a contender's
+/// key.
 const LAST_SORTING_BYTE: u8 = b'~';
 
 /// The interval at which a queue is read if it cannot be watched.
@@ -39,7 +40,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The contenders for one name.
 pub struct Queue {
-    /// Selects a range only if it is used as a separate store, whose keys never migrate.
+    /// Requests are normally routed by key. They select a range (shard) only if the lock is stored
+    /// outside that range's bounds, where its keys never migrate.
     endpoints: Endpoints,
     prefix: Vec<u8>,
 }
@@ -84,10 +86,13 @@ impl Queue {
             }
             _ => {}
         }
-        // The selected range accepts the keys. It is a separate store unless it also owns them.
+        // The range selected with `--range` accepts the lock's keys. If another range owns these
+        // keys, the selected one is being used as a separate store.
         match self.last_range().await {
             Ok((owner, _)) => Ok(owner.range() != selected.range()),
-            // A separate store works while the owner is down. Reading the map needs the `root` role.
+            // The owning range is unavailable, which must not affect a lock in a separate store.
+            // Look up the owner in the range map instead. That is only the fallback, because it
+            // needs the `root` role.
             Err(failure) => {
                 let map = range::fetch_ranges(&self.endpoints)
                     .await
@@ -100,7 +105,8 @@ impl Queue {
         }
     }
 
-    /// Earlier releases let contenders join on the wrong side of a split. One may still hold the lock.
+    /// Fails if the selected range has a contender that requests routed by key cannot see. Earlier
+    /// releases could create such a contender after a split, and it may still hold the lock.
     async fn reject_hidden_contenders(&self, selected: &Endpoints) -> Result<(), Failure> {
         let visible = self.contenders().await?;
         let selected_queue = Queue {
@@ -190,7 +196,8 @@ impl Queue {
             keeper.follow(&key);
         }
         let base64 = |bytes: &[u8]| BASE64_STANDARD.encode(bytes);
-        // The list makes the transaction fail if a split has divided the prefix in the meantime.
+        // The `list` operation makes the transaction fail if a range split has divided the prefix
+        // in the meantime.
         let txn = json!({"then": [
             {"do": "list", "prefix_base64": base64(&prefix), "limit": 1},
             {"do": "put", "key_base64": base64(&key), "value_base64": base64(value), "lease": id},
@@ -280,8 +287,9 @@ impl Queue {
         }
     }
 
-    /// If `failure` means that the password has changed, reads the contenders with the lease token until they
-    /// meet a condition. Returns none if this process's own key is gone.
+    /// Handles a failed read or watch of the queue. If the user's password has changed, this polls
+    /// the contenders with the lease's own token until they meet `condition`. Any other failure is
+    /// returned. The result is empty if this process's own key is gone.
     async fn poll(
         &self,
         failure: Failure,
@@ -312,6 +320,7 @@ impl Queue {
     fn is_migration(&self, failure: &Failure) -> bool {
         match failure.server_error {
             Some(ErrorKind::OldMap | ErrorKind::Compacted) => true,
+            // A range that the user selected does not come back. Any other was merged away.
             Some(ErrorKind::NoSuchRange) => self.endpoints.range().is_none(),
             _ => false,
         }
@@ -377,6 +386,7 @@ impl Queue {
             Ok((mut stream, _)) => {
                 stream.set_idle_timeout(WATCH_SILENCE);
                 let mut reader = EventReader::default();
+                // An update without changes only reports the progress of the watch.
                 let is_change = |event: &WatchEvent| matches!(event, WatchEvent::Update(update) if !update.changes.is_empty());
                 while let Ok(Some(chunk_bytes)) = stream.next().await {
                     if reader

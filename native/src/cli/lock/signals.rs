@@ -45,11 +45,16 @@ const NUMBER_MASK: u8 = 0x3f;
 /// How long the copies of a signal that was sent to several processes may take to arrive.
 const DELIVERY_WINDOW: Duration = Duration::from_secs(1);
 
+/// The process that the shell started. These values are statics because the signal handler reads
+/// them.
 static WRAPPER_PID: AtomicI32 = AtomicI32::new(0);
+/// The wrapper's child, which holds the lease and runs the user's job.
 static HOLDER_PID: AtomicI32 = AtomicI32::new(-1);
 static WRAPPER_SENDER_FD: AtomicI32 = AtomicI32::new(-1);
-/// The holder's socket for its own signals. Relayed through the wrapper, they could merge with pending ones.
+/// The socket to which the holder writes the signals that it receives itself. If it sent them on to
+/// the wrapper instead, the kernel could merge them with signals that are pending there.
 static HOLDER_SENDER_FD: AtomicI32 = AtomicI32::new(-1);
+/// Whether the holder has left the wrapper's process group.
 static HAS_LEFT_GROUP: AtomicBool = AtomicBool::new(false);
 static WAS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
@@ -81,15 +86,17 @@ pub fn catch() -> io::Result<(UnixStream, UnixStream)> {
     Ok((receiver, sender))
 }
 
-/// The signal handler of both processes, which the holder inherits through `fork`. It writes the
-/// signal's number and source to a socket, from which [`Signals::next`] reads them.
+/// The signal handler of both the wrapper (the process that the shell started) and the holder (its
+/// forked child, which runs the user's job). It writes the signal's number and source to a socket,
+/// from which [`Signals::next`] reads them in the holder.
 extern "C" fn on_signal(number: c_int, info: *mut siginfo_t, _: *mut c_void) {
-    if WRAPPER_PID.load(Relaxed) != process::getpid().as_raw_pid() {
+    let is_holder = WRAPPER_PID.load(Relaxed) != process::getpid().as_raw_pid();
+    if is_holder {
         // SIGCONT only means that the holder itself was stopped.
         if HAS_LEFT_GROUP.load(Relaxed) && number != libc::SIGCONT {
             // SAFETY: The socket is created before a job starts, and is never closed.
             let sender = unsafe { BorrowedFd::borrow_raw(HOLDER_SENDER_FD.load(Relaxed)) };
-            let _ = rustix::io::write(sender, &[(number - 1) as u8 | Source::Holder as u8]);
+            let _ = rustix::io::write(sender, &[encode(number, Source::Holder)]);
         }
         return;
     }
@@ -108,7 +115,12 @@ extern "C" fn on_signal(number: c_int, info: *mut siginfo_t, _: *mut c_void) {
     if (number, source) == (libc::SIGINT, Source::Group) {
         WAS_INTERRUPTED.store(true, Relaxed);
     }
-    let _ = rustix::io::write(sender, &[(number - 1) as u8 | source as u8]);
+    let _ = rustix::io::write(sender, &[encode(number, source)]);
+}
+
+/// Packs a signal's number and source into one byte, as [`NUMBER_MASK`] describes.
+fn encode(number: c_int, source: Source) -> u8 {
+    (number - 1) as u8 | source as u8
 }
 
 #[cfg(target_os = "linux")]
@@ -140,13 +152,15 @@ pub fn send_to_wrapper(signal: Signal) {
     }
 }
 
-/// From now on the holder also reports its own signals. While they shared a process group, the
-/// wrapper received each of them anyway.
+/// Makes the holder (the child process that runs the job) report the signals that it receives
+/// itself. Call this when it leaves the process group of its parent, the wrapper. Until then, the
+/// wrapper has received and reported the same signals.
 pub fn report_own() {
     HAS_LEFT_GROUP.store(true, Relaxed);
 }
 
-/// Dies of SIGINT if Ctrl-C was typed. A shell stops its script only then, and not for status 130.
+/// If the user has typed Ctrl-C, terminates this process with SIGINT. A shell aborts its script
+/// only if a command dies of that signal, and not if it exits with status 130.
 pub fn repeat_interrupt() {
     if WAS_INTERRUPTED.load(Relaxed) {
         // SAFETY: The default action involves no code of this process.
@@ -207,9 +221,11 @@ impl Received {
 pub struct Signals {
     receiver: tokio::net::UnixStream,
     holder_receiver: tokio::net::UnixStream,
-    /// The last delivery of each signal, until its copy has arrived.
+    /// For each signal, the source and time of its last delivery. If the wrapper and its child, the
+    /// holder, both receive a signal, this identifies the second report as a duplicate.
     unpaired: [Option<(Source, Instant)>; NUMBER_MASK as usize + 1],
-    /// Present if the job shares the wrapper's process group.
+    /// A helper process that detects signals to the wrapper's whole process group. It is present if
+    /// the job runs in that group.
     witness: Option<Witness>,
 }
 
@@ -250,7 +266,9 @@ impl Signals {
             if is_copy {
                 continue;
             }
-            // `pkill -f` also signals the witness, but not the job. The holder's copy must then count.
+            // The signal seems to have reached the whole group, including the job. It is not
+            // recorded in `unpaired`, because `pkill -f` also signals the witness but not the job.
+            // In that case, the holder's report of the same signal must still be forwarded.
             if source == Source::Process && has_reached_group {
                 let source = Source::Group;
                 return Some(Received { signal, source });
@@ -269,7 +287,8 @@ impl Signals {
         }
     }
 
-    /// Waits until the wrapper is told to terminate, or has died.
+    /// Waits until the wrapper, the process that the shell started, receives a terminating signal
+    /// or dies.
     pub async fn interruption(&mut self) -> Failure {
         let reason = match self.next_terminating().await {
             Some(Signal::HUP) => "received SIGHUP".to_string(),
@@ -281,12 +300,14 @@ impl Signals {
         Failure::new("interrupted", reason)
     }
 
-    /// Runs the final cleanup. A later signal abandons it, but the wrapper's death does not.
+    /// Runs the final cleanup, such as releasing the lease. Another terminating signal abandons the
+    /// cleanup. If the wrapper dies, the cleanup continues.
     pub async fn clean_up(&mut self, cleanup: impl Future<Output = ()>) {
         let second_signal = async {
             // The signal that ended the job may have been sent to the wrapper too, and still be on its way.
             let discard = async { while self.next().await.is_some() {} };
             let _ = timeout(DELIVERY_WINDOW, discard).await;
+            // `None` means that the wrapper has died.
             if self.next_terminating().await.is_none() {
                 pending::<()>().await;
             }

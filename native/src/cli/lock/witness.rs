@@ -25,7 +25,8 @@ pub struct Witness {
 }
 
 impl Witness {
-    /// Forks the witness. No thread may have been started yet.
+    /// Forks the witness: an idle process that blocks all signals, so that a signal to this process
+    /// group stays pending there. No thread may have been started yet.
     pub fn start() -> Option<Witness> {
         let (socket, theirs) = UnixStream::pair().ok()?;
         socket.set_read_timeout(Some(REPLY_TIMEOUT)).ok()?;
@@ -59,8 +60,9 @@ impl Witness {
             return false;
         }
         while self.socket.read_exact(&mut message).is_ok() {
-            if message[0] == self.sequence {
-                return message[1] == 1;
+            let [sequence, was_pending] = message;
+            if sequence == self.sequence {
+                return was_pending == 1;
             }
         }
         false

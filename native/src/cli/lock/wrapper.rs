@@ -30,20 +30,25 @@ use std::time::Duration;
 
 const KILL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Runs `hold`, in a separate process if it `has_job`. No thread may have been started yet.
+/// Runs `hold`, which holds the lease and runs the user's command (the job), if there is one. With
+/// a job, this process forks: the parent (the wrapper) forwards signals, and the child (the holder)
+/// runs `hold`. No thread may have been started yet.
 pub fn run(
     client_flags: &ClientFlags,
     has_job: bool,
     hold: impl AsyncFnOnce(&Endpoints, &mut Signals) -> Result<u8, Failure>,
 ) -> ExitCode {
     let status = client_flags.connect().and_then(|endpoints| {
-        // The witness is forked first, so that it inherits none of the sockets that report the
-        // wrapper's death.
+        // On a terminal, the job shares this process group, and a helper process (the witness)
+        // detects signals to the whole group. It is forked first, so that it inherits none of the
+        // sockets that report the wrapper's death.
         let shares_group = has_job && terminal::has_controlling_terminal();
         let witness = shares_group.then(Witness::start).flatten();
         let (receiver, sender) = signals::catch().map_err(setup_failed)?;
-        // A shell may have started these for a redirection such as `> >(tee log)`.
+        // Processes that already exist are not part of the job. A shell may have started them for a
+        // redirection such as `> >(tee log)`.
         let unrelated = Vec::from_iter(descendants::find(&[]).iter().map(|process| process.id));
+        // This guard makes the kernel kill the job if both the wrapper and the holder are killed.
         #[cfg(target_os = "linux")]
         let _tether = has_job.then(super::tether::WrapperGroup::tie);
         // The sending socket must stay open only in the wrapper, because EOF signals the wrapper's
@@ -91,20 +96,22 @@ fn fork() -> io::Result<Option<Pid>> {
     }
 }
 
-/// Keeps `pkill raftwerk` and `killall raftwerk` from reaching a helper process.
+/// Renames this helper process, so that `pkill raftwerk` and `killall raftwerk` do not reach it.
 #[cfg(target_os = "linux")]
 pub(super) fn rename(name: &std::ffi::CStr) {
     // SAFETY: The argument is a C string, which the kernel copies.
     unsafe { libc::prctl(libc::PR_SET_NAME, name.as_ptr()) };
 }
 
-/// Runs in the wrapper: returns the holder's exit status, or kills the job if the holder is killed.
+/// Runs in the parent process (the wrapper), and waits for the child that holds the lease (the
+/// holder). Returns the holder's exit status. If the holder is killed, this kills the user's job.
 fn await_holder(holder: Pid, unrelated: &[Pid]) -> Result<u8, Failure> {
     while let Ok(Some((id, status))) = retry_on_intr(|| process::wait(WaitOptions::UNTRACED)) {
         if id != holder {
             continue;
         }
         if let Some(code) = status.exit_status() {
+            // By shell convention, status 128 + N means that the job died of signal N.
             if code == 128 + Signal::INT.as_raw() {
                 signals::repeat_interrupt();
             }
@@ -114,6 +121,7 @@ fn await_holder(holder: Pid, unrelated: &[Pid]) -> Result<u8, Failure> {
             // A stopped holder would let the lease expire while the job runs.
             Some(libc::SIGSTOP) => drop(process::kill_process(holder, Signal::CONT)),
             Some(_) => {}
+            // The holder has neither exited nor stopped, so a signal has killed it.
             None => break,
         }
     }

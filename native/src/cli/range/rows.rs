@@ -35,7 +35,8 @@ pub fn render(view: &RangesView, all_metrics: &[RangeMetrics]) -> String {
     table(header, rows.into_iter().map(filled))
 }
 
-/// Scripts depend on this format.
+/// Formats a row for a pipe, as tab-separated fields such as `leader 2`. Scripts depend on this
+/// format.
 fn labeled(row: Row) -> String {
     let fields = HEADER.into_iter().zip(row).filter_map(|field| match field {
         ("range" | "interval", cell) => cell,
@@ -52,6 +53,7 @@ fn range_row(view: &RangesView, range: &KeyRange, metrics: Option<&RangeMetrics>
         node if replica.leaving => format!("-{node}"),
         node => node.to_string(),
     });
+    // The leader, revision and key count come from the leader's report, and are unknown without it.
     let state = view.report(range.group).and_then(|report| {
         let leader = range.node_of(report.replica)?;
         Some(
@@ -79,6 +81,7 @@ fn range_row(view: &RangesView, range: &KeyRange, metrics: Option<&RangeMetrics>
 
 fn main_row(main: &RangeMetrics) -> Row {
     let [name, interval, nodes] = [MAIN, "all other keys", "all"].map(|text| Some(text.into()));
+    // Node ID 0 means that no leader has reported recently.
     let leader = (main.leader != 0).then(|| main.leader.to_string());
     let keys = Some(main.keys.to_string());
     let [size, writes, reads] = load_cells(main);

@@ -91,11 +91,13 @@ impl Restore {
             Some(ErrorKind::NotEmpty) => return Ok(Err(FullRestoreBlocker::NotEmpty)),
             // An earlier restore has activated some ranges. Resume it if it used the same backup.
             Some(ErrorKind::NotPossible) => {
+                // A restore ID contains a hash of the backup's header, so it identifies the backup.
                 let earlier = unfinished(&restore.endpoints).await?;
                 let same_backup = earlier.filter(|id| *id == header.restore_id(*id));
                 restore.id = same_backup.ok_or(failure)?;
                 return Ok(Ok(restore));
             }
+            // The node's version has no restore route.
             Some(ErrorKind::NoSuchPath) if has_keys(&restore.endpoints).await? => {
                 return Ok(Err(FullRestoreBlocker::NotEmpty));
             }
@@ -137,10 +139,14 @@ impl Restore {
         // Choose the revision at which each store continues. By default it is derived from the wall
         // clock, so that it exceeds every revision that clients of the lost cluster saw.
         let header = &BackupHeader {
-            // `lead` is how far earlier restores have put the revisions ahead of the clock.
+            // Revisions are derived from the wall clock, but earlier restores may have pushed them
+            // ahead of it. `lead` is that distance. Use the larger of the backup's and the
+            // cluster's.
             lead: file.preamble.header.lead.max(self.lead),
             ..file.preamble.header.clone()
         };
+        // `clock` is the scale on which the time is converted to a revision. It has to cover the
+        // highest known revision.
         let clock = RevisionClock::for_backup(header).max(RevisionClock::covering(highest));
         let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
         let by_clock = clock.after_restore(header, highest, now);
@@ -197,8 +203,9 @@ impl Restore {
         Ok(Output { note, ..output })
     }
 
-    /// The highest revision in the backup, in the scheduled backups next to it, or in the other groups of a
-    /// single range's cluster. A key migration may have carried it into any group.
+    /// The highest revision that clients may have seen. It considers the backup, the scheduled
+    /// backups in the same directory and, if only one range is restored, the other Raft groups of
+    /// the cluster. A key migration may have carried that revision into any group.
     async fn highest_known(&self, file: &BackupFile) -> Result<u64, Failure> {
         let header = &file.preamble.header;
         let path = Path::new(&file.name).canonicalize().ok();
@@ -306,7 +313,8 @@ pub async fn abort(endpoints: &Endpoints) -> Result<Output, Failure> {
     let endpoints = endpoints.idempotent();
     let path = "/v1/restore?do=abort";
     if let Err(mut failure) = endpoints.request(Method::POST, path, Bytes::new()).await {
-        // Ranges are aborted one by one, so some may have been.
+        // The server aborts the ranges (shards) one by one. After a server error, some may already
+        // have been aborted, so the outcome is unknown unless the cluster has no ranges.
         if failure
             .server_error
             .is_some_and(|kind| kind.status() >= 500)

@@ -78,12 +78,18 @@ fn conflicts(range: &KeyRange, saved: &[SavedRange]) -> bool {
 /// Moves the keys that belong to the ranges in `map` out of the backup's `main`, and copies each
 /// lease to every store that uses it.
 fn partition(file: &BackupFile, map: &RangeMap) -> Result<BackupFile, BackupError> {
-    // The stores are `main` and then the ranges.
-    let groups =
-        Vec::from_iter(std::iter::once(0).chain(map.ranges.iter().map(|entry| entry.group)));
+    // There is one store per Raft group: first the default group, `main`, and then the ranges.
+    const MAIN_STORE: usize = 0;
+    let groups = Vec::from_iter(
+        std::iter::once(raftwerk_wire::ranges::MAIN_GROUP)
+            .chain(map.ranges.iter().map(|entry| entry.group)),
+    );
     let store_of = |key: &[u8]| {
         let group = map.group_of(key);
-        groups.iter().position(|entry| *entry == group).unwrap_or(0)
+        groups
+            .iter()
+            .position(|entry| *entry == group)
+            .unwrap_or(MAIN_STORE)
     };
     let mut stores = vec![Preamble::default(); groups.len()];
     // Count each store's keys, and collect the `(lease, store)` pairs that have a key.
@@ -95,18 +101,19 @@ fn partition(file: &BackupFile, map: &RangeMap) -> Result<BackupFile, BackupErro
         used.insert((item.lease, store));
     }
     let header = &file.preamble.header;
-    // A lease goes to `main` (store 0) and to each store that has one of its keys or anchors. An
+    // A lease goes to `main` and to each store that has one of its keys or anchors. An
     // anchor is a key by which the other copies of the lease find a group.
     for lease in &file.preamble.leases {
         let with_keys = used.range((lease.id, 0)..=(lease.id, usize::MAX));
         let mut lease_stores = BTreeSet::from_iter(with_keys.map(|(_, store)| *store));
         lease_stores.extend(lease.anchors().iter().map(|key| store_of(key)));
-        lease_stores.insert(0);
+        lease_stores.insert(MAIN_STORE);
         let mut lease = lease.clone();
         if lease_stores.len() > 1 {
             let anchors =
                 Vec::from_iter(lease_stores.iter().map(|store| map.key_of(groups[*store])));
-            // The mark links the copies of a lease. It must be the same if the restore is rerun.
+            // All copies of a lease share an ID, the mark. A new mark must be the same if the
+            // restore is rerun, so it is a hash of the backup's header, with no random part.
             let mark = lease.mark().unwrap_or(header.restore_id(0));
             lease.link(&Lease {
                 copies: Some(Arc::new(Copies { mark, anchors })),
@@ -127,14 +134,14 @@ fn partition(file: &BackupFile, map: &RangeMap) -> Result<BackupFile, BackupErro
             ..SavedRange::new(map, range, header.revision, store.header.keys)
         });
     }
-    stores[0].users.clone_from(&file.preamble.users);
-    stores[0].header = BackupHeader {
-        keys: stores[0].header.keys,
+    stores[MAIN_STORE].users.clone_from(&file.preamble.users);
+    stores[MAIN_STORE].header = BackupHeader {
+        keys: stores[MAIN_STORE].header.keys,
         ranges: Vec::new(),
         ..header.clone()
     };
     let mut stores = file.split(&stores, store_of)?;
-    let mut main = stores.remove(0);
+    let mut main = stores.remove(MAIN_STORE);
     main.preamble.header.ranges = [header.ranges.clone(), added].concat();
     main.ranges = [file.ranges.clone(), stores].concat();
     Ok(main)

@@ -41,7 +41,9 @@ impl Exposure {
         }
     }
 
-    /// Checks a restore that brings no users. `remedy` names the flags that set `is_accepted`.
+    /// Checks a restore that does not restore the backup's users. If protected keys would become
+    /// public, it fails unless the user has accepted that, and warns otherwise. `remedy` names the
+    /// flags that set `is_accepted`.
     ///
     /// An interrupted restore leaves public keys too, so call this before the first write.
     pub fn check(self, file: &BackupFile, is_accepted: bool, remedy: &str) -> Result<(), Failure> {
@@ -50,7 +52,8 @@ impl Exposure {
             Exposure::Public if !is_accepted => {
                 "the backup's keys require authentication, but this would restore them without users"
             }
-            // A complete backup is ambiguous only in format 1, and must stay restorable as it is.
+            // Only a backup of a prefix or range needs consent. A complete backup lacks this
+            // information only in format 1, and must stay restorable without extra flags.
             Exposure::Unknown if !is_accepted && file.is_partial() => {
                 "this backup of a prefix or range does not record whether its keys required authentication"
             }

@@ -77,6 +77,7 @@ impl Overview {
         let newer = self.rows.iter().any(|row| row.member.level > lowest);
         let old = self.rows.iter().filter(|row| row.member.level == lowest);
         let old: Vec<String> = old.map(|row| row.member.id.to_string()).collect();
+        // Level 0 means that the lowest feature level is not known yet.
         (lowest > 0 && newer).then(|| {
             format!(
                 "upgrade in progress: nothing above feature level {lowest} is written until these \
@@ -119,6 +120,7 @@ impl Row {
             return vec![degraded("unreachable", "it is unreachable", remedy)];
         };
         let mut all = report.all_problems();
+        // Drop cluster-wide problems, which do not belong to this row.
         all.retain(|problem| problem.node.is_some());
         all.extend(
             self.member
@@ -168,6 +170,8 @@ impl Row {
             }
             Err(err) => {
                 cells.push("not reachable".to_string());
+                // The term, leader, commit index, applied index, last index and revision are
+                // unknown.
                 cells.extend(std::iter::repeat_n("-".to_string(), 6));
                 cells.push(level);
                 cells.push(format!("{url}  ({err})"));

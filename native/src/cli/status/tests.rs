@@ -4,6 +4,11 @@ use super::table::table;
 use super::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+/// The cluster's current term.
+const TERM: u64 = 7;
+/// The term of a removed node that has kept campaigning.
+const MUCH_HIGHER_TERM: u64 = 99;
+
 fn member(id: u64) -> MemberStatus {
     MemberStatus {
         id,
@@ -39,7 +44,7 @@ fn unreachable_member_is_marked() {
     let rows = [
         Row {
             member: misconfigured,
-            report: Ok(report(1, 7, Some(1))),
+            report: Ok(report(1, TERM, Some(1))),
         },
         Row {
             member: member(2),
@@ -65,7 +70,7 @@ async fn non_participating_node_shows_its_reason() {
     };
     let urls = ["http://h:1", "http://h:2"].map(str::to_string);
     let endpoints = Endpoints::new(&urls, 1).unwrap();
-    let statuses = [report(1, 7, Some(1)), excluded].map(Ok);
+    let statuses = [report(1, TERM, Some(1)), excluded].map(Ok);
     let overview = Overview::from(&endpoints, urls.into_iter().zip(statuses).collect()).await;
     let text = overview.render(false);
     assert!(text.contains("2     voter  outside"), "{text}");
@@ -87,8 +92,9 @@ async fn non_participating_node_shows_its_reason() {
 #[tokio::test]
 async fn rolling_upgrade_is_reported() {
     let endpoints = Endpoints::new(&["http://h:1".to_string()], 1).unwrap();
+    // Each case has the feature levels of nodes 1 and 2. Level 0 means unknown.
     for (levels, expects_notice) in [([2, 3], true), ([3, 3], false), ([0, 0], false)] {
-        let mut best = report(1, 7, Some(1));
+        let mut best = report(1, TERM, Some(1));
         best.level = levels[0].min(levels[1]);
         for (member, level) in best.members.iter_mut().zip(levels) {
             member.level = level;
@@ -116,7 +122,7 @@ async fn warns_when_full_disks_threaten_quorum() {
         (&[1, 2, 3], None, true),
     ] {
         let statuses = (1..).zip(&urls).map(|(id, url)| {
-            let mut node_status = report(id, 7, Some(1));
+            let mut node_status = report(id, TERM, Some(1));
             node_status.members.push(member(3));
             node_status.disk_full = full.contains(&id);
             let response = if down == Some(id) {
@@ -144,7 +150,7 @@ async fn every_node_counts_toward_fault_tolerance() {
     // `down` stops responding.
     let kinds = async |change: fn(&mut Status), down: Option<u64>| {
         let reports = (1..).zip(&urls).map(|(id, url)| {
-            let mut node_status = report(id, 7, Some(1));
+            let mut node_status = report(id, TERM, Some(1));
             node_status.members.push(member(3));
             if id == 2 {
                 change(&mut node_status);
@@ -181,16 +187,16 @@ async fn every_node_counts_toward_fault_tolerance() {
 async fn most_up_to_date_node_is_trusted() {
     let removed = Status {
         removed: true,
-        ..report(3, 99, None)
+        ..report(3, MUCH_HIGHER_TERM, None)
     };
     let foreign = Status {
         cluster: "d".to_string(),
         ..report(1, 0, None)
     };
-    let stale = report(1, 6, Some(1));
+    let stale = report(1, TERM - 1, Some(1));
     let urls = ["http://h:3", "http://h:1", "http://h:2", "http://h:4"];
     let endpoints = Endpoints::new(&urls.map(str::to_string), 1).unwrap();
-    let statuses = [removed, stale, report(2, 7, Some(2)), foreign].map(Ok);
+    let statuses = [removed, stale, report(2, TERM, Some(2)), foreign].map(Ok);
     let statuses = urls.map(str::to_string).into_iter().zip(statuses).collect();
     let overview = Overview::from(&endpoints, statuses).await;
     assert_eq!(
@@ -209,11 +215,11 @@ async fn most_up_to_date_node_is_trusted() {
 async fn node_of_another_cluster_is_not_a_member() {
     let foreign = Status {
         cluster: "d".to_string(),
-        ..report(2, 9, Some(2))
+        ..report(2, TERM + 2, Some(2))
     };
     let urls = ["http://h:1", "http://h:2"].map(str::to_string);
     let endpoints = Endpoints::new(&urls[..1], 1).unwrap();
-    let statuses = [report(1, 10, Some(1)), foreign].map(Ok);
+    let statuses = [report(1, TERM + 3, Some(1)), foreign].map(Ok);
     let overview = Overview::from(&endpoints, urls.into_iter().zip(statuses).collect()).await;
     assert!(
         overview
@@ -234,7 +240,7 @@ async fn members_are_discovered_through_a_removed_node() {
         }],
         ..status
     };
-    let leader_json = serde_json::to_string(&with_only_member_1(report(1, 7, Some(1)))).unwrap();
+    let leader_json = serde_json::to_string(&with_only_member_1(report(1, TERM, Some(1)))).unwrap();
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
             let _ = stream.read(&mut [0; 1024]).await;
@@ -247,7 +253,7 @@ async fn members_are_discovered_through_a_removed_node() {
     });
     let excluded = with_only_member_1(Status {
         removed: true,
-        ..report(3, 99, None)
+        ..report(3, MUCH_HIGHER_TERM, None)
     });
     let endpoints = Endpoints::new(&["http://h:3".to_string()], 5).unwrap();
     let statuses = BTreeMap::from([("http://h:3".to_string(), Ok(excluded))]);

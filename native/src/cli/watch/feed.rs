@@ -96,6 +96,7 @@ impl<'a> Feed<'a> {
         let mut endpoints = self.endpoints.clone();
         // Unlike `from`, an event ID stays valid when the keys migrate to another range.
         let id = self.position.as_ref().map(|last| last.event_id.clone());
+        // On reconnecting a single-range watch, the event ID is the last revision received.
         let id = id.or(self.opened_at.map(|_| (self.from - 1).to_string()));
         if let Some(id) = id {
             endpoints
@@ -113,6 +114,8 @@ impl<'a> Feed<'a> {
         let revision = stream.headers.get(HEADER_REVISION);
         if let Some(revision) = revision.and_then(|text| text.to_str().ok()?.parse::<u64>().ok()) {
             self.opened_at.get_or_insert(revision);
+            // 0 stands for the next revision. Resolve it now, so that a reconnection misses
+            // nothing.
             if self.from == 0 {
                 self.from = revision.saturating_add(1);
             }

@@ -54,12 +54,14 @@ fn is_rejected<T: std::fmt::Debug>(result: Result<T, FleetError>) -> bool {
 #[tokio::test(flavor = "multi_thread")]
 async fn faults_are_rejected_in_the_wrong_state() {
     let (fleet, _dir) = fleet(2);
+    // A running node can be neither restarted nor thawed.
     assert!(is_rejected(fleet.restart(1)) && is_rejected(fleet.thaw(1)));
     fleet.freeze(1).unwrap();
     assert_eq!(condition(&fleet, 1), NodeCondition::Frozen);
     assert!(is_rejected(fleet.freeze(1)) && is_rejected(fleet.restart(1)));
     fleet.thaw(1).unwrap();
     assert_eq!(condition(&fleet, 1), NodeCondition::Up);
+    // A frozen node can be crashed. After that, only a restart is allowed.
     fleet.freeze(1).unwrap();
     let pid = fleet.crash(1).await.unwrap();
     assert_eq!(condition(&fleet, 1), NodeCondition::Crashed);
@@ -79,6 +81,7 @@ async fn faults_are_rejected_in_the_wrong_state() {
 async fn exited_node_is_not_restarted() {
     let (fleet, dir) = fleet(1);
     fleet.crash(1).await.unwrap();
+    // This file makes the mock node print "broken" and exit as soon as it starts.
     std::fs::write(dir.path().join("node-1/end"), "").unwrap();
     fleet.restart(1).unwrap();
     assert!(

@@ -81,6 +81,7 @@ fn before_the_switch_the_keys_stay_with_the_source() {
         record(&mut merge, MigrationEvent::Abort(String::new().into()));
     }
     record(&mut merge, MigrationEvent::End);
+    // The merge was aborted, so the target has recorded no completed migration.
     assert_eq!(range(&merge, "r0").received, 0);
 }
 
@@ -110,6 +111,8 @@ fn after_the_switch_the_source_is_kept_until_the_target_works() {
         }
     }
 
+    // In a merge of `top` into `r0`, the emptied source needs no recovery, and recovering the
+    // target does not abort the migration.
     let mut merge = view_after(&[SPLIT, MERGE]);
     switch(&mut merge);
     assert_eq!(advice(&merge, "top"), None);

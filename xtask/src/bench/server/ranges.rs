@@ -68,6 +68,7 @@ fn row(servers: &Servers, nodes: usize, ranges: u64) -> Result<[f64; 7]> {
     cluster.kill(victim as usize - 1)?;
     let killed_at = Instant::now();
     // Node IDs start at 1 and indexes at 0, so this polls the node after the victim.
+    // A leader ID of 0 means that a group has no leader.
     while leaders(&cluster, victim as usize % nodes)?
         .iter()
         .any(|node| [0, victim].contains(node))
@@ -79,12 +80,12 @@ fn row(servers: &Servers, nodes: usize, ranges: u64) -> Result<[f64; 7]> {
         sleep(Duration::from_millis(10));
     }
     let writes = number(&load["per_second"])?;
-    let syncs = 1e3 * number(&load["syncs"])?;
+    let syncs_per_thousand_writes = 1e3 * number(&load["syncs"])?;
     Ok([
         nodes as f64,
         ranges as f64,
         writes,
-        syncs,
+        syncs_per_thousand_writes,
         idle,
         memory,
         killed_at.elapsed().as_secs_f64() * 1e3,

@@ -50,6 +50,7 @@ pub fn other_urls(list: &str, name: &str) -> Result<String> {
     Ok(urls.join(","))
 }
 
+/// The first eight bytes of the SHA-1 hash, from which etcd derives member and cluster IDs.
 fn short_hash(bytes: &[u8]) -> u64 {
     let hash = Sha1::digest(bytes);
     hash[..8]
@@ -63,6 +64,7 @@ mod tests {
 
     #[test]
     fn ids_match_a_default_etcd() {
+        // The expected member ID and cluster ID are those of an etcd that is started without flags.
         let found = flags("default=http://localhost:2380", "etcd-cluster", "default").unwrap();
         assert_eq!(
             found[0].1,

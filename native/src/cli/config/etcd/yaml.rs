@@ -19,6 +19,7 @@ pub fn read(text: &str) -> Result<Entries> {
         // Events that only open a structure or name a key continue the loop. The rest complete a
         // value.
         let value = match (event, &mut list) {
+            // An item of a list. The items are joined with commas when the list ends.
             (Event::Scalar(item, ..), Some(items)) => {
                 items.push(item.into_owned());
                 continue;
@@ -27,6 +28,7 @@ pub fn read(text: &str) -> Result<Entries> {
                 keys.push(key.into_owned());
                 continue;
             }
+            // A YAML null leaves the flag unset.
             (Event::Scalar(text, ScalarStyle::Plain, ..), None)
                 if ["~", "null"].contains(&&*text) =>
             {

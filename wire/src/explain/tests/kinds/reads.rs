@@ -23,6 +23,7 @@ pub fn read_kinds() -> Vec<Kind> {
         reads: 2,
     };
     let mut kinds: Vec<Kind> = proofs.into_iter().map(confirmed).collect();
+    // The reasons for which a lease read or quorum read has to go through the leader instead.
     for why in [
         FallBack::NewerMembership {
             named_by: NodeId(1),
@@ -60,7 +61,8 @@ pub fn read_kinds() -> Vec<Kind> {
         });
     }
 
-    // A quorum read requests and reports last log indexes (marks).
+    // In a quorum read, a node asks the voters for their last log indexes (`AskedMarks`), and each
+    // voter replies (`ToldMark`).
     kinds.push(Kind::AskedMarks {
         request: 9,
         membership: id(0, 1),
