@@ -77,6 +77,7 @@ pub fn load<F: Files>(
             (Some(*meta), *store)
         }
         Lookup::Incompatible(reason) => return Err(BootError::IncompatibleSnapshot(reason)),
+        // Without its snapshot the whole log is lost, so ask about all entries from index 0 on.
         Lookup::Lost if others.cannot_restore(&log.entries, Index(0), None) => {
             return Err(BootError::SnapshotLost(corrupt));
         }

@@ -197,6 +197,7 @@ impl<F: Files> LogQueue for GroupQueue<F> {
 
 impl<F: Files> Drop for GroupQueue<F> {
     fn drop(&mut self) {
+        // Registering no hooks removes the group.
         self.thread.send(Job::Register(self.group, None));
     }
 }
@@ -340,7 +341,8 @@ impl<F: Files> Worker<F> {
     /// Notifies every group when the disk becomes full, or has space again.
     fn report_space(&mut self) {
         let is_low_on_space = self.wal.is_low_on_space();
-        if std::mem::replace(&mut self.is_low_on_space, is_low_on_space) != is_low_on_space {
+        if self.is_low_on_space != is_low_on_space {
+            self.is_low_on_space = is_low_on_space;
             for hooks in self.groups.values() {
                 (hooks.report)(DiskReport::LowSpace(is_low_on_space));
             }

@@ -283,7 +283,8 @@ impl Inspection {
             let dir = older_versions::ranges::NESTED;
             let nested =
                 older_versions::ranges::inspect(path).map_err(|error| failed(dir, error))?;
-            self.check_ending(dir, &nested.log.end, true);
+            let is_nested = true;
+            self.check_ending(dir, &nested.log.end, is_nested);
             if let Some(reason) = nested.lost {
                 self.report_corruption(dir, format!("{reason}: the node refuses to start"));
             }
@@ -293,9 +294,11 @@ impl Inspection {
             }
         }
         let log = inspect_log(&ReadOnly(path.join("log"))).map_err(|error| failed("log", error))?;
-        self.check_ending("log", &log.end, false);
+        let is_nested = false;
+        self.check_ending("log", &log.end, is_nested);
         if log.groups.len() > 1 {
-            self.list_ranges(path, &log, true)?;
+            let holds_main = true;
+            self.list_ranges(path, &log, holds_main)?;
         }
         Ok(log)
     }

@@ -63,10 +63,8 @@
 //! | Invariant | Checked in `wal::tests` by |
 //! |---|---|
 //! | [`Wal::append`] returns only once all its writes are durable, in order. | `acknowledged_writes_survive_any_io_error`, `acknowledged_writes_survive_power_loss` |
-//! | A failed fsync closes the WAL, because a retry can falsely succeed. |
-//! `full::d2_failed_sync_is_not_retried_with_reserve` |
-//! | A torn write of a padded batch never destroys acknowledged data. |
-//! `torn_last_record_is_truncated`, `groups::torn_block_loses_no_acknowledged_write` |
+//! | A failed fsync closes the WAL, because a retry can falsely succeed. | `full::d2_failed_sync_is_not_retried_with_reserve` |
+//! | A torn write of a padded batch never destroys acknowledged data. | `torn_last_record_is_truncated`, `groups::torn_block_loses_no_acknowledged_write` |
 //! | Corruption is reported, and never returns wrong data. | `corruption_never_yields_wrong_data`, `groups::d3_any_bit_flip_is_repaired` |
 //! | A node never starts without its latest vote. | `groups::d3_lost_vote_prevents_startup` |
 //! | Recovery itself can crash at any point. | `corruption::repair_is_crash_safe` |

@@ -130,8 +130,8 @@ pub fn serve(connection: impl Future<Output = ()> + Send + 'static) -> impl Futu
 async fn until_large(mut connection: Connection) -> Option<Connection> {
     let is_open = poll_fn(|context| match poll_connection(&mut connection, context) {
         None => Poll::Ready(false),
-        Some(true) => Poll::Ready(true),
-        Some(false) => Poll::Pending,
+        Some(has_large_message) if has_large_message => Poll::Ready(true),
+        Some(_) => Poll::Pending,
     });
     is_open.await.then_some(connection)
 }

@@ -66,6 +66,13 @@ use tokio::time::{Instant, timeout_at};
 /// The number of bytes per semaphore permit. Permit counts are limited to 32 bits.
 const UNIT: usize = 1 << 10;
 
+/// The size of the `excess` and `overdraft` semaphores. The holder takes [`EXCLUSIVE_PERMITS`] and
+/// a waiter is assigned the remaining permit, so zero available permits means contention.
+const SEMAPHORE_PERMITS: usize = 3;
+
+/// More than half of [`SEMAPHORE_PERMITS`], so that there is only one holder at a time.
+const EXCLUSIVE_PERMITS: u32 = 2;
+
 /// Request bodies, from their first byte until the request completes.
 pub static INBOUND: LazyLock<Budget> =
     LazyLock::new(|| Budget::with_shares(INBOUND_BYTES, |share| &share.inbound));
@@ -81,8 +88,7 @@ pub struct Budget {
     /// Selects this budget's pools in a connection's share. `None` disables the per-connection
     /// limit.
     connection_pools: Option<fn(&Share) -> &OnceLock<Pools>>,
-    /// Admits one message larger than a quarter at a time. The holder takes two of three permits. A
-    /// waiter is assigned the third, so zero available permits means contention.
+    /// Admits one message larger than a quarter of the budget at a time.
     excess: Arc<Semaphore>,
     /// Works like `excess`, for one holder that needs more memory than is free.
     overdraft: Arc<Semaphore>,
@@ -140,8 +146,8 @@ impl Budget {
         Budget {
             pools: Pools::new(quarter),
             connection_pools: None,
-            excess: Arc::new(Semaphore::new(3)),
-            overdraft: Arc::new(Semaphore::new(3)),
+            excess: Arc::new(Semaphore::new(SEMAPHORE_PERMITS)),
+            overdraft: Arc::new(Semaphore::new(SEMAPHORE_PERMITS)),
             quarter,
         }
     }
@@ -158,8 +164,9 @@ impl Budget {
         if bytes <= BUDGET_SMALL {
             return Reservation::default();
         }
+        let is_capped = true;
         // Boxed, so that the future of a small request stays small.
-        Box::pin(self.permits(bytes, true))
+        Box::pin(self.permits(bytes, is_capped))
             .await
             .into_reservation(bytes)
     }
@@ -167,10 +174,11 @@ impl Budget {
     /// Reserves memory for data that many connections share, so no per-connection limit applies.
     /// `held` is the caller's existing reservation from this budget.
     pub async fn wait_shared(&self, bytes: usize, held: &Reservation) -> Reservation {
+        let is_capped = false;
         match bytes {
             ..=BUDGET_SMALL => Reservation::default(),
             _ if held.is_overdraft() => held.clone(),
-            _ => Box::pin(self.additional(bytes, held, false))
+            _ => Box::pin(self.additional(bytes, held, is_capped))
                 .await
                 .into_reservation(bytes),
         }
@@ -183,7 +191,8 @@ impl Budget {
         if missing <= BUDGET_SMALL {
             return base;
         }
-        let mut permits = Box::pin(self.additional(missing, &base, true)).await;
+        let is_capped = true;
+        let mut permits = Box::pin(self.additional(missing, &base, is_capped)).await;
         permits.base = base;
         permits.into_reservation(bytes).for_write(is_write)
     }
@@ -194,8 +203,9 @@ impl Budget {
         tokio::select! {
             biased;
             permits = self.permits(bytes, is_capped) => permits,
-            // Two of the three permits, so that only one caller holds the overdraft.
-            overdraft = acquire(Arc::clone(&self.overdraft), 2), if held.is_counted() => Permits {
+            // The overdraft lets one caller at a time exceed the budget, so it takes no pool units.
+            overdraft = acquire(Arc::clone(&self.overdraft), EXCLUSIVE_PERMITS),
+                if held.is_counted() => Permits {
                 units: acquire(self.pools.for_size(bytes), 0).await,
                 connection_units: None,
                 excess: Some(overdraft),
@@ -223,9 +233,9 @@ impl Budget {
         {
             connection_units = Some(acquire(semaphore, counted).await);
         }
-        // Two of the three permits, so that only one oversized message is admitted at a time.
+        // Only one oversized message is admitted at a time.
         if units > self.quarter {
-            excess = Some(acquire(Arc::clone(&self.excess), 2).await);
+            excess = Some(acquire(Arc::clone(&self.excess), EXCLUSIVE_PERMITS).await);
         }
         let units = acquire(self.pools.for_size(bytes), counted).await;
         Permits {
@@ -285,7 +295,8 @@ impl Reservation {
         }
     }
 
-    /// Whether it exceeds the pool. Others depend on its release, so it must not be cached.
+    /// Whether this reservation holds the overdraft, which is granted beyond a full pool. Other
+    /// requests wait for its release, so data that it covers must not be cached.
     #[must_use]
     pub fn is_overdraft(&self) -> bool {
         self.permits
@@ -392,10 +403,12 @@ mod tests {
         assert_eq!(first.bytes(), 2 * MIB);
         let second = budget.wait(2 * MIB).await;
         let _third = budget.wait(2 * MIB).await;
+        // The first holder to grow gets the overdraft, so the second one has to wait.
         let first = budget.grow(first, 3 * MIB).now_or_never().unwrap();
         assert!(first.is_overdraft());
         let mut second = pin!(budget.grow(second, 3 * MIB));
         assert!(second.as_mut().now_or_never().is_none());
+        // The overdraft covers further requests by its holder, but not by anyone else.
         assert!(budget.wait_shared(MIB, &first).now_or_never().is_some());
         assert!(
             budget
@@ -418,6 +431,7 @@ mod tests {
         let mut first = pin!(budget.wait(2 * MIB));
         let mut second = pin!(budget.wait(MIB));
         assert!(first.as_mut().now_or_never().is_none());
+        // This frees 1 MiB, enough for `second` but not for `first`. The slice keeps the other MiB.
         let rest = held_a.attach_to(vec![7; MIB]).slice(10..20);
         assert!(
             second.as_mut().now_or_never().is_none(),
@@ -438,6 +452,7 @@ mod tests {
     #[tokio::test]
     async fn one_oversized_reservation_at_a_time() {
         let budget = Budget::new(8 * MIB);
+        // A reservation is oversized if it exceeds a quarter of the budget, here 2 MiB.
         let mut first = budget.wait(100 * MIB).await;
         assert!(!budget.is_exhausted());
         let mut second = pin!(budget.wait(3 * MIB));
@@ -452,6 +467,8 @@ mod tests {
     #[tokio::test]
     async fn connection_is_limited_to_half() {
         let budget = Budget::with_shares(8 * MIB, |share| &share.inbound);
+        // A connection's half is 1 MiB of the medium pool and 3 MiB of the large pool. Each case
+        // has a message size, and how many such messages one connection can hold.
         for (bytes, expected_count) in [(BUDGET_MEDIUM, 4), (MIB, 3), (100 * MIB, 1)] {
             let greedy_connection = async {
                 let granted = std::iter::from_fn(|| budget.wait(bytes).now_or_never());

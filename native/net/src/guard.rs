@@ -113,8 +113,8 @@ fn is_address(host: &str) -> bool {
     })
 }
 
-/// Whether a browser sent this request. A plain read of a rebound name is recognizable only by
-/// `Accept-Language`, which scripts cannot remove.
+/// Whether a browser sent this request. After DNS rebinding, a browser's same-origin `GET` over
+/// plain HTTP is recognizable only by `Accept-Language`, which scripts cannot remove.
 #[must_use]
 pub fn from_browser(headers: &HeaderMap) -> bool {
     let has = |name: HeaderName| headers.contains_key(name);

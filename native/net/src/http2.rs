@@ -94,13 +94,14 @@ pub async fn serve(
     let mut busy = false;
     let result = poll_fn(|context| {
         if let Poll::Ready(Some(())) = closing.poll_next_unpin(context) {
-            reader.go_away(&mut streams.lock(), 0);
+            reader.go_away(&mut streams.lock(), frames::NO_ERROR);
         }
         // A dead client is detected only when something is sent to it.
         while ping.poll_tick(context).is_ready() {
             streams.lock().frame(frames::PING, 0, 0, &[0; 8]);
         }
-        // Read frames and start new requests, until the socket is drained or this turn is used up.
+        // Read frames and start new requests, until the socket is drained or a read limit is
+        // reached.
         let mut received = 0;
         // `has_more` is true if reading stopped early, so the task must be polled again.
         let has_more = loop {
@@ -132,7 +133,8 @@ pub async fn serve(
                     return Poll::Ready(Err(io::ErrorKind::InvalidData.into()));
                 }
             }
-            // Pings produce output, so stop reading from a client that does not read its own input.
+            // Stop after a burst, so that other tasks can run. Also stop if the client is not
+            // reading its responses, because each further ping would add to the output buffer.
             if received >= READ_BURST_BYTES || streams.lock().output.len() > 2 * HTTP2_BUFFER_BYTES
             {
                 break true;
@@ -149,9 +151,9 @@ pub async fn serve(
         while !exchanges.is_empty() && exchanges.poll_next_unpin(context).is_ready() {}
         streams.lock().limit_unread();
         let is_idle = calls.is_empty() && exchanges.is_empty();
-        // Report a change between busy and idle.
-        if busy == is_idle {
-            busy = !busy;
+        let is_busy_now = !is_idle;
+        if busy != is_busy_now {
+            busy = is_busy_now;
             service.set_busy(busy);
         }
         ready!(flush(&mut socket, &streams, context))?;

@@ -109,8 +109,8 @@ pub struct Rate {
     pub per_second: u32,
 }
 
-/// The limit on a client's PING and SETTINGS frames. Each DATA frame that it receives allows one
-/// more.
+/// The limit on a client's PING and SETTINGS frames. Each DATA frame that the server sends to the
+/// client allows one more.
 pub const HTTP2_PINGS: Rate = Rate {
     burst: 1_000,
     per_second: 100,

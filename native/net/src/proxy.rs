@@ -144,7 +144,8 @@ impl ProxyRequest {
             client.request(method, &url, headers, body, limits).await?
         };
         // The client has charged the body to the budget. A slow reader must yield that memory to others.
-        let body = delivery::track_buffered(buffered.body, self.method != Method::GET);
+        let is_write = self.method != Method::GET;
+        let body = delivery::track_buffered(buffered.body, is_write);
         let mut response = Response::new(Body::from(body));
         *response.status_mut() = buffered.status;
         *response.headers_mut() = end_to_end(buffered.headers);

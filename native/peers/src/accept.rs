@@ -14,6 +14,7 @@ use crate::{Peers, lock};
 use axum::extract::ws::{CloseFrame, Message as Ws, WebSocket};
 use axum::http::HeaderMap;
 use raftwerk_core::Body;
+use raftwerk_disk::wal::MAIN;
 use raftwerk_node::admission::HandshakeError;
 use raftwerk_wire::entries::first_corrupt;
 use raftwerk_wire::frame::{self, Chunk, ChunkAck, Frame, Incoming, PeerHello};
@@ -218,9 +219,9 @@ fn read_frame(bytes: &[u8], peer_hello: &PeerHello) -> Result<PeerFrame, Protoco
         Ok(Incoming::Chunk(chunk)) => (chunk.group, PeerFrame::Chunk(chunk)),
         Ok(Incoming::ChunkAck(ack)) => (ack.group, PeerFrame::ChunkAck(ack)),
         Ok(Incoming::Leaders(mut reports)) => {
-            reports.retain(|report| report.group != 0);
+            reports.retain(|report| report.group != MAIN);
             let highest = reports.iter().map(|report| report.group).max();
-            (highest.unwrap_or(0), PeerFrame::Leaders(reports))
+            (highest.unwrap_or(MAIN), PeerFrame::Leaders(reports))
         }
         Ok(Incoming::Hello(_)) => return Err(ProtocolError::SecondHandshake),
         Err(error) => return Err(ProtocolError::Malformed(error.to_string())),
@@ -228,10 +229,11 @@ fn read_frame(bytes: &[u8], peer_hello: &PeerHello) -> Result<PeerFrame, Protoco
     if group as usize > MAX_GROUPS {
         return Err(ProtocolError::UnknownGroup(group));
     }
-    // In `main` (group 0), the sender is a node ID. Ranges use replica IDs, so only the boot ID,
+    // In `main`, the sender is a node ID. Ranges use replica IDs, so only the boot ID,
     // which identifies the process, can be checked there.
     if let PeerFrame::Message(frame) = &received
-        && ((group == 0 && frame.message.from != peer_hello.node) || frame.boot != peer_hello.boot)
+        && ((group == MAIN && frame.message.from != peer_hello.node)
+            || frame.boot != peer_hello.boot)
     {
         return Err(ProtocolError::WrongSender(frame.message.from.0));
     }
@@ -255,7 +257,8 @@ impl Receiver {
         {
             peers.metrics.corrupt.inc();
             peers.metrics.dropped.count_name(kind);
-            if !std::mem::replace(&mut self.corruption_logged, true) {
+            if !self.corruption_logged {
+                self.corruption_logged = true;
                 error!(parent: &peers.span, "dropped AppendEntries from node {node}: entry \
                                              {entry} failed its checksum. It was damaged in the \
                                              memory of either host. If the sender's copy is \

@@ -87,13 +87,15 @@ mod tests {
             HeaderMap::from_iter([(name, HeaderValue::from_str(flags).unwrap())])
         };
         let name = axum::http::HeaderName::from_static(FLAGS);
-        let short = headers_with(name.clone(), &flags_with(true, 200));
-        let message = compare(flags_with(true, 500), &short).expect("they differ");
+        // With lease reads on, a peer's 200 ms election timeout conflicts with 500 ms here.
+        let peer_headers = headers_with(name.clone(), &flags_with(true, 200));
+        let message = compare(flags_with(true, 500), &peer_headers).expect("they differ");
         assert!(
             message.contains("on --election-ms-min 200, not"),
             "{message}"
         );
-        assert_eq!(compare(flags_with(true, 200), &short), None);
+        assert_eq!(compare(flags_with(true, 200), &peer_headers), None);
+        // With lease reads off, the election timeouts may differ.
         assert_eq!(
             compare(
                 flags_with(false, 500),

@@ -25,7 +25,8 @@ pub(crate) struct Contacts(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    /// The nodes that are served; `None` until members are known.
+    /// The nodes whose connections and addresses are kept ("served"). `None` means all nodes, as is
+    /// the case until the members are known.
     served: Option<BTreeSet<u64>>,
     /// Open incoming connections by node. Dropping an entry closes its connection.
     open: BTreeMap<u64, Vec<Incoming>>,
@@ -92,6 +93,7 @@ impl Contacts {
     pub fn is_connected(&self, node: u64) -> bool {
         let state = lock(&self.0);
         let mut open = state.open.get(&node).into_iter().flatten();
+        // `boot`, the ID of the peer's process run, is set once the handshake is accepted.
         open.any(|open| open.boot.is_some())
     }
 

@@ -121,16 +121,17 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
     let mut url = link.url();
     // The last error that was logged for a candidate address.
     let mut last_candidate_error = String::new();
-    // Until this time, each failed reconnect reports that the peer has stopped. The hint is
-    // repeated because a message that was still in flight cancels it. An attempt that times out
-    // ends too late to count.
+    // Until this time, each failed reconnect gives the event loop a hint that the peer has stopped.
+    // The hint is repeated because a message from the peer that was still in flight cancels it. An
+    // attempt that times out ends after this time, so a slow network causes no hint.
     let mut hint_until = Instant::now();
     loop {
         let disconnect = match open(peers, link, &url, connect_timeout).await {
             Err(disconnect) => {
                 let is_gone = matches!(disconnect, Disconnect::Lost(_))
                     && url == link.url()
-                    // Otherwise only the path to the peer is down, for example because its proxy restarts.
+                    // A peer whose own connection to this node is open is still running. Only the
+                    // path to it is down, for example because its proxy restarts.
                     && !peers.contacts.is_connected(link.id);
                 if is_gone && Instant::now() < hint_until {
                     peers.links.report_stopped(link);
@@ -157,6 +158,7 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
         }
         if is_known_address {
             match &disconnect {
+                // A peer's feature level is recorded at the first successful handshake.
                 Disconnect::Lost(reason) if peers.levels.of(link.id).is_none() => {
                     link.set_error(&format!("never connected: {reason}"));
                 }
@@ -445,19 +447,24 @@ mod tests {
         let timing = Config::server(NodeId(1), ClusterId(1), 1).timing;
         let mut lost = Backoff::new(&timing);
         let mut mixed = Backoff::new(&timing);
-        let failure = |is_rejected| {
-            if is_rejected {
-                Disconnect::Incompatible("found node 1".to_string())
-            } else {
-                Disconnect::Lost("cannot connect".to_string())
-            }
-        };
+        let wrong_node = Disconnect::Incompatible("found node 1".to_string());
+        let no_connection = Disconnect::Lost("cannot connect".to_string());
+        let at_known_address = true;
+        let at_candidate = false;
+        // `mixed` alternates between the known address, which is down, and a candidate that leads
+        // to the wrong node. It must pause just like `lost`, which only tries the known address.
         for n in 0..40 {
-            let is_candidate = n % 2 == 1;
-            let pause = mixed.after(&failure(is_candidate), !is_candidate);
-            assert_eq!(pause, lost.after(&failure(false), true));
+            let pause = if n % 2 == 0 {
+                mixed.after(&no_connection, at_known_address)
+            } else {
+                mixed.after(&wrong_node, at_candidate)
+            };
+            assert_eq!(pause, lost.after(&no_connection, at_known_address));
             assert!(pause <= 2 * duration(timing.heartbeat));
         }
-        assert_eq!(mixed.after(&failure(true), true), PEER_REJECTED_BACKOFF);
+        assert_eq!(
+            mixed.after(&wrong_node, at_known_address),
+            PEER_REJECTED_BACKOFF
+        );
     }
 }

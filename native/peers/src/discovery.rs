@@ -149,6 +149,7 @@ mod tests {
             learn_from(peers, "http://127.0.0.1:1", status, &BTreeSet::new());
             peers.roster.awaits_id_reports()
         };
+        // Used IDs are reported as inclusive ranges.
         assert!(report(2, &[[1, 3]]));
         assert!(report(3, &[]), "an empty report does not count");
         assert!(!report(3, &[[1, 3], [5, 5]]));

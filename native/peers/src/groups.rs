@@ -11,6 +11,7 @@ use raftwerk_channels::node::NodeInput;
 use raftwerk_channels::observe::Observer;
 use raftwerk_core::NodeId;
 use raftwerk_disk::snapshots::ChunkQueue;
+use raftwerk_disk::wal::MAIN;
 use raftwerk_wire::frame::{Chunk, Frame};
 use raftwerk_wire::ranges::{LeaderReport, MAX_GROUPS};
 use std::collections::BTreeMap;
@@ -111,7 +112,7 @@ impl Groups {
 
     /// The node that hosts a group member, or 0 if it is unknown.
     pub fn node_of(&self, group: u32, member: NodeId) -> u64 {
-        if group == 0 {
+        if group == MAIN {
             return member.0;
         }
         let state = lock(&self.get(group).state);
@@ -131,7 +132,7 @@ impl Groups {
 
     /// Delivers a Raft message. Returns false if the replica does not exist or its inbox is full.
     pub(crate) fn deliver_message(&self, node: u64, frame: Box<Frame>) -> bool {
-        if frame.group == 0 {
+        if frame.group == MAIN {
             return self.main.push_message(frame).is_ok();
         }
         let group = self.get(frame.group);
@@ -144,7 +145,7 @@ impl Groups {
 
     /// Delivers a snapshot chunk to its group's snapshot thread.
     pub(crate) fn deliver_chunk(&self, node: u64, chunk: Chunk) {
-        if chunk.group == 0 {
+        if chunk.group == MAIN {
             if let Some(queue) = self.main_chunks.get() {
                 queue.push(node, chunk);
             }
@@ -155,7 +156,7 @@ impl Groups {
 
     /// Sends an event to this node's replica of a group.
     pub(crate) fn report(&self, group: u32, report: PriorityEvent) {
-        if group == 0 {
+        if group == MAIN {
             self.main.push_event(report);
         } else if let Some(replica) = self.get(group).replica() {
             replica.inbox.push_event(report);

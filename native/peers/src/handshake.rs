@@ -107,8 +107,8 @@ async fn record_disk_id(peers: Arc<Peers>, peer_hello: PeerHello) -> Result<(), 
     // The write may be slow, and must not block other network tasks.
     let records = Arc::clone(&peers.records);
     let saved = spawn_blocking(move || records.save_disk_ids(&disk_ids).map(|()| disk_ids)).await;
-    let saved = saved.map_err(|err| HandshakeError::Failed(err.to_string()))?;
-    let saved = saved.map_err(|err| HandshakeError::Failed(err.to_string()))?;
+    let write_result = saved.map_err(|panic| HandshakeError::Failed(panic.to_string()))?;
+    let saved = write_result.map_err(|err| HandshakeError::Failed(err.to_string()))?;
     let (reply, recorded) = oneshot::channel();
     notify_node(
         &peers,

@@ -180,6 +180,8 @@ mod tests {
         assert_eq!(levels.of(2), None);
         let mut headers = HeaderMap::new();
         assert!(levels.on_handshake(2, &headers).is_err());
+        // Level 5 is below the oldest supported level, so the error names a commit to upgrade to
+        // first.
         headers.insert(LEVEL_HEADER, 5.into());
         let message = levels.on_handshake(2, &headers).unwrap_err().to_string();
         assert!(message.contains("(d4c2f89d) first"), "{message}");

@@ -231,6 +231,7 @@ impl Peers {
 
     /// Adds a peer and starts dialing it. Does nothing if the peer is already known.
     pub fn add_peer(self: &Arc<Self>, id: u64, url: &PeerUrl) -> Result<(), TooManyPeers> {
+        // Node IDs start at 1, so 0 never names a peer.
         if id == 0 || id == self.hello.node.0 || self.links.find(id).is_some() {
             return Ok(());
         }
@@ -248,14 +249,14 @@ impl Peers {
         self.hello.url.starts_with("https://")
     }
 
-    /// Records that peers report that this node has lost its data. They may not be in its
-    /// membership, but must stay connected.
+    /// Persists the peers' reports that this node has lost its data. Those peers may be missing
+    /// from this node's membership, so from now on it keeps connections from all nodes.
     pub fn on_data_loss_reported(&self) {
         self.contacts.serve_all();
         self.tasks.record(PeerRecords::save_data_loss_reports);
     }
 
-    /// Serves only these nodes from now on, and forgets all others.
+    /// Keeps connections to only these nodes from now on, and forgets all others.
     pub fn serve_only(self: &Arc<Self>, nodes: BTreeSet<u64>) {
         let forgotten: Vec<u64> = self.links.ids().filter(|id| !nodes.contains(id)).collect();
         let has_changed = self.contacts.serve_only(nodes);

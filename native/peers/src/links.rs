@@ -147,7 +147,8 @@ impl Links {
     /// Counts and reports a message that is not sent.
     pub(crate) fn dropped(&self, outgoing: &Outgoing, reason: &str) {
         self.metrics.dropped.count(&outgoing.message.body);
-        if outgoing.group != 0 {
+        // Only messages of `main` are reported to observers.
+        if outgoing.group != raftwerk_disk::wal::MAIN {
             return;
         }
         let serial = outgoing.serial;
@@ -186,7 +187,7 @@ impl Links {
         }
     }
 
-    /// Changes the set of peers to which this node sends nothing.
+    /// Changes the set of cut peers. To simulate a partition, this node drops all messages to them.
     pub fn cut(&self, change: impl FnOnce(&mut BTreeSet<u64>)) {
         let to: Vec<u64> = {
             let mut cuts = lock(&self.cuts);
@@ -230,6 +231,7 @@ mod tests {
     async fn peer_with_different_flags_is_not_reported_as_stopped() {
         let harness = crate::snapshot_transfer::tests::harness();
         let link = harness.peers.links.find(2).unwrap();
+        // Each case has the peer's flag mismatch, and the number of "peer stopped" events expected.
         for (difference, hints) in [(None, 1), (Some("--lease-reads on".to_string()), 0)] {
             link.set_flag_mismatch(difference);
             harness.peers.links.report_stopped(&link);

@@ -42,6 +42,7 @@ mod tests {
             "identity.json",
             r#"{"format":1,"cluster":"ab","node":1,"disk":"1","founders":[1,2,3]}"#,
         );
+        // `peers.json` maps node IDs to disk IDs, and used IDs are inclusive ranges.
         write("peers.json", r#"{"2":"5","4":"6"}"#);
         assert_eq!(open().used_ids().0, [[1, 4]]);
         assert_eq!(open().levels(), [(2, FIRST_LEVEL), (4, FIRST_LEVEL)].into());

@@ -3,6 +3,7 @@
 use crate::limits::{PEER_QUEUE_BYTES, PEER_QUEUE_MESSAGES};
 use raftwerk_channels::inbox::message_bytes;
 use raftwerk_core::{Body, Message};
+use raftwerk_disk::wal::MAIN;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
@@ -41,9 +42,11 @@ impl Outgoing {
     }
 }
 
-/// Votes and responses never wait behind entries. An empty AppendEntries (a heartbeat) does,
-/// because if it overtook earlier ones, its response would make the leader think that they were
-/// lost.
+/// The send queue for one peer.
+///
+/// Votes and responses are sent before any queued AppendEntries. A heartbeat (an empty
+/// AppendEntries) keeps its place, because if it overtook earlier entries, its response would make
+/// the leader think that those entries were lost.
 #[derive(Debug, Default)]
 pub struct Queue {
     /// The latest encoded reports of the ranges that this node leads.
@@ -91,7 +94,7 @@ impl Queue {
     #[must_use]
     pub fn has_ranges(&self) -> bool {
         let mut all = self.others.iter().chain(&self.appends);
-        all.any(|outgoing| outgoing.group != 0)
+        all.any(|outgoing| outgoing.group != MAIN)
     }
 
     /// Takes everything.
@@ -144,7 +147,7 @@ mod tests {
         {
             assert!(
                 queue
-                    .push(Outgoing::new(0, serial as u64, message))
+                    .push(Outgoing::new(MAIN, serial as u64, message))
                     .is_empty()
             );
         }
@@ -173,7 +176,7 @@ mod tests {
         for (serial, bytes) in (0..).zip(sizes) {
             assert!(
                 queue
-                    .push(Outgoing::new(0, serial, append(bytes)))
+                    .push(Outgoing::new(MAIN, serial, append(bytes)))
                     .is_empty()
             );
         }
@@ -184,11 +187,15 @@ mod tests {
     fn oldest_append_is_dropped_first() {
         let mut queue = Queue::default();
         let vote = message(Body::VoteReply { granted: true });
-        assert!(queue.push(Outgoing::new(0, 1, vote)).is_empty());
+        assert!(queue.push(Outgoing::new(MAIN, 1, vote)).is_empty());
         for serial in 2..=PEER_QUEUE_MESSAGES as u64 {
-            assert!(queue.push(Outgoing::new(0, serial, append(10))).is_empty());
+            assert!(
+                queue
+                    .push(Outgoing::new(MAIN, serial, append(10)))
+                    .is_empty()
+            );
         }
-        let evicted = queue.push(Outgoing::new(0, 1_000, append(10)));
+        let evicted = queue.push(Outgoing::new(MAIN, 1_000, append(10)));
         assert_eq!(
             evicted
                 .iter()
@@ -198,7 +205,7 @@ mod tests {
         );
         // A message that fills the queue evicts all appends, and finally the vote.
         let size = usize::try_from(PEER_QUEUE_BYTES).unwrap() - 100;
-        let evicted = queue.push(Outgoing::new(0, 1_001, append(size)));
+        let evicted = queue.push(Outgoing::new(MAIN, 1_001, append(size)));
         assert_eq!(evicted.len(), PEER_QUEUE_MESSAGES);
         assert_eq!(evicted.last().map(|outgoing| outgoing.serial), Some(1));
         assert_eq!(

@@ -201,6 +201,8 @@ mod tests {
     fn largest_records_survive_restart() {
         let temp = tempfile::tempdir().unwrap();
         let open = || PeerRecords::new(DataDir::lock(temp.path()).unwrap()).unwrap();
+        // The largest valid node IDs have the most digits. With gaps, they cannot merge into
+        // ranges.
         let ids = ((1 << 53) - 4_000..1 << 53).step_by(2);
         let disk_ids = ids
             .clone()
@@ -215,6 +217,7 @@ mod tests {
             .unwrap();
         records.save_used_ids(|| used.clone()).unwrap();
         records.save_levels(|| Levels::from([(2, 3)])).unwrap();
+        // A record that would exceed the limit is rejected, and is not written.
         let oversized = Addresses::from([(1, "x".repeat(MAX_FILE_BYTES as usize))]);
         assert!(
             records

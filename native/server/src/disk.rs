@@ -116,6 +116,7 @@ impl Disk {
             node: NodeId(options.id),
             boot,
             disk: self.identity.disk_id(),
+            // The recipient is filled in for each connection.
             to: NodeId(0),
             initial_members_checksum: initial_members_checksum(
                 self.identity.initial_members.iter().copied(),

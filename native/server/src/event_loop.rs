@@ -56,6 +56,9 @@ const MAX_SLEEP: Span = Span::millis(1_000);
 /// not be delayed.
 const YIELD_AFTER: Span = Span::millis(1);
 
+/// The position of `main` in `EventLoop::groups`.
+const MAIN_POSITION: usize = 0;
+
 /// The event loop's connections to the rest of the node.
 pub struct Channels {
     /// The input of the node, and its view of the cluster.
@@ -123,8 +126,8 @@ impl EventLoop {
                 return result;
             }
             let sleep_for = self.deadline().since(clock::now()).min(MAX_SLEEP);
-            // An early timer costs one empty iteration, whereas resetting it would cost in every
-            // iteration.
+            // Resetting the timer in every iteration would be expensive, so a pending timer is only
+            // ever moved to an earlier time. One that fires too early costs one empty iteration.
             let due = Instant::now() + Duration::from_micros(sleep_for.0);
             if timer.is_elapsed() || due + Duration::from_millis(1) < timer.deadline() {
                 timer.as_mut().reset(due);
@@ -141,6 +144,7 @@ impl EventLoop {
         }
     }
 
+    /// When the loop must run next. A replica with pending input makes that a time in the past.
     fn deadline(&self) -> Time {
         let due = |driver: &GroupDriver| {
             if driver.inbox.has_input() {
@@ -157,15 +161,15 @@ impl EventLoop {
 
     /// Runs `main` and every range replica that is due. Returns `Some` if the node must stop.
     async fn run_once(&mut self) -> Option<Result<(), NodeError>> {
-        // Position 0 is `main`.
-        let mut position = 1;
+        let mut position = MAIN_POSITION + 1;
         let mut last_yield = clock::now();
         self.serve_main(last_yield);
-        // `main` may start and stop replicas in between. A skipped replica runs in the next iteration.
+        // Serving `main` inside this loop may add or remove replicas, which shifts their positions.
+        // A replica that is skipped as a result runs in the next iteration.
         while let Some(driver) = self
             .groups
             .get(position)
-            .filter(|_| self.groups[0].exit.is_none())
+            .filter(|_| self.groups[MAIN_POSITION].exit.is_none())
         {
             if driver.inbox.has_input() || driver.due <= last_yield {
                 let batch = driver.inbox.take().events;
@@ -182,14 +186,14 @@ impl EventLoop {
             position += 1;
         }
         self.advance();
-        self.groups[0].exit.take()
+        self.groups[MAIN_POSITION].exit.take()
     }
 
     /// Drains the inbox of `main`, which also carries the node's input.
     fn serve_main(&mut self, now: Time) {
         let mut batch = VecDeque::new();
-        if self.groups[0].inbox.has_input() {
-            let input_batch = self.groups[0].inbox.take();
+        if self.groups[MAIN_POSITION].inbox.has_input() {
+            let input_batch = self.groups[MAIN_POSITION].inbox.take();
             for event in input_batch.events {
                 match event {
                     PriorityEvent::Node(input) => self.input(now, input),
@@ -207,8 +211,9 @@ impl EventLoop {
             }
         }
         self.advance();
-        if !batch.is_empty() || self.groups[0].due <= now {
-            self.run_replica(0, batch);
+
+        if !batch.is_empty() || self.groups[MAIN_POSITION].due <= now {
+            self.run_replica(MAIN_POSITION, batch);
         }
     }
 
@@ -225,7 +230,8 @@ impl EventLoop {
             settings: &self.channels.settings,
         };
         iteration.run(batch);
-        // A replica that hit its limit of keys per iteration has more to apply at once.
+        // A replica that hit its limit of keys per iteration has more to apply, so it gets a due
+        // time in the past and runs again immediately.
         driver.due = match driver.host.budget.is_exhausted() {
             true => Time(0),
             false => self.node[group].deadline().min(driver.publisher.view_due()),

@@ -26,6 +26,7 @@ pub async fn run(mut work: UnboundedReceiver<Work>, replicas: Replicas, node: Ar
     while let Some(next) = work.recv().await {
         while steps.try_join_next().is_some() {}
         match next {
+            // Keep a stopped replica's resources until the next step, which drops them first.
             Work::Free(resources) => stopped = Some(resources),
             Work::Replica(range, step) => {
                 let replicas = Arc::clone(&replicas);

@@ -228,7 +228,8 @@ pub async fn join_cluster(
                 Ok((Err(AddError::Permanent(_)), _)) if joining == JoinRequest::Unconfirmed => {
                     return Ok(());
                 }
-                // With --expect, the leader removes the dead owner.
+                // Another member has this node's URL. That is fatal, except with --expect, where
+                // the leader eventually removes the dead member and a retry succeeds.
                 Ok((Err(AddError::UrlInUse(err)), _)) if options.placement.expect.is_none() => {
                     return Err(NodeError::Options(vec![format!("cannot join: {err}")]));
                 }
@@ -345,7 +346,7 @@ mod tests {
     use raftwerk_core::ClusterId;
     use std::net::TcpListener;
 
-    /// Otherwise a restart would wait for nodes that may be down.
+    /// A restart must not depend on the `--join` nodes, because they may be down.
     #[tokio::test]
     async fn restarted_node_contacts_no_peer() {
         let dir = tempfile::tempdir().expect("create a directory");

@@ -46,9 +46,9 @@ pub const LEAVE_MOVE_TIMEOUT: Duration = Duration::from_secs(80);
 /// How long `--leave` waits for a leader, or for enough reachable nodes.
 pub const LEAVE_BLOCKED_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How long a confirmation of the range map stays valid.
+/// How long a node trusts its copy of the range map after `main` has confirmed that it is current.
 pub const MAP_CONFIRMATION_TTL: Duration = Duration::from_secs(10);
 
-/// The minimum validity in election timeouts, so that an election in `main` does not stall the
-/// ranges.
+/// The lower bound for that time, in election timeouts, so that an election in `main` does not
+/// stall the ranges.
 pub const MAP_CONFIRMATION_ELECTIONS: u64 = 10;

@@ -125,12 +125,8 @@ impl Publisher {
         }
         let interval = u64::try_from(OBSERVE_VIEW_INTERVAL.as_micros()).unwrap_or(u64::MAX);
         // A busy node publishes views less often.
-        self.last_view
-            + Span(if self.sampler.busy {
-                4 * interval
-            } else {
-                interval
-            })
+        let slowdown = if self.sampler.busy { 4 } else { 1 };
+        self.last_view + Span(slowdown * interval)
     }
 
     /// The whole state of the node.
@@ -152,8 +148,8 @@ impl Publisher {
         self.last_cause = None;
     }
 
-    /// Starts recording in full, because a peer has probably stopped. If it was the leader, a replay
-    /// measures the detection time from the probe that this node sends next.
+    /// Suspends sampling, because a peer has probably stopped. If that peer was the leader, a
+    /// replay of the election needs this node's next probe message to show how long detection took.
     pub fn on_peer_stopped(&mut self) {
         self.sampler.on_election();
     }
@@ -244,13 +240,13 @@ impl Publisher {
         serial
     }
 
-    /// Records an incoming message, unless its sender omitted it.
+    /// Records an incoming message, unless its sender's sampling omitted it and gave it serial 0.
     pub fn received(&mut self, frame: &Frame) {
         // This node's election events come after the first vote request, so start recording now.
         if matches!(frame.message.body, Body::PreVote { .. } | Body::Vote { .. }) {
             self.sampler.on_election();
         }
-        if frame.serial > 0 && (self.is_observed || self.sampler.take(false)) {
+        if frame.serial > 0 && (self.is_observed || self.sampler.take(self.is_observed)) {
             let serial = frame.serial;
             let from = frame.message.from.0;
             let boot = frame.boot;

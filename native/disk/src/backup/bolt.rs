@@ -47,6 +47,7 @@ pub fn has_magic(start: &[u8]) -> bool {
     start.get(HEADER..HEADER + 4) == Some(&MAGIC.to_le_bytes())
 }
 
+/// The 64-bit FNV-1a hash, which bbolt uses as the checksum of a meta page.
 fn fnv(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
         (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)

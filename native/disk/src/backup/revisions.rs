@@ -51,7 +51,8 @@ impl RevisionClock {
         }
     }
 
-    /// The next revision of a store that may have lost everything after `revision`.
+    /// The next revision of a store that may have lost everything after `revision`. `lead` is how
+    /// far the cluster's revision was ahead of this clock.
     #[must_use]
     pub fn after_loss(self, revision: u64, lead: u64) -> u64 {
         above(revision, self.now().saturating_add(lead))
@@ -88,7 +89,8 @@ impl RevisionClock {
                 .div_ceil(ETCD_LEAD_STEP)
                 .saturating_mul(ETCD_LEAD_STEP)
                 .max(backup.lead),
-            // The creation time is rounded down.
+            // `created` is rounded down to a second, so the recorded lead is known to be too small
+            // only if the revision still exceeds it one second later.
             time @ 1.. if lead_at(time.saturating_add(1)) > backup.lead => lead_at(time),
             _ => backup.lead,
         }

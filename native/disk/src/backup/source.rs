@@ -33,7 +33,8 @@ impl BackupSource {
 
     /// Also saves the keys that the migration with this ID is moving out of the group.
     pub fn include_migration(&mut self, id: u64) {
-        // Only an applied seal counts: one in the log may never have been committed.
+        // The migration has sealed its keys (made them read-only) if the store can export a chunk
+        // of them. Only an applied seal counts: one in the log may never have been committed.
         self.is_sealed = Some(
             self.store
                 .migration_chunk(id, Default::default(), 0)

@@ -113,14 +113,17 @@ fn formats_are_stable() {
             br#"{"cluster":"feed","node":3,"revision":2,"prefix":"","keys":1,"version":""}"#;
         let start = [format, 0, header.len() as u8, 0, 0, 0];
         let mut bytes = [&b"RWBACKUP"[..], &start, header, users_and_leases, &[1]].concat();
+        // The key's create revision, mod revision and version.
         for number in [2_u8, 2, 1] {
             bytes.extend([number, 0, 0, 0, 0, 0, 0, 0]);
         }
+        // The key and value lengths, the lease ID, the key, the value and the end marker.
         bytes.extend([&b"\x01\0\0\0\x01\0\0\0"[..], lease, b"kv\0"].concat());
         let sum = Sha256::digest(&bytes);
         bytes.extend(sum);
         bytes
     };
+    // Format 2 adds the users (`{}`, after its length), a lease count, and each key's lease ID.
     let format_2 = written(2, b"\x02\0\0\0{}\0\0\0\0\0\0\0\0", &[0; 8]);
     assert_eq!(backup(&store, b""), format_2);
     let format_1 = written(1, b"", b"");
@@ -135,6 +138,7 @@ proptest! {
     #[test]
     fn random_bytes_are_rejected(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
         prop_assert!(read(&bytes).is_err());
+        // Format 1, followed by a header length of 2.
         let with_valid_header = [&MAGIC[..], &[1, 0, 2, 0, 0, 0], b"{}", &bytes].concat();
         prop_assert!(read(&with_valid_header).is_err());
     }

@@ -147,6 +147,8 @@ mod tests {
             entry(6, &[1], &[2]),
             entry(9, &[1, 2], &[]),
         ];
+        // Node 2 becomes a learner at index 6 and a voter at index 9. `only` has recorded the first
+        // change as committed, and `both` the second.
         let only = others(Some(membership(6, &[1], &[2])), true);
         assert!(!only.is_sole_voter(&log, None));
         assert!(only.cannot_restore(&log, Index(7), None));

@@ -130,6 +130,7 @@ fn d7_every_group_is_told_about_disk_space() {
 fn failure_is_reported_to_every_group_and_not_retried() {
     let files = MemFiles::default();
     let wal = open(&files);
+    // The write succeeds, and the fsync after it fails.
     files.fail_after(1);
     let flusher = Flusher::start(wal, 0, |_, _| ());
     let (main, main_reports) = queue(&flusher, MAIN);

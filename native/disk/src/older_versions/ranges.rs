@@ -253,7 +253,10 @@ fn replay(outer: &State) -> Option<(Groups, BTreeMap<u32, LogId>)> {
             // If the group is unknown, its copy was compacted away and a newer copy follows.
             Body::Change(change) => {
                 if let Some(state) = groups.get_mut(&item.group) {
-                    state.replay(change).then_some(())?;
+                    let is_consistent = state.replay(change);
+                    if !is_consistent {
+                        return None;
+                    }
                 }
             }
         }

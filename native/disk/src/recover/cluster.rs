@@ -6,6 +6,7 @@
 
 use super::leases::LeaseCopies;
 use super::plan::{Planner, Role, complete_keys};
+use crate::wal::MAIN;
 use raftwerk_kv::{KeyValue, Keys, Store, StoreError};
 use raftwerk_wire::ranges::{MigrationEvent, MigrationPhase, RangeMap};
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,10 +47,13 @@ pub fn reconcile(map: &mut RangeMap, stores: &mut Stores) -> Vec<String> {
             role = Role::Partial;
         }
         donor = Some((role, with_staged_keys(source)));
-        stays_sealed = (!stores.contains_key(&migration.target)).then_some(migration.source);
+        // If the target has no store, the source keeps the keys until the target is recovered.
+        if !stores.contains_key(&migration.target) {
+            stays_sealed = Some(migration.source);
+        }
     }
-    // Rebuild every range, then `main` (group 0).
-    for group in map.ranges.iter().map(|range| range.group).chain([0]) {
+    // Rebuild every range, then `main`.
+    for group in map.ranges.iter().map(|range| range.group).chain([MAIN]) {
         let own_store = stores.get_mut(&group);
         let missing = rebuild(
             map,
@@ -94,17 +98,15 @@ fn rebuild(
         }
     }
     if store.is_none() {
-        // The command reports a range without a replica separately.
+        // `raftwerk recover` reports a range without a replica separately, so do not also report
+        // the keys of its finished migrations as missing.
         last_finished_id = map.group(group).map_or(0, |range| range.received);
     }
     // The intervals in which this store has every key, and so needs no donor.
     let mut complete = complete_keys(map, group, last_finished_id);
-    complete.extend(
-        incoming
-            .iter()
-            .filter(|_| is_copied)
-            .flat_map(|migration| migration.intervals()),
-    );
+    if is_copied && let Some(migration) = incoming {
+        complete.extend(migration.intervals());
+    }
     if !stays_sealed {
         own_store.clear_migrations(|key| map.group_of(key) == group);
     }
@@ -119,15 +121,14 @@ fn rebuild(
         let parts = migration.intervals();
         let mut items = Vec::<KeyValue>::new();
         let scanned = plan.scan(&mut |item| {
-            items.extend(
-                parts
-                    .iter()
-                    .any(|part| part.contains(&item.key))
-                    .then(|| item.clone()),
-            );
+            if parts.iter().any(|part| part.contains(&item.key)) {
+                items.push(item.clone());
+            }
             Ok(())
         });
-        // Keys from before the migration do not show how far its copy got, so the donor fills every gap.
+        // If the store has not started this migration, its own keys are older than the migration
+        // and do not show how far the copy got. So add every donor key that the plan did not
+        // select.
         if let Some((Role::Partial, source)) = donor
             && !is_copied
             && staged_key_count(store, migration.id).is_none()
@@ -189,6 +190,7 @@ fn advance_map(map: &mut RangeMap, stores: &Stores) -> Vec<String> {
 
 /// Links each store's leases with the copies made by migrations that it missed.
 fn relink(map: &RangeMap, stores: &mut Stores) {
+    // Each store, with the ID of the last migration that it took part in.
     let all = Vec::from_iter(
         stores
             .values()
@@ -210,6 +212,7 @@ fn relink(map: &RangeMap, stores: &mut Stores) {
 /// A copy of the store that includes the keys of an unfinished migration.
 fn with_staged_keys(store: &Store) -> Store {
     let mut store = store.clone();
+    // The closure says whether to keep the staged keys.
     store.clear_migrations(|_| true);
     store
 }

@@ -61,7 +61,7 @@ impl GroupState {
                     store.apply(entry.id.index.0, 0, bytes);
                     if store
                         .settings()
-                        .is_some_and(|current| current.0 != settings.revision)
+                        .is_some_and(|(revision, _)| *revision != settings.revision)
                     {
                         settings = Settings::of(&store);
                     }

@@ -23,16 +23,22 @@ pub struct LeaseCopies {
 impl LeaseCopies {
     /// Collects the shared leases of all groups but `group`.
     ///
-    /// A group that cannot be read but has a quorum is not `unavailable`. It keeps its leases and their
-    /// marks, so an inferred link would find no copy there, and make the lease impossible to renew.
+    /// A group counts as `unavailable` only if it is being recovered or has lost its quorum. A
+    /// group that merely cannot be read keeps its existing leases. A link to that group that is
+    /// inferred from the backup would match none of them, and make the lease impossible to renew.
     pub async fn collect(
         view: &RangesView,
         group: u32,
         mut leases_of: impl AsyncFnMut(u32) -> Vec<Lease>,
     ) -> LeaseCopies {
-        // Visit every range, then `main` (group 0).
+        // Visit every range, then `main`.
         let mut copies = LeaseCopies::default();
-        let groups = view.map.ranges.iter().map(|range| range.group).chain([0]);
+        let groups = view
+            .map
+            .ranges
+            .iter()
+            .map(|range| range.group)
+            .chain([crate::wal::MAIN]);
         for other in groups.filter(|other| *other != group) {
             let range = view.map.group(other);
             let is_empty = range.is_some_and(|range| view.awaits_keys(range));
@@ -152,9 +158,10 @@ impl<'a> NewLeases<'a> {
             // An anchor is a key that routes to a group with a copy.
             let anchors = Vec::from_iter(groups.map(|group| map.key_of(*group)));
             let candidates = self.by_id.entry(lease.id).or_default();
-            candidates
-                .inferred
-                .extend((anchors.len() > 1).then_some(Copies { mark, anchors }));
+            // A lease is shared only if more than one group has a copy of it.
+            if anchors.len() > 1 {
+                candidates.inferred.push(Copies { mark, anchors });
+            }
             candidates.saved.push(lease);
         }
         Ok(())

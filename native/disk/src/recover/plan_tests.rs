@@ -156,6 +156,7 @@ fn migrated_keys_are_kept_or_reported_missing() {
             assert_eq!(Store::decode(&store.encode()).as_ref(), Ok(&store));
         }
     }
+    // A store of `main` (group 0) that has finished a migration unknown to the map is reported.
     assert!(reconcile(&mut RangeMap::default(), &mut [(0, dropped)].into())[0].contains("further"));
 
     // If the target has no store, the migration continues and the source keeps the key.
@@ -208,15 +209,15 @@ fn each_key_comes_from_its_previous_owner() {
         let plan = planner.plan();
         let mut found = Vec::new();
         plan.scan(&mut |item| {
+            // Each value is the digit of the store that the key came from.
             found.extend([item.key[0], item.value[0]]);
             Ok(())
         })
         .unwrap();
         assert_eq!(str::from_utf8(&found), Ok(expected));
-        assert_eq!(
-            plan.missing,
-            range_keys("b", if is_complete { "b" } else { "g" })
-        );
+        // The interval from "b" to "b" is empty, so a complete plan has no missing keys.
+        let missing_end = if is_complete { "b" } else { "g" };
+        assert_eq!(plan.missing, range_keys("b", missing_end));
     }
 }
 
@@ -290,7 +291,7 @@ fn both_halves_of_split_share_restored_lease() {
         let copies = LeaseCopies {
             leases: Vec::new(),
             // The other half of the split.
-            unavailable: vec![3 - group],
+            unavailable: vec![if group == 1 { 2 } else { 1 }],
         };
         planner.plan().leases(&copies).unwrap()
     });

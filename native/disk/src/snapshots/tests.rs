@@ -80,6 +80,9 @@ fn startup_snapshot(files: &MemFiles, log: &State) -> (Option<u64>, usize) {
 /// Startup skips corrupt snapshots, and uses an older one only if it reaches the start of the log.
 #[test]
 fn s4_newest_readable_snapshot_without_gap_is_used() {
+    // `log(base, ..)` is a log that is compacted up to `base`. Each expected pair has the last
+    // index of the chosen snapshot (0 if none is needed), and the number of corrupt snapshots
+    // found.
     let files = MemFiles::default();
     assert_eq!(startup_snapshot(&files, &log(0, None)), (Some(0), 0));
     assert_eq!(
@@ -99,6 +102,7 @@ fn s4_newest_readable_snapshot_without_gap_is_used() {
         corrupt[middle] ^= 1;
         files.set_bytes(name, corrupt);
     };
+    // With snapshot 100 corrupt, snapshot 20 is used unless the log is compacted beyond it.
     corrupt_file("100-1.snap");
     for (base, expected) in [(20, Some(20)), (21, None), (0, Some(20))] {
         let copy = files.crash(Crash::Lose);
@@ -164,7 +168,8 @@ fn foreign_or_newer_snapshot_is_not_treated_as_corrupt() {
     let other_cluster = other_files.bytes(&active_name(meta.last));
     write(&other_files, 1, 100).unwrap();
     let mut newer_format = other_files.bytes(&active_name(meta.last));
-    // Increment the header's format version, and recompute its checksum.
+    // Increment the header's format version, and recompute its checksum. The header's length is in
+    // bytes 8..12 and its checksum in 12..16. The header starts at byte 16, with the version.
     let length = u32::from_le_bytes([
         newer_format[8],
         newer_format[9],
@@ -233,6 +238,7 @@ fn s3_staged_snapshot_is_used_only_if_installed() {
     crate::wal::LogFile::sync(&mut file).unwrap();
     snapshot_dir(&files).stage(meta.last).unwrap();
     for (log, expected) in [
+        // The WAL records no installation, that of another snapshot, or that of the staged one.
         (log(3, None), Some(9)),
         (log(3, Some(LogId::new(1, 50))), Some(9)),
         (log(50, Some(meta.last)), Some(50)),
@@ -378,6 +384,8 @@ impl Harness {
 /// Sends lost, duplicated and reordered chunks, and restarts the transfer from another leader.
 #[test]
 fn s7_transfer_resumes_at_received_offset() {
+    // `exchange` takes the leader's term, the metadata, the chunk's offset and its bytes. It
+    // returns the acknowledged byte count, and whether the snapshot is staged.
     let harness = harness();
     let (meta, state) = snapshot(2, 40);
     let total = state.len() as u64;
@@ -442,6 +450,8 @@ fn s7_transfer_resumes_at_received_offset() {
 fn s7_invalid_snapshot_is_never_staged() {
     let harness = harness();
     let (meta, state) = snapshot(2, 40);
+    // `exchange` takes the leader's term, the metadata, the chunk's offset and its bytes. It
+    // returns the acknowledged byte count, and whether the snapshot is staged.
     let mut corrupt = state.clone();
     corrupt[90] ^= 4;
     assert_eq!(harness.exchange(2, &meta, 0, &corrupt), (0, false));
@@ -463,6 +473,7 @@ fn s7_invalid_snapshot_is_never_staged() {
     assert!(
         matches!(harness.report(), SnapshotEvent::Warning(message) if message.contains("newer than"))
     );
+    // An oversized snapshot is ignored, and a valid one is still accepted afterwards.
     let huge = SnapshotMeta {
         bytes: SNAPSHOT_BYTES + 1,
         ..meta.clone()

@@ -290,7 +290,15 @@ impl Content {
         }
         let group = self.group_needing_oldest()?;
         let Group { bytes, evicted, .. } = &self.groups[&group];
-        Some((group, evicted.base().map_or(*bytes, |_| u64::MAX)))
+        let has_evicted_entries = evicted.base().is_some();
+        Some((
+            group,
+            if has_evicted_entries {
+                u64::MAX
+            } else {
+                *bytes
+            },
+        ))
     }
 
     /// The entries of a group that are not in the newest segment.

@@ -159,7 +159,9 @@ impl TailScan<'_> {
         let (from, heads) = match kind {
             RecordKind::Open => {
                 let start = read_start(self.next, body)?;
-                is_same_wal(start.identity, self.intact.owner).then_some(())?;
+                if !is_same_wal(start.identity, self.intact.owner) {
+                    return None;
+                }
                 self.format = start.identity.format;
                 (0, start.heads)
             }
@@ -180,6 +182,7 @@ impl TailScan<'_> {
             // Format 1 has no heads, so nothing is known about earlier records.
             self.gap = Some(0);
         } else {
+            // The gap stays open only if it starts before the records that these heads reflect.
             self.gap = self.gap.filter(|gap| *gap < from);
         }
         let heads = heads.into_iter().map(|head| (head.group, head));

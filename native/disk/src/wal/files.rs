@@ -151,11 +151,13 @@ impl Files for DirFiles {
     }
 
     fn create(&self, name: &str) -> io::Result<DiskFile> {
-        DiskFile::open(&self.path.join(name), true)
+        let is_new = true;
+        DiskFile::open(&self.path.join(name), is_new)
     }
 
     fn open(&self, name: &str) -> io::Result<DiskFile> {
-        DiskFile::open(&self.path.join(name), false)
+        let is_new = false;
+        DiskFile::open(&self.path.join(name), is_new)
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {

@@ -27,12 +27,10 @@ impl<F: Files> Wal<F> {
                 .as_ref()
                 .err()
                 .map(|corruption| corruption.segment);
-            for segment in recovered
-                .segments
-                .iter()
-                .skip(first_corrupt.unwrap_or(usize::MAX))
-            {
-                save_corrupt_copy(&files, &segment.name, &segment.bytes)?;
+            if let Some(first_corrupt) = first_corrupt {
+                for segment in recovered.segments.iter().skip(first_corrupt) {
+                    save_corrupt_copy(&files, &segment.name, &segment.bytes)?;
+                }
             }
             let has_suspect_file = recovered.suspect_file.is_some();
             // Avoid holding a large WAL in memory twice.
@@ -109,7 +107,8 @@ impl<F: Files> Wal<F> {
             wal.flush()?;
         } else {
             // A trailing seal counts as synced only after the next batch.
-            wal.advance_watermark(scan.next - 1 - u64::from(scan.ends_with_seal))?;
+            let last_record = scan.next - 1;
+            wal.advance_watermark(last_record - u64::from(scan.ends_with_seal))?;
         }
         Ok(wal)
     }

@@ -28,11 +28,10 @@ fn truncate_gradually(file: &File) -> io::Result<()> {
     file.lock()?;
     let metadata = file.metadata()?;
     // An operator may have made a hard link as a copy.
-    let mut length = if metadata.nlink() == 0 {
-        metadata.len()
-    } else {
-        0
-    };
+    if metadata.nlink() > 0 {
+        return Ok(());
+    }
+    let mut length = metadata.len();
     while length > 0 {
         length = length.saturating_sub(REMOVAL_STEP_BYTES);
         file.set_len(length)?;
@@ -64,10 +63,12 @@ mod tests {
         let length = REMOVAL_BYTES + 1;
         let file = File::create(&path).unwrap();
         file.set_len(length).unwrap();
+        // A file that still has a name is not truncated.
         truncate_gradually(&file).unwrap();
         file.unlock().unwrap();
         assert_eq!(file.metadata().unwrap().len(), length);
 
+        // A removed file is truncated only after its last reader has closed it.
         let reader = open_shared(&path).unwrap();
         remove(&path).unwrap();
         assert!(!path.exists() && file.try_lock().is_err());

@@ -199,12 +199,14 @@ impl Scan {
     ) -> Result<bool, ScanError> {
         // A segment starts with an `Open` record. The kind of all others depends on its format.
         let record = match (kind, offset, self.format) {
+            // A segment's header record is at offset 0, and all other records come after it.
             (RecordKind::Open, 0, _) => {
                 let start = read_start(self.next, body);
                 let start = start.ok_or_else(|| segment.newer(0, "an unknown first record"))?;
                 return self.replay_header(&segment.name, &start);
             }
             (RecordKind::Record, 1.., record::SHARED_FORMAT..) => record::read_body(body),
+            // Older formats have only one group.
             (RecordKind::Change, 1.., ..record::SHARED_FORMAT) => {
                 let change = older_versions::records::read_change(self.format, body);
                 change.map(|change| Record::Change {

@@ -233,6 +233,7 @@ fn acknowledged_last_record_is_not_truncated() {
     let name = only_file(&files);
     let complete = files.bytes(&name);
     let seal_offset = records(&complete).last().unwrap().0;
+    // Stop before the last eight bytes of the record, which may be only alignment padding.
     for length in 0..seal_offset - 8 {
         files.set_bytes(&name, complete[..length].to_vec());
         let error = open(&files, ONE_FILE).err().expect("recovery should fail");

@@ -137,8 +137,9 @@ fn is_stalled(pause: Duration, is_write: bool) -> bool {
 
 /// Whether a client that has been stalled since `stalled_since` must release its memory to waiting requests.
 fn must_yield(stalled_since: Instant, now: Instant) -> bool {
+    // Whether any unread response of the current connection passes `test`.
     let any = |test: &dyn Fn(&Unread) -> bool| {
-        let matches = |weak: &Weak<Unread>| weak.upgrade().is_some_and(|weak| test(&weak));
+        let matches = |weak: &Weak<Unread>| weak.upgrade().is_some_and(|response| test(&response));
         share::with(|share| share.unread.lock().iter().any(matches)) == Some(true)
     };
     any(&|response| response.deadline.is_some_and(|deadline| deadline < now))

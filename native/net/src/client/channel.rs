@@ -155,6 +155,7 @@ impl Channel {
         let stream = self.client.dial_within(node, self.options.limits).await?;
         let (sender, mut driver) = Builder::new()
             .initial_window_size(self.options.window_bytes)
+            // This is the largest window that HTTP/2 allows, so only the stream windows apply.
             .initial_connection_window_size(u32::MAX >> 1)
             // Data that races with a cancellation must not close the connection for all other streams.
             .max_local_error_reset_streams(None)
@@ -258,6 +259,7 @@ impl Responses {
     /// succeeded.
     pub async fn next_length(&mut self) -> Result<Option<usize>, CallError> {
         let has_more = self.fill(5).await?;
+        // The length follows the one-byte compression flag.
         Ok(has_more.then(|| (&self.input[1..]).get_u32() as usize))
     }
 

@@ -230,6 +230,7 @@ impl Resolver {
             return Err(io::Error::other("empty DNS response").into());
         }
         addresses.truncate(MAX_ADDRESSES);
+        // A new address has no position, and `None` sorts first.
         addresses.sort_by_key(|ip| host.addresses.iter().position(|cached| cached == ip));
         host.addresses.clone_from(&addresses);
         Ok(addresses)
@@ -260,8 +261,8 @@ async fn lookup_result(lookup: &mut watch::Receiver<Option<Lookup>>) -> Lookup {
 /// Tries all addresses and returns the first connection. Each attempt starts when the previous one
 /// fails or after a short delay, so that all have started within half of the time limit.
 async fn race(candidates: &[SocketAddr], time_limit: Duration) -> Result<TcpStream, ConnectError> {
-    let delay = ATTEMPT_DELAY
-        .min(time_limit / (2 * u32::try_from(candidates.len()).unwrap_or(u32::MAX)).max(1));
+    let count = u32::try_from(candidates.len()).unwrap_or(u32::MAX);
+    let delay = ATTEMPT_DELAY.min(time_limit / (2 * count).max(1));
     let first = async {
         let mut attempts = JoinSet::new();
         let mut remaining = candidates.iter().copied();

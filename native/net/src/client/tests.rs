@@ -35,6 +35,10 @@ async fn server(response: &'static str, close: bool) -> SocketAddr {
     address
 }
 
+// Values for the `close` argument of `server`.
+const CLOSE_AFTER_RESPONSE: bool = true;
+const KEEP_OPEN: bool = false;
+
 async fn get(client: &Client, address: SocketAddr) -> Result<Response, ClientError> {
     let url = format!("http://{address}/x?y=1");
     let headers = HeaderMap::new();
@@ -45,7 +49,7 @@ async fn get(client: &Client, address: SocketAddr) -> Result<Response, ClientErr
 
 #[tokio::test]
 async fn connection_is_reused() {
-    let address = server("HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nhi", false).await;
+    let address = server("HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nhi", KEEP_OPEN).await;
     let client = Client::default();
     for _ in 0..3 {
         let response = get(&client, address).await.unwrap();
@@ -80,7 +84,11 @@ async fn missing_or_truncated_response_is_unknown() {
 
 #[tokio::test]
 async fn closed_idle_connection_is_replaced() {
-    let address = server("HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nhi", true).await;
+    let address = server(
+        "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nhi",
+        CLOSE_AFTER_RESPONSE,
+    )
+    .await;
     let client = Client::default();
     for _ in 0..20 {
         get(&client, address).await.unwrap();
@@ -92,7 +100,7 @@ async fn closed_idle_connection_is_replaced() {
 async fn oversized_response_is_rejected() {
     let response = "HTTP/1.1 200 OK\r\ncontent-length: 70\r\n\r\n\
                   01234567890123456789012345678901234567890123456789012345678901234567890";
-    let address = server(response, false).await;
+    let address = server(response, KEEP_OPEN).await;
     let error = get(&Client::default(), address).await.unwrap_err();
     assert!(
         matches!(error, ClientError::TooLarge { limit: 64, .. }),

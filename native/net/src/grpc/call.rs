@@ -110,6 +110,7 @@ pub async fn respond(
     mut responses: Responses,
     deadline: Option<Instant>,
 ) {
+    // The headers go out with the first message, after which this is `None`.
     let mut headers = Some(RESPONSE_HEADERS);
     let error = loop {
         let message = match responses.next().await {
@@ -122,7 +123,9 @@ pub async fn respond(
         // Trailers cannot follow a partial message, so a failed send resets the stream.
         match deadline::before(deadline, pin!(send(&streams, id, message))).await {
             Some(true) => {}
+            // The client read the message too slowly.
             Some(false) => return streams.lock().reset(id, INTERNAL_ERROR),
+            // The call's deadline has passed.
             None => return streams.lock().reset(id, CANCEL),
         }
     };
@@ -185,6 +188,7 @@ async fn send_large(
 ) -> bool {
     delivery.advance(data.remaining());
     while !delivery.is_overdue() {
+        let is_shared = false;
         let before = data.remaining();
         // Completes on any progress, so that the stall timer restarts.
         let progress =
@@ -199,7 +203,7 @@ async fn send_large(
             is_done = progress => if is_done {
                 return true;
             },
-            () = delivery.stalled(false) => break,
+            () = delivery.stalled(is_shared) => break,
         }
     }
     false

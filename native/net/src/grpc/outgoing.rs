@@ -57,8 +57,8 @@ impl Outgoing {
 
     /// Moves the request's reservation to this message.
     fn attach_reservation(mut self, memory: usize) -> Outgoing {
-        // Count the values twice, because results from the leader do not share memory with the
-        // store.
+        // Keep memory for both the values and their encoding, because values that came from the
+        // leader do not share memory with the local store.
         response::shrink(memory + self.length);
         self.reservation = response::take();
         self

@@ -88,7 +88,8 @@ pub fn request(streams: &SharedStreams, id: u32, fields: &[Field]) -> Option<Req
     Some(request)
 }
 
-/// Builds the header map, with exactly one `Host` header, which the guard relies on.
+/// Builds the header map, with exactly one `Host` header, which the DNS rebinding check in
+/// [`crate::guard`] relies on.
 fn headers(fields: &[Field], authority: Option<Bytes>) -> Option<HeaderMap> {
     let mut headers = HeaderMap::with_capacity(fields.len() + 1);
     for (name, value) in fields {
@@ -187,6 +188,8 @@ pub async fn respond(
             ApiError::new(ErrorKind::BadRequest, message).into_response()
         }
     };
+    // This header marks an event stream, which may stay open indefinitely and so must not count
+    // toward the connection's request limit.
     if response.headers().contains_key(UNBUFFERED.0) {
         permit.release_connection_permit();
     }

@@ -33,8 +33,10 @@ impl TokenBucket {
             self.tokens = accrued.min(self.rate.burst.into()) as u32;
             self.refilled_at = Instant::now();
         }
-        let is_allowed = self.tokens > 0;
-        self.tokens -= u32::from(is_allowed);
-        is_allowed
+        if self.tokens == 0 {
+            return false;
+        }
+        self.tokens -= 1;
+        true
     }
 }

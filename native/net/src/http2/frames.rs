@@ -34,6 +34,7 @@ const PADDED: u8 = 8;
 const HAS_PRIORITY: u8 = 32;
 
 // Error codes.
+pub const NO_ERROR: u32 = 0;
 pub const PROTOCOL_ERROR: u32 = 1;
 pub const INTERNAL_ERROR: u32 = 2;
 pub const FLOW_CONTROL_ERROR: u32 = 3;
@@ -142,6 +143,7 @@ impl Reader {
 
     /// Validates a frame's stream ID and length for its type.
     fn check(&self, kind: u8, flags: u8, id: u32, length: usize) -> Result<(), u32> {
+        // Clients use odd stream IDs, and ID 0 stands for the whole connection.
         let is_known_stream = id % 2 == 1 && id <= self.last_id;
         let (is_valid_stream, is_valid_length) = match kind {
             DATA => (is_known_stream, true),
@@ -159,7 +161,10 @@ impl Reader {
         if length > FRAME_BYTES || !is_valid_length {
             return Err(FRAME_SIZE_ERROR);
         }
-        is_valid_stream.then_some(()).ok_or(PROTOCOL_ERROR)
+        if !is_valid_stream {
+            return Err(PROTOCOL_ERROR);
+        }
+        Ok(())
     }
 
     /// Adds a fragment to the header block. Once it is complete, decodes it and opens its stream.
@@ -182,7 +187,9 @@ impl Reader {
         let is_last = flags & END_STREAM != 0;
         if id <= self.last_id {
             // These are trailers, whose content is ignored.
-            is_last.then_some(()).ok_or(PROTOCOL_ERROR)?;
+            if !is_last {
+                return Err(PROTOCOL_ERROR);
+            }
             return streams.receive(id, &[], 0, true).map(|()| None);
         }
         self.last_id = id;
@@ -218,7 +225,11 @@ fn cancel(streams: &mut Streams, id: u32) -> Result<(), u32> {
 
 fn count_reset(streams: &mut Streams) -> Result<(), u32> {
     let is_allowed = streams.resets.spend();
-    is_allowed.then_some(()).ok_or(ENHANCE_YOUR_CALM)
+    if is_allowed {
+        Ok(())
+    } else {
+        Err(ENHANCE_YOUR_CALM)
+    }
 }
 
 fn settings(streams: &mut Streams, payload: &[u8]) -> Result<(), u32> {

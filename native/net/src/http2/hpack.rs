@@ -108,6 +108,8 @@ impl Decoder {
     }
 }
 
+/// A field's size in the dynamic table, which includes 32 bytes of overhead (RFC 7541, section
+/// 4.1).
 fn size((name, value): &Field) -> usize {
     32 + name.len() + value.len()
 }

@@ -21,6 +21,9 @@ use std::task::{Poll, Waker};
 /// The initial flow control window of a connection and of each stream.
 pub const INITIAL_WINDOW: usize = 65_535;
 
+/// The stream ID of frames that apply to the whole connection.
+const CONNECTION_ID: u32 = 0;
+
 /// A shared handle to [`Streams`]. Only the connection's task takes the lock.
 #[derive(Clone)]
 pub struct SharedStreams(Arc<Mutex<Streams>>);
@@ -102,8 +105,8 @@ impl SharedStreams {
             settings.put_u16(setting);
             settings.put_u32(value as u32);
         }
-        streams.frame(SETTINGS, 0, 0, &settings);
-        streams.send_window_update(0, HTTP2_WINDOW_BYTES - INITIAL_WINDOW);
+        streams.frame(SETTINGS, 0, CONNECTION_ID, &settings);
+        streams.send_window_update(CONNECTION_ID, HTTP2_WINDOW_BYTES - INITIAL_WINDOW);
         SharedStreams(Arc::new(Mutex::new(streams)))
     }
 
@@ -206,11 +209,13 @@ impl Streams {
     /// # Errors
     /// The error code for GOAWAY.
     pub fn receive(&mut self, id: u32, data: &[u8], length: usize, last: bool) -> Result<(), u32> {
-        // The connection window is replenished regardless of what requests read (see `unread`).
+        // The connection window is replenished whether or not the requests have read their input,
+        // so that a blocked request cannot stall the others. `limit_unread` bounds the memory
+        // instead.
         self.received += length;
         if self.received >= HTTP2_WINDOW_BYTES / 16 {
             let received = mem::take(&mut self.received);
-            self.send_window_update(0, received);
+            self.send_window_update(CONNECTION_ID, received);
         }
         let Some(stream) = self.open.get_mut(&id).filter(|stream| !stream.ended) else {
             return Ok(());
@@ -308,7 +313,7 @@ impl Streams {
         self.frame(kind, flags, id, payload);
         self.resets.earn();
         if self.close(id).is_some_and(|stream| !stream.ended) {
-            self.reset(id, 0);
+            self.reset(id, super::frames::NO_ERROR);
         }
     }
 

@@ -46,7 +46,9 @@ impl Service for Echo {
         let body = crate::request_body::read_limited(body, GRPC_MESSAGE_BYTES);
         async move {
             let body = body.await;
-            FINISHED.add_permits(usize::from(head.uri == "/v1/steps"));
+            if head.uri == "/v1/steps" {
+                FINISHED.add_permits(1);
+            }
             (head.headers, added, body).into_response()
         }
         .boxed()
@@ -145,6 +147,7 @@ async fn concurrent_calls_of_all_sizes_exceed_every_window() {
 async fn headers_survive_dynamic_table_eviction() {
     let client = Client::new().await;
     for number in 0..600_usize {
+        // Tokens recur, and are padded to various lengths, so the table both hits and evicts.
         let token = format!("{:x>1$}", number * number % 97, number % 5 * 30);
         assert_eq!(
             client.call(&token, vec![]).await.0,
@@ -156,13 +159,19 @@ async fn headers_survive_dynamic_table_eviction() {
 #[tokio::test]
 async fn invalid_message_fails_only_its_call() {
     let client = Client::new().await;
-    // Too large, compressed, truncated prefix, two truncated bodies, and finally a valid message.
+    let resource_exhausted = "8";
+    let unimplemented = "12";
+    let internal = "13";
+    // A message starts with a compression flag and a four-byte length.
     for (body, code) in [
-        (vec![0, 0, 0x20, 0, 1], "8"),
-        (vec![1, 0, 0, 0, 0], "12"),
-        (vec![0, 0, 0], "13"),
-        (vec![0, 0, 0, 0, 2, 7], "13"),
-        (vec![0, 0, 1, 0, 0, 7], "13"),
+        // The length exceeds the limit.
+        (vec![0, 0, 0x20, 0, 1], resource_exhausted),
+        // The message is compressed.
+        (vec![1, 0, 0, 0, 0], unimplemented),
+        // The prefix, a small message or a large message is truncated.
+        (vec![0, 0, 0], internal),
+        (vec![0, 0, 0, 0, 2, 7], internal),
+        (vec![0, 0, 1, 0, 0, 7], internal),
         (framed(b"good"), "0"),
     ] {
         assert_eq!(client.call("", body).await.1["grpc-status"], code);

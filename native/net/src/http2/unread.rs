@@ -22,6 +22,8 @@ impl Share {
         if wanted != self.0 {
             let mut total = TOTAL.lock().unwrap_or_else(PoisonError::into_inner);
             let others = *total - self.0;
+            // A connection may grow to three quarters of the memory that the other connections
+            // leave, so that some always remains for the next one.
             let limit = (HTTP2_UNREAD_BYTES - others) / 4 * 3;
             self.0 = wanted.min(limit.max(self.0));
             *total = others + self.0;

@@ -368,6 +368,7 @@ fn is_event_stream(response: &Response<Body>) -> bool {
 /// Responds with 503. The body is drained first, because a client that is still sending would lose
 /// the response, but only briefly, because this connection holds a reserved permit.
 async fn reject_overloaded(request: Request<Body>) -> Response<Body> {
+    // With a limit of 0 bytes, the body is read and discarded.
     let body = crate::request_body::read_limited(request.into_body(), 0);
     let _ = timeout(PERMIT_WAIT, body).await;
     ApiError::new(

@@ -121,7 +121,9 @@ impl<S> ExplainErrors<S> {
     /// If `bytes` are one of hyper's own error responses, queues a replacement and returns true.
     fn intercept(&mut self, bytes: &[u8]) -> bool {
         let head = bytes.strip_prefix(b"HTTP/1.");
+        // The three-digit status code follows the minor version and a space.
         let status = head.and_then(|head| head.get(2..5));
+        // A response that is written while no request is being handled comes from hyper itself.
         let replacement = match status {
             Some(status) if self.phase.0.load(Relaxed) == IDLE => replacement_for(status),
             _ => None,

@@ -91,7 +91,8 @@ impl Permits {
         }
     }
 
-    /// Waits for a client or reserved permit.
+    /// Waits for a client permit or, if all are taken, for one of the permits that are reserved for
+    /// peers and operators.
     pub async fn acquire(self: &Arc<Self>) -> ConnectionPermit {
         loop {
             match self.try_acquire() {
@@ -107,7 +108,9 @@ impl Permits {
         if reserved && table.reserved >= self.reserved {
             return None;
         }
-        table.reserved += usize::from(reserved);
+        if reserved {
+            table.reserved += 1;
+        }
         table.last_id += 1;
         let state = Arc::new(ConnectionState {
             id: table.last_id,
@@ -134,7 +137,10 @@ impl Permits {
             {
                 let mut table = self.lock();
                 if self.has_free_client_permit(&table) {
-                    table.reserved -= usize::from(state.reserved.swap(false, Relaxed));
+                    let was_reserved = state.reserved.swap(false, Relaxed);
+                    if was_reserved {
+                        table.reserved -= 1;
+                    }
                     return true;
                 }
                 // A waiter occupies a reserved permit, so do not wait if over half of those are in
@@ -253,7 +259,9 @@ impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         let mut table = self.permits.lock();
         table.open.remove(&self.state.id);
-        table.reserved -= usize::from(self.state.is_reserved());
+        if self.state.is_reserved() {
+            table.reserved -= 1;
+        }
         drop(table);
         self.permits.freed.notify_waiters();
     }
@@ -262,7 +270,10 @@ impl Drop for ConnectionPermit {
 impl Drop for StreamPermit {
     fn drop(&mut self) {
         let mut table = self.permits.lock();
-        table.streams -= usize::from(self.state.streams.fetch_sub(1, Relaxed) == 1);
+        let was_last_watch = self.state.streams.fetch_sub(1, Relaxed) == 1;
+        if was_last_watch {
+            table.streams -= 1;
+        }
     }
 }
 

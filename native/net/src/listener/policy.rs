@@ -107,7 +107,8 @@ impl ListenerPolicy {
                 return Some(Either::Left(socket));
             }
             let reason = "this port requires TLS: use https:// in the URL";
-            // A TCP health check sends nothing, and is not worth logging.
+            // A TCP health check closes without sending anything, which leaves `first` at zero.
+            // That is not worth logging.
             if first != [0] {
                 tls.log_rejection(remote.address, "it does not use TLS");
             }

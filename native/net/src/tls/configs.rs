@@ -134,7 +134,9 @@ impl Configs {
                     verifier = verifier.allow_unauthenticated();
                 }
                 let verifier = verifier.with_crls(revoked.clone());
-                // Only a CA may have an unknown status: a root rarely publishes a list for its intermediates.
+                // `leaf` requires a known revocation status for the client's own certificate.
+                // `chain` checks the CAs too, but lets their status be unknown, because a root
+                // rarely publishes a revocation list for its intermediates.
                 let leaf = verifier.clone().only_check_end_entity_revocation().build();
                 let chain = verifier.allow_unknown_revocation_status().build();
                 let inner = chain.map_err(|err| file_error(path, err))?;
@@ -221,7 +223,8 @@ fn peer_configs(
     let identity = node_identity(sources, files)?;
     let roots = files.authorities(ca)?;
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider());
-    // The exception for self-signed certificates would skip the revocation lists.
+    // `SelfSignedVerifier` accepts the `trusted` certificates without checking revocation lists, so
+    // it gets none if there are any lists.
     let trusted = match revoked {
         [] => files.certificates(ca)?,
         _ => Vec::new(),

@@ -32,7 +32,8 @@ impl Validity {
         let fields = parts(outer.first()?).ok()?;
         let first = yasna::parse_der(fields.first()?, |der| der.read_tagged_der()).ok()?;
         // The dates follow the optional version, the serial number, the algorithm and the issuer.
-        let dates = fields.get(3 + usize::from(first.tag() == Tag::context(0)))?;
+        let has_version = first.tag() == Tag::context(0);
+        let dates = fields.get(if has_version { 4 } else { 3 })?;
         let validity = yasna::parse_der(dates, |der| {
             der.read_sequence(|dates| {
                 let start = time(dates.next())?;
@@ -100,6 +101,7 @@ mod tests {
             Validity::of(certificate.der()),
             Some(Validity { start, end })
         );
+        // An empty DER sequence is not a certificate.
         assert_eq!(Validity::of(&vec![0x30, 0].into()), None);
     }
 

@@ -24,7 +24,8 @@ pub struct SelfSignedVerifier<V: ?Sized> {
     pub trusted: Vec<CertificateDer<'static>>,
 }
 
-/// Whether the exception applies. webpki has checked the dates before it reports this error.
+/// Whether `error` only says that a CA certificate was presented as the leaf, and that certificate
+/// is itself trusted. webpki has checked the dates before it reports this error.
 pub fn is_trusted_ca(
     error: &Error,
     certificate: &CertificateDer,

@@ -9,9 +9,18 @@ use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::observe::Observer;
 use raftwerk_core::{ClusterId, Config, LogId, Term};
 use raftwerk_disk::identity::DataDir;
+use raftwerk_disk::wal::MAIN;
 use raftwerk_wire::frame::{Incoming, PeerHello, decode};
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::snapshot::set_length_and_hash;
+
+// Values for the `staged` argument of `Harness::acknowledge`.
+const COMPLETE: bool = true;
+const INCOMPLETE: bool = false;
+
+// Values for the second result of `Harness::end`.
+const FILE_CORRUPT: bool = true;
+const NOT_CORRUPT: bool = false;
 
 const CLUSTER: ClusterId = ClusterId(1);
 
@@ -100,7 +109,7 @@ impl Harness {
     /// complete.
     fn acknowledge(&self, last: LogId, received_bytes: u64, staged: bool) {
         let ack = ChunkAck {
-            group: 0,
+            group: MAIN,
             lane: lane(),
             last,
             received_bytes,
@@ -140,7 +149,7 @@ async fn s7_transfer_resumes_and_retransmits() {
     harness
         .peers
         .transfers
-        .start(0, NodeId(2), lane(), meta.clone(), paths);
+        .start(MAIN, NodeId(2), lane(), meta.clone(), paths);
     let first = harness.next().await;
     assert_eq!(
         (first.offset, first.bytes.len()),
@@ -148,14 +157,14 @@ async fn s7_transfer_resumes_and_retransmits() {
         "the first chunk is a probe"
     );
     assert_eq!((first.lane, &first.meta), (lane(), &meta));
-    harness.acknowledge(meta.last, received.len() as u64, false);
+    harness.acknowledge(meta.last, received.len() as u64, INCOMPLETE);
     let mut chunks = 0;
     while received.len() < state.len() {
         let chunk = harness.next().await;
         chunks += 1;
         if chunks == 2 {
             // Drop this chunk, and repeat the previous acknowledgment.
-            harness.acknowledge(meta.last, 200_000 + SNAPSHOT_CHUNK_BYTES as u64, false);
+            harness.acknowledge(meta.last, 200_000 + SNAPSHOT_CHUNK_BYTES as u64, INCOMPLETE);
             continue;
         }
         assert!(chunk.bytes.len() <= SNAPSHOT_CHUNK_BYTES);
@@ -165,11 +174,11 @@ async fn s7_transfer_resumes_and_retransmits() {
         }
         let is_complete = received.len() == state.len();
         // An acknowledgment for another snapshot must be ignored.
-        harness.acknowledge(LogId::new(2, 89), 7, true);
+        harness.acknowledge(LogId::new(2, 89), 7, COMPLETE);
         harness.acknowledge(meta.last, received.len() as u64, is_complete);
     }
     assert_eq!(received, state);
-    assert_eq!(harness.end().await, (Streamed::Delivered, false));
+    assert_eq!(harness.end().await, (Streamed::Delivered, NOT_CORRUPT));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -179,16 +188,17 @@ async fn transfer_fails_after_too_many_restarts() {
     harness
         .peers
         .transfers
-        .start(0, NodeId(2), lane(), meta.clone(), paths);
+        .start(MAIN, NodeId(2), lane(), meta.clone(), paths);
     harness.next().await;
-    harness.acknowledge(meta.last, 0, false);
+    harness.acknowledge(meta.last, 0, INCOMPLETE);
+    // In each round, the peer acknowledges 500 bytes and then reports that it has discarded them.
     for _ in 0..=SNAPSHOT_RESTARTS {
         harness.next().await;
-        harness.acknowledge(meta.last, 500, false);
+        harness.acknowledge(meta.last, 500, INCOMPLETE);
         harness.next().await;
-        harness.acknowledge(meta.last, 0, false);
+        harness.acknowledge(meta.last, 0, INCOMPLETE);
     }
-    assert_eq!(harness.end().await, (Streamed::Failed, false));
+    assert_eq!(harness.end().await, (Streamed::Failed, NOT_CORRUPT));
 }
 
 /// The outcome reports a corrupt file, so that the node takes a new snapshot.
@@ -202,8 +212,9 @@ async fn corrupt_snapshot_is_not_sent() {
     harness
         .peers
         .transfers
-        .start(0, NodeId(2), lane(), meta.clone(), paths.clone());
-    assert_eq!(harness.end().await, (Streamed::Failed, true));
+        .start(MAIN, NodeId(2), lane(), meta.clone(), paths.clone());
+    assert_eq!(harness.end().await, (Streamed::Failed, FILE_CORRUPT));
+    // A file that does not match the requested snapshot also counts as corrupt.
     let other = SnapshotMeta {
         last: LogId::new(2, 91),
         ..meta
@@ -211,15 +222,15 @@ async fn corrupt_snapshot_is_not_sent() {
     harness
         .peers
         .transfers
-        .start(0, NodeId(2), lane(), other.clone(), paths.clone());
-    assert_eq!(harness.end().await, (Streamed::Failed, true));
+        .start(MAIN, NodeId(2), lane(), other.clone(), paths.clone());
+    assert_eq!(harness.end().await, (Streamed::Failed, FILE_CORRUPT));
     // A file that a newer snapshot has replaced is not corrupt.
     std::fs::remove_file(&paths[1]).unwrap();
     harness
         .peers
         .transfers
-        .start(0, NodeId(2), lane(), other, paths);
-    assert_eq!(harness.end().await, (Streamed::Failed, false));
+        .start(MAIN, NodeId(2), lane(), other, paths);
+    assert_eq!(harness.end().await, (Streamed::Failed, NOT_CORRUPT));
     let link = harness.peers.links.find(2).unwrap();
     assert!(link.bulk().is_empty());
 }

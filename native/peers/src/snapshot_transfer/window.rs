@@ -177,9 +177,11 @@ mod tests {
     #[test]
     fn window_grows_on_high_latency_but_not_low_bandwidth() {
         let ms = Duration::from_millis;
+        // On a fast link with a long round trip, the window grows to its maximum.
         let (took, peak) = send(100, ms(160), ms(1));
         assert_eq!(peak, SNAPSHOT_CHUNKS_SENT);
         assert!(took < ms(100 * 160 / 4), "{took:?}");
+        // On a slow link with a short round trip, it stays small.
         let (_, peak) = send(100, ms(1), ms(130));
         assert!(peak <= 2, "heartbeats wait behind {peak} chunks");
     }

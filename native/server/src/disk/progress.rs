@@ -29,6 +29,7 @@ struct Throttle {
 impl Throttle {
     /// The percentage to log now: once per interval, and at the end of a slow phase.
     fn percent(&mut self, elapsed: Duration, done: u64, total: u64) -> Option<u64> {
+        // The final report is logged whenever the whole phase took at least one interval.
         let since = if done < total {
             self.last_logged
         } else {
@@ -48,9 +49,10 @@ mod tests {
 
     #[test]
     fn logs_slow_phases_at_most_once_per_second() {
-        let logged = |step: u64| {
+        // The percentages that are logged for a phase of ten steps, each taking `step_ms`.
+        let logged = |step_ms: u64| {
             let mut throttle = Throttle::default();
-            let report = |done| throttle.percent(Duration::from_millis(done * step), done, 10);
+            let report = |done| throttle.percent(Duration::from_millis(done * step_ms), done, 10);
             Vec::from_iter((1..=10).filter_map(report))
         };
         assert!(logged(90).is_empty());

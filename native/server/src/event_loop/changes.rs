@@ -55,8 +55,8 @@ impl Iteration<'_> {
         }
     }
 
-    /// Formats members as node IDs for logging. The range map may not list a new or removed
-    /// replica.
+    /// Formats members as node IDs for logging. `node_of` returns 0 for a new or removed replica
+    /// that the range map does not list, which is then shown by its replica ID.
     pub(super) fn nodes_of(&self, members: &[NodeId]) -> String {
         let node = |member: &NodeId| match self.peers.groups.node_of(self.group, *member) {
             0 => format!("replica {}", member.0),
@@ -103,7 +103,8 @@ impl Iteration<'_> {
         let group = self.group;
         let me = self.node[self.group].raft().view().id();
         // Count each term once, even if contact with its leader is lost and regained.
-        if id.is_some() && std::mem::replace(&mut self.driver.last_leader_term, term.0) != term.0 {
+        if id.is_some() && self.driver.last_leader_term != term.0 {
+            self.driver.last_leader_term = term.0;
             self.driver.metrics.leader_changes.inc();
         }
         if id != Some(me) {

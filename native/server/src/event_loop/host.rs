@@ -10,6 +10,7 @@ use raftwerk_channels::watches::Watches;
 use raftwerk_core::{Members, NodeId, Payload, Raft, Ticket};
 use raftwerk_kv::{CommandResult, DecodedEntry, IMPORT_VERSION, Request, SETTINGS_VERSION, Store};
 
+use raftwerk_disk::wal::MAIN;
 use raftwerk_node::apply_budget::{ApplyBudget, Execution};
 use raftwerk_node::comparison::Capture;
 use raftwerk_node::watches::OpenWatches;
@@ -119,7 +120,7 @@ impl Host for ServerHost {
         let may_be_newer = format < IMPORT_VERSION
             || Request::version_of(&command) > SETTINGS_VERSION
             || Request::is_compaction(&command);
-        if self.group != 0 && may_be_newer {
+        if self.group != MAIN && may_be_newer {
             let nodes = self.peers.nodes();
             return self
                 .peers
@@ -177,7 +178,7 @@ impl Host for ServerHost {
 
     fn applied(&mut self, store: &Store, command: &[u8], result: &CommandResult) {
         // A follower may apply an entry before it is durable in its own log.
-        if self.group != 0 {
+        if self.group != MAIN {
             self.peers.levels.on_applied(command);
         }
         if store.revision() > self.revision {

@@ -91,7 +91,8 @@ impl Iteration<'_> {
         let raft = self.node[self.group].raft();
         let store = self.node[self.group].store();
         match event {
-            // Until this node is admitted to the cluster, the node drops Raft messages.
+            // Until this node is admitted to the cluster, the `Node` state machine discards the
+            // Raft messages that it is given, so count this one as dropped.
             PriorityEvent::Message(frame) if !self.node.admission().is_open() => {
                 self.driver
                     .metrics
@@ -142,7 +143,8 @@ impl Iteration<'_> {
                 self.driver.host.large_command = LargeCommand::Done(done)
             }
             PriorityEvent::Ping(reply) => {
-                // A node that lost its data can still report that.
+                // A core that has stopped permanently (is fenced) does not respond. The exception
+                // is a node that lost its data, which keeps running so that it can report the loss.
                 if raft
                     .view()
                     .fenced()
@@ -212,6 +214,7 @@ impl Iteration<'_> {
                     }
                     now = clock::now();
                 }
+                // A replica that is stopping takes no more snapshots.
                 ReplicaOutput::Snapshot(_) if self.driver.exit.is_some() => {}
                 ReplicaOutput::Snapshot(meta) => self
                     .driver
@@ -223,7 +226,7 @@ impl Iteration<'_> {
 
     /// Whether this replica belongs to `main`, the cluster-wide group.
     pub fn is_main(&self) -> bool {
-        self.group == 0
+        self.group == super::MAIN
     }
 
     fn has_failed(&self) -> bool {

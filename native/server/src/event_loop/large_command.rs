@@ -32,7 +32,8 @@ impl LargeCommand {
         let earlier = std::mem::replace(self, LargeCommand::Running);
         let executing = spawn_blocking(move || {
             drop(earlier);
-            let result = store.apply(index, 0, &command);
+            let timestamp = 0;
+            let result = store.apply(index, timestamp, &command);
             Box::new((store, result))
         });
         tokio::spawn(async move {
@@ -46,7 +47,11 @@ impl LargeCommand {
 
     /// Whether the clone has executed the command at `index`.
     pub fn is_done(&self, index: u64) -> bool {
-        matches!(self, LargeCommand::Done(done) if done.0.applied() == index)
+        let LargeCommand::Done(done) = self else {
+            return false;
+        };
+        let (clone, _result) = &**done;
+        clone.applied() == index
     }
 
     /// Replaces `store` with the clone, if the clone has executed the command at `index`.

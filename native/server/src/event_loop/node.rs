@@ -116,7 +116,10 @@ impl EventLoop {
         match output {
             Output::Run(group) => {
                 let driver = self.groups.iter_mut().find(|driver| driver.group == group);
-                driver.into_iter().for_each(|driver| driver.due = Time(0));
+                // A due time in the past makes the replica run immediately.
+                if let Some(driver) = driver {
+                    driver.due = Time(0);
+                }
             }
             Output::Forward(attempt) => self.forward(attempt),
             Output::Failed(ReplyChannel::Call(pending), end) => drop(pending.reply.send(Err(end))),
@@ -157,7 +160,7 @@ impl EventLoop {
             Output::AdmissionChanged => peers.records.publish(self.node.admission()),
             Output::DataLossDetected => peers.on_data_loss_reported(),
             Output::Removed(is_removed) => {
-                self.groups[0].status.removed = is_removed;
+                self.groups[super::MAIN_POSITION].status.removed = is_removed;
                 peers.roster.set_removed(is_removed);
                 if is_removed {
                     warn!("{REMOVED}");

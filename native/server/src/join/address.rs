@@ -54,7 +54,8 @@ async fn local_ip(options: &NodeOptions) -> Result<IpAddr, NodeError> {
             );
             return Err(NodeError::Options(vec![reason]));
         }
-        if !std::mem::replace(&mut logged, true) {
+        if !logged {
+            logged = true;
             let span = logging::node(options.id);
             let seconds = JOIN_TIMEOUT.as_secs();
             warn!(parent: &span, "no route to a --join address yet; retrying for {seconds} s: \

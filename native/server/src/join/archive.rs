@@ -39,7 +39,8 @@ pub fn archive_if_removed(data: &Path, needed: &[&PathBuf]) -> Result<Option<Pat
     check_layout(data).map_err(NodeError::Newer)?;
     schedule(data)?;
     move_all(data, needed).map_err(|err| archive_error(data, &err))?;
-    record::write(&record::new(true)?, data)?;
+    let was_member = true;
+    record::write(&record::new(was_member)?, data)?;
     let finished =
         fs::rename(data.join(STAGING_DIR), data.join(ARCHIVE_DIR)).and_then(|()| sync(data));
     finished.map_err(|err| archive_error(data, &err))?;
@@ -93,10 +94,12 @@ mod tests {
         ["ranges/1", "tls/ca.pem", "node.toml"]
             .into_iter()
             .for_each(write);
+        // Nothing is archived until `removed.json` records the removal, and then only once.
         assert_eq!(run(), None);
         write("removed.json");
         assert!(run().unwrap().join("ranges/1").exists() && !data.join("ranges").exists());
         assert_eq!(run(), None);
+        // A second move was interrupted. Finishing it replaces the first archive.
         ["before-removal.new/removed.json", "log/1"]
             .into_iter()
             .for_each(write);

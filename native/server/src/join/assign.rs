@@ -85,10 +85,12 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
     }
     let probes = open_for_probes(&mut options.listen_metrics_urls.clone(), tls.as_ref())?;
     let tls = tls.filter(|_| options.listen_tls);
-    let record = record::read(&options.data)?.map_or_else(|| record::new(false), Ok)?;
+    let was_member = false;
+    let record = record::read(&options.data)?.map_or_else(|| record::new(was_member), Ok)?;
     record::write(&record, &options.data)?;
-    // The other nodes may be started only after this one is ready. Without --expect, the wait has a
-    // deadline, and missing it must fail the start.
+    // With --expect, tell systemd now that the node is ready, because the nodes that it waits for
+    // may be started only after that. Without --expect, the wait has a deadline, and missing it
+    // must count as a failed start.
     if options.placement.expect.is_some() {
         systemd::notify_ready(&logging::node(0));
     }

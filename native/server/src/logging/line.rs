@@ -101,6 +101,7 @@ impl Line {
     fn text(&self) -> String {
         let source = match (self.source.node, &self.source.range) {
             (Some(node), Some(range)) => format!("node {node}, range {range}: "),
+            // A joining node has ID 0 until the cluster assigns one.
             (Some(0), ..) => "new node: ".to_string(),
             (Some(node), ..) => format!("node {node}: "),
             (None, ..) => String::new(),
@@ -118,6 +119,7 @@ impl Line {
 fn escaped(text: &str) -> String {
     let mut safe = String::with_capacity(text.len());
     for ch in text.chars() {
+        // U+2028 to U+202E are the line and paragraph separators, and text direction controls.
         if ch.is_control() || matches!(ch, '\u{2028}'..='\u{202e}') {
             safe.extend(ch.escape_default());
         } else {

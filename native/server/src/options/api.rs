@@ -34,7 +34,7 @@ impl NodeOptions {
     /// The client URLs for etcd's member list. Clients replace their endpoints with these, so a
     /// loopback listener is included only if the node listens only on loopback.
     fn client_urls(&self, own_url: &PeerUrl) -> Vec<String> {
-        // Omit unbound ports, and ports that `--etcd-range` dedicates to one range.
+        // Omit port 0 (not bound yet), and ports that `--etcd-range` dedicates to one range.
         let reachable = |url: &ListenUrl| match (url.address.ip(), url.address.port()) {
             (_, 0) => None,
             (_, port)

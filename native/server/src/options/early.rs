@@ -27,12 +27,14 @@ impl NodeOptions {
         let mut errors = Vec::new();
         if !self.join.is_empty() || !self.initial_cluster.is_empty() {
             // Without --id, check the flags as the first initial member.
-            if let (0, Some((first, _))) = (self.id, self.initial_cluster.first()) {
+            let is_id_missing = self.id == 0;
+            if is_id_missing && let Some((first, _)) = self.initial_cluster.first() {
                 self.id = *first;
                 self.advertise = None;
             }
             self.check_early()?;
         } else {
+            // The ID is 0 without --id, so substitute a valid one for the remaining checks.
             self.id = self.id.max(1);
             errors = self.value_errors();
             self.check_tls(&mut BTreeMap::new(), &mut errors);

@@ -27,7 +27,7 @@ impl NodeOptions {
             protocols: self.tls.protocols.clone(),
             ..TlsOptions::default()
         };
-        // Find the setting to blame, if any implies TLS.
+        // `--listen` is plaintext. If another setting needs TLS, name that setting in the error.
         let needs_tls = match urls.values().cloned().chain(join).find(|url| url.tls) {
             Some(url) => format!("a cluster with the node {url}"),
             None if self.tls.peer_cert.is_some() => "--peer-cert".to_string(),
@@ -106,11 +106,11 @@ impl NodeOptions {
         }
         let warning = "--client-ca accepts clients without a certificate, unlike etcd's \
                    --trusted-ca-file. To reject them, add --require-client-cert";
-        self.tls
-            .client_ca
-            .iter()
-            .map(|_| warning.to_string())
-            .collect()
+        if self.tls.client_ca.is_some() {
+            vec![warning.to_string()]
+        } else {
+            Vec::new()
+        }
     }
 
     /// A warning if other machines can reach this node and it lacks TLS or authentication.
@@ -145,6 +145,10 @@ mod tests {
     use crate::options::ListenUrl;
     use raftwerk_core::ClusterId;
 
+    // Arguments for `exposure_warning`.
+    const AUTH_ENABLED: bool = true;
+    const AUTH_DISABLED: bool = false;
+
     fn options(url: &str) -> NodeOptions {
         NodeOptions::new(1, "unused".into(), ClusterId(7), vec![(1, url.into())])
     }
@@ -178,33 +182,33 @@ mod tests {
     #[test]
     fn exposure_warning_names_the_missing_protection() {
         let mut options = options("http://a:1");
-        assert_eq!(options.exposure_warning(false), None);
+        assert_eq!(options.exposure_warning(AUTH_DISABLED), None);
         options.listen = "0.0.0.0:1".parse().unwrap();
         assert!(
             options
-                .exposure_warning(false)
+                .exposure_warning(AUTH_DISABLED)
                 .unwrap()
                 .contains("TLS and authentication")
         );
         assert!(
             options
-                .exposure_warning(true)
+                .exposure_warning(AUTH_ENABLED)
                 .unwrap()
                 .contains("impersonate a node")
         );
         options.listen_tls = true;
         assert!(
             options
-                .exposure_warning(false)
+                .exposure_warning(AUTH_DISABLED)
                 .unwrap()
                 .contains("without authentication")
         );
-        assert_eq!(options.exposure_warning(true), None);
+        assert_eq!(options.exposure_warning(AUTH_ENABLED), None);
         options.tls.require_peer_cert = true;
-        assert_eq!(options.exposure_warning(false), None);
+        assert_eq!(options.exposure_warning(AUTH_DISABLED), None);
         options.tls.require_peer_cert = false;
         options.tls.require_client_cert = true;
-        assert_eq!(options.exposure_warning(false), None);
+        assert_eq!(options.exposure_warning(AUTH_DISABLED), None);
         let address = "0.0.0.0:2".parse().unwrap();
         options.etcd_listen.push(ListenUrl {
             address,
@@ -212,7 +216,7 @@ mod tests {
         });
         assert!(
             options
-                .exposure_warning(true)
+                .exposure_warning(AUTH_ENABLED)
                 .unwrap()
                 .contains(":2 without TLS")
         );
@@ -228,6 +232,7 @@ mod tests {
         assert!(!urls[&1].tls && urls[&2].tls);
         assert!(migrating.warnings()[0].contains("plaintext"));
 
+        // Each of these settings rules out plaintext, so it conflicts with `--tls-migration`.
         let mut finished = migrating.clone();
         finished.listen_tls = true;
         let mut guarded = migrating.clone();

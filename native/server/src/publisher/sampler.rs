@@ -27,15 +27,15 @@ impl Sampler {
         }
     }
 
-    /// Whether this period still records items. The sample is the start of the period, because only
-    /// consecutive items show their causes.
+    /// Whether this period still records items. It records its first items rather than scattered
+    /// ones, because only consecutive items show which event caused which.
     pub fn is_open(&self) -> bool {
-        self.count
-            < if self.busy {
-                OBSERVE_SAMPLE
-            } else {
-                OBSERVE_ROUTINE
-            }
+        let limit = if self.busy {
+            OBSERVE_SAMPLE
+        } else {
+            OBSERVE_ROUTINE
+        };
+        self.count < limit
     }
 
     pub fn on_election(&mut self) {
@@ -64,6 +64,7 @@ mod tests {
             sampler.advance(now);
             (0..items).filter(|_| sampler.take(true)).count()
         });
+        // A period records up to 1,000 items, but only 100 if the previous period exceeded 1,000.
         assert_eq!(reported, [900, 1_000, 100, 100, 900]);
     }
 

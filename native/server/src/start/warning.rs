@@ -19,7 +19,9 @@ pub async fn warn(options: NodeOptions, inbox: Arc<Inbox>, settings: Arc<LocalSe
     for warning in options.warnings() {
         warn!("{warning}");
     }
-    if options.exposure_warning(false).is_none() {
+    // If there is no warning even without authentication, there is no need to wait for the log.
+    let has_auth = false;
+    if options.exposure_warning(has_auth).is_none() {
         return;
     }
     // An unapplied log entry may enable authentication.

@@ -46,7 +46,8 @@ proptest! {
 #[test]
 fn cyclic_branch_is_rejected() {
     let mut bytes = file(&(0..9).map(|index| (vec![index], vec![0; 200])).collect());
-    // Make the branch node its own first child.
+    // Make the branch node its own first child. A page starts with its eight-byte ID and its kind,
+    // and a branch element has the child's page ID at offset 8.
     let branch = bytes.len() - 2 * PAGE;
     assert_eq!(bytes[branch + 8], BRANCH as u8);
     bytes.copy_within(branch..branch + 8, branch + HEADER + 8);

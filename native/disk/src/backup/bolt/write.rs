@@ -48,6 +48,10 @@ enum Node {
     Branch(Vec<Child>),
 }
 
+// Values for the `are_buckets` argument of `leaf`.
+const BUCKET_ENTRIES: bool = true;
+const PLAIN_ENTRIES: bool = false;
+
 /// A child node's first key and page ID.
 type Child = (Vec<u8>, u64);
 
@@ -68,7 +72,9 @@ impl<V: Value> Layout<V> {
         };
         for (number, (name, entries)) in buckets.iter().enumerate() {
             let root = layout.add_tree(number, entries);
-            let bucket = [root, 0].map(u64::to_le_bytes).concat();
+            // A bucket header is the ID of its root page, followed by an unused sequence counter.
+            let sequence = 0;
+            let bucket = [root, sequence].map(u64::to_le_bytes).concat();
             layout.roots.push((name.as_bytes().to_vec(), bucket));
         }
         Layout { buckets, ..layout }
@@ -102,12 +108,12 @@ impl<V: Value> Layout<V> {
             match node {
                 Node::Leaf(bucket, elements) => {
                     let entries = &self.buckets[*bucket].1[elements.clone()];
-                    write(LEAF, entries.len(), leaf(entries, false))?;
+                    write(LEAF, entries.len(), leaf(entries, PLAIN_ENTRIES))?;
                 }
                 Node::Branch(children) => write(BRANCH, children.len(), branch(children))?,
             }
         }
-        write(LEAF, self.roots.len(), leaf(&self.roots, true))
+        write(LEAF, self.roots.len(), leaf(&self.roots, BUCKET_ENTRIES))
     }
 
     /// Builds a bucket's tree bottom-up, and returns the ID of its root page.
@@ -142,6 +148,7 @@ impl<V: Value> Layout<V> {
         let mut start = 0;
         let mut bytes = HEADER;
         for (index, size) in sizes.iter().enumerate() {
+            // A node may end here only if it and the remainder both have at least two elements.
             let may_end = index - start >= 2 && sizes.len() - index >= 2;
             if may_end && bytes + HEADER + size > self.page_size {
                 nodes.push((start..index, bytes));
@@ -162,7 +169,7 @@ impl<V: Value> Layout<V> {
     }
 
     fn pages(&self) -> u64 {
-        let root = HEADER + leaf(&self.roots, true).len();
+        let root = HEADER + leaf(&self.roots, BUCKET_ENTRIES).len();
         self.next_page + root.div_ceil(self.page_size) as u64
     }
 
@@ -171,6 +178,7 @@ impl<V: Value> Layout<V> {
     fn meta(&self, transaction: u64) -> Vec<u8> {
         let mut meta = [MAGIC, VERSION].map(u32::to_le_bytes).concat();
         meta.extend([u32_bytes(self.page_size), [0; 4]].concat());
+        // The root bucket is its page, which follows all other nodes, and a sequence counter of 0.
         for number in [self.next_page, 0, FREE_LIST_PAGE, self.pages(), transaction] {
             meta.extend(number.to_le_bytes());
         }

@@ -80,6 +80,7 @@ fn symlink_does_not_hide_enclosing_directory() {
 
 #[test]
 fn prepared_and_existing_directories_are_accepted() {
+    // Each case has the existing files, separated by spaces, and the value of `--data`.
     for (files, data) in [
         ("", "new/n1"),
         (

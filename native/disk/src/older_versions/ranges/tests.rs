@@ -81,6 +81,7 @@ fn log_of(hard_state: HardState, entries: Vec<Entry>) -> MemFiles {
 fn directory(main_is_nested: bool) -> ([MemFiles; 3], Groups) {
     let groups = Groups::from([(MAIN, state(0, 0)), (1, state(2, 0)), (5, state(3, 40))]);
     let outdated = State::default();
+    // `main` is the state of `main` in the nested log, and `ordinary` its state in `log`.
     let (main, ordinary) = match main_is_nested {
         true => (&groups[&MAIN], &outdated),
         false => (&outdated, &groups[&MAIN]),
@@ -164,6 +165,7 @@ fn d7_conversion_needs_space_for_one_copy() {
         let calls = log.calls() - before;
         for call in 0..calls {
             for mode in [Crash::Process, Crash::Lose, Crash::Tear(call)] {
+                // `dirs` holds the data directory, `log` and the nested log, in this order.
                 let (mut dirs, _) = directory(main_is_nested);
                 dirs[1].set_space(Some(space));
                 for _ in 0..2 {

@@ -96,8 +96,9 @@ fn repair_is_crash_safe() {
     let files = written(SMALL, &writes);
     let name = &log_files(&files)[1];
     let mut corrupt = files.bytes(name);
-    let middle = records(&corrupt)[2].0;
-    corrupt[middle + record::HEADER_BYTES] ^= 1;
+    // Flip a bit in the body of the segment's third record.
+    let (record_offset, _) = records(&corrupt)[2];
+    corrupt[record_offset + record::HEADER_BYTES] ^= 1;
     files.set_bytes(name, corrupt);
     let fault_free = files.crash(Crash::Process);
     let before = fault_free.calls();
@@ -130,8 +131,9 @@ fn d7_failed_repairs_do_not_fill_disk() {
     let files = written(SMALL, &writes);
     let names = log_files(&files);
     let mut corrupt = files.bytes(&names[1]);
-    let middle = records(&corrupt)[2].0;
-    corrupt[middle + record::HEADER_BYTES] ^= 1;
+    // Flip a bit in the body of the segment's third record.
+    let (record_offset, _) = records(&corrupt)[2];
+    corrupt[record_offset + record::HEADER_BYTES] ^= 1;
     files.set_bytes(&names[1], corrupt);
     let before = files.names().unwrap();
     let used = files.used();
@@ -227,7 +229,9 @@ fn forged_records_in_values_are_ignored() {
             drop(wal);
             let name = &log_files(&files)[0];
             let mut corrupt = files.bytes(name);
-            let offset = records(&corrupt)[3].0;
+            // Corrupt the header of the record that contains the forgeries, so that recovery has to
+            // search for the next record.
+            let (offset, _) = records(&corrupt)[3];
             corrupt[offset] ^= 1;
             files.set_bytes(name, corrupt);
             let (_, found) = open(&files, ONE_FILE).expect("the real seal is found");
@@ -251,8 +255,10 @@ fn discarding_entries_is_crash_safe() {
         let discard = |files: &MemFiles| {
             let (mut wal, found) = open(files, sizes)?;
             let has_entry = found.state.last_index() >= from;
-            let lost = has_entry.then(|| wal.repair(MAIN, Repair::DiscardFrom(from)));
-            lost.transpose().map(|_| has_entry)
+            if !has_entry {
+                return Ok(false);
+            }
+            wal.repair(MAIN, Repair::DiscardFrom(from)).map(|_| true)
         };
         let fault_free = files.crash(Crash::Process);
         let (wal, _) = open(&fault_free, sizes).unwrap();
@@ -271,11 +277,12 @@ fn discarding_entries_is_crash_safe() {
             lost.to
         };
         assert_eq!(assert_truncated(&expected), Some(Index(end)));
-        let corrupt_command =
+        // The first discarded command and all segments are saved for manual analysis.
+        let (_, corrupt_command) =
             entries::first_corrupt_with_bytes(&last.entries[end as usize / 2 - 1..]).unwrap();
         assert_eq!(
             fault_free.bytes(&format!("damaged-1-entry-{}", from.0)),
-            corrupt_command.1
+            corrupt_command
         );
         for name in files.names().unwrap() {
             if name.starts_with("log-") {
@@ -287,17 +294,17 @@ fn discarding_entries_is_crash_safe() {
             for mode in [Crash::Process, Crash::Lose, Crash::Tear(call)] {
                 let copy = files.crash(Crash::Process);
                 copy.fail_after(call);
-                // If the failing call lies beyond this work, it succeeds.
+                // This succeeds if it makes too few file operations to reach the failing one.
                 let _ = discard(&copy);
                 let after = copy.crash(mode);
                 let (wal, found) = open(&after, sizes).unwrap();
                 drop(wal);
-                let cut = found.state.last_index() < from;
+                let is_truncated = found.state.last_index() < from;
                 assert!(
-                    !cut || found.state.suspicion.is_some(),
+                    !is_truncated || found.state.suspicion.is_some(),
                     "call {call}, {mode:?}"
                 );
-                assert_eq!(discard(&after).unwrap(), !cut);
+                assert_eq!(discard(&after).unwrap(), !is_truncated);
                 let (_, found) = open(&after, sizes).unwrap();
                 assert_truncated(&found);
             }

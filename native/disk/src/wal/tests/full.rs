@@ -129,6 +129,7 @@ fn d7_using_reserve_is_crash_safe() {
 #[test]
 fn d2_failed_sync_is_not_retried_with_reserve() {
     let (files, mut wal) = nearly_full_wal(ONE_FILE, 100_000);
+    // The first operation of an append is the write, and the second is the fsync.
     files.fail_after(1);
     assert!(append(&mut wal, &script(3)).is_err());
     assert!(files.names().unwrap().contains(&RESERVE.to_string()));

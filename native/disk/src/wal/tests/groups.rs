@@ -21,6 +21,10 @@ impl Batch {
     }
 }
 
+// Values for the `trims` argument of `Workload::new`.
+const WITH_COMPACTION: bool = true;
+const NO_COMPACTION: bool = false;
+
 /// A random workload, with the expected state of all groups after each record.
 struct Workload {
     steps: Vec<Batch>,
@@ -211,7 +215,9 @@ fn assert_repaired(
 #[test]
 fn d3_any_bit_flip_is_repaired() {
     for ranges in [0, 3] {
-        let workload = Workload::new(1, ranges, 8, false);
+        let seed = 1;
+        let rounds = 8;
+        let workload = Workload::new(seed, ranges, rounds, NO_COMPACTION);
         for sizes in [SMALL, ONE_FILE] {
             let files = workload.written(sizes);
             let mut outcomes = Vec::new();
@@ -223,6 +229,7 @@ fn d3_any_bit_flip_is_repaired() {
                     outcomes.push(assert_repaired(&workload, &files, sizes, &name, corrupt));
                 }
             }
+            // Each outcome is the number of groups that became suspect.
             // Early corruption affects all groups, late corruption spares the idle one, and
             // corruption in unused space affects none.
             let all = ranges as usize + 1;
@@ -243,7 +250,10 @@ fn d3_any_corrupt_block_is_repaired() {
         growth: 0,
         block: 512,
     };
-    let workload = Workload::new(2, 5, 60, false);
+    let seed = 2;
+    let ranges = 5;
+    let rounds = 60;
+    let workload = Workload::new(seed, ranges, rounds, NO_COMPACTION);
     let files = workload.written(sizes);
     for name in log_files(&files) {
         let original = files.bytes(&name);
@@ -261,7 +271,7 @@ fn d3_any_corrupt_block_is_repaired() {
 /// Corrupts the idle group's vote together with every seal that repeats it.
 #[test]
 fn d3_lost_vote_prevents_startup() {
-    let workload = Workload::new(3, 1, 200, false);
+    let workload = Workload::new(3, 1, 200, NO_COMPACTION);
     let files = workload.written(ONE_FILE);
     let name = only_file(&files);
     // Corrupt records 6 to 99. Later batches no longer repeat the idle group's vote.
@@ -285,7 +295,7 @@ fn d3_lost_vote_prevents_startup() {
 /// includes copying the idle group's entries and deleting segments.
 #[test]
 fn torn_block_loses_no_acknowledged_write() {
-    let workload = Workload::new(4, 3, 40, true);
+    let workload = Workload::new(4, 3, 40, WITH_COMPACTION);
     let all = workload.steps.len();
     let fault_free = workload.written(SMALL);
     assert!(!log_files(&fault_free).contains(&crate::wal::segment_name(1)));
@@ -347,7 +357,7 @@ fn d3_corruption_with_torn_block_hides_no_loss() {
             segment: [600, u64::MAX][rng.below(2) as usize],
             ..SMALL
         };
-        let workload = Workload::new(seed, 3, 8, false);
+        let workload = Workload::new(seed, 3, 8, NO_COMPACTION);
         let acknowledged = 2 + rng.below(workload.steps.len() as u64 - 2) as usize;
         let files = MemFiles::default();
         let (mut wal, _) = open(&files, sizes).unwrap();
@@ -374,6 +384,7 @@ fn d3_corruption_with_torn_block_hides_no_loss() {
         let mut bytes = after.bytes(&name);
         bytes[offset] ^= 1 << rng.below(8);
         after.set_bytes(&name, bytes);
+        // The watermark file is not synced, so it may be up to two steps out of date.
         let lag = rng.below(3).min(acknowledged as u64 - 1) as usize;
         after.set_bytes(WATERMARK, watermarks[acknowledged - 1 - lag].clone());
 
@@ -400,7 +411,7 @@ fn d3_corruption_with_torn_block_hides_no_loss() {
 /// A control experiment that shows why batches are padded to whole blocks.
 #[test]
 fn torn_block_loses_acknowledged_writes_without_padding() {
-    let workload = Workload::new(4, 0, 20, false);
+    let workload = Workload::new(4, 0, 20, NO_COMPACTION);
     let all = workload.steps.len();
     let is_lost = |seed| {
         let files = MemFiles::default();
@@ -419,7 +430,7 @@ fn torn_block_loses_acknowledged_writes_without_padding() {
 #[test]
 fn idle_group_and_destroyed_replica_do_not_pin_segments() {
     for seed in 0..5 {
-        let workload = Workload::new(seed, 3, 300, true);
+        let workload = Workload::new(seed, 3, 300, WITH_COMPACTION);
         let files = MemFiles::default();
         for from in (0..workload.steps.len()).step_by(25) {
             let to = workload.steps.len().min(from + 25);
@@ -449,6 +460,7 @@ fn large_idle_group_is_asked_for_snapshot() {
     wal.append(&[(1, write(Some(1), None, idle_entries))])
         .unwrap();
     for index in 1..=66 {
+        // No snapshot is requested while the WAL is well below twice the size of its live entries.
         assert!(index > 60 || wal.needs_snapshot().is_none());
         let next = Write {
             trim_to: Some(Index(index - 1)),

@@ -104,6 +104,7 @@ fn d3_record_after_gap_does_not_reappear() {
         let writes = script(14);
         let expected_states = states(&writes);
         let unsynced = unsynced(&writes, sizes);
+        // Each bit of `persisted` says whether one of the four unsynced records reached the disk.
         for persisted in 0..16_u32 {
             let prefix_len = persisted.trailing_ones() as usize;
             let files = unsynced.crash(persisted);

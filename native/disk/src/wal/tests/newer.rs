@@ -51,7 +51,7 @@ fn change<T>(append: Vec<(LogId, Body)>, extra: T) -> Change<T> {
 fn unknown_kind(number: u64) -> Vec<u8> {
     let mut bytes = Vec::new();
     record::push(&mut bytes, RecordKind::Change, number, number - 1, &0u8);
-    // Change the kind byte, and recompute the header checksum.
+    // Set the kind (byte 4) to an unused value, and recompute the header checksum (bytes 36..40).
     bytes[4] = 9;
     let sum = checksum(&bytes[..36]);
     bytes[36..40].copy_from_slice(&sum.to_le_bytes());
@@ -70,6 +70,7 @@ fn unknown_records_are_not_treated_as_corruption() {
     let unknown_entry = change(vec![(LogId::new(1, 3), Body::Unknown(7))], ());
     let more_fields = change(vec![], 5u8);
     // An unknown header kind, entry variant, change field and record variant, in that order.
+    // A record body starts with its variant number: 0 is `Record::Change`, and 9 does not exist.
     let records = [
         unknown_kind(next),
         record(&|out| {

@@ -22,6 +22,10 @@ fn formats(files: &MemFiles) -> Vec<u16> {
     formats
 }
 
+// Values for the `cut` argument of `suspect_record`.
+const TRUNCATED: bool = true;
+const NOT_TRUNCATED: bool = false;
+
 fn write_file(files: &MemFiles, name: &str, bytes: &[u8]) {
     files.create(name).unwrap();
     files.set_bytes(name, bytes.to_vec());
@@ -89,21 +93,33 @@ fn d3_suspect_file_is_merged_crash_safely() {
     let files = written(&[write(Some(4), None, vec![]), write(Some(5), None, vec![])]);
     let name = segment_name(1);
     let bytes = files.bytes(&segment_name(1));
+    // Keep only the segment's first record.
     files.set_bytes(&name, bytes[..records(&bytes)[1].0].to_vec());
     let is_repairable = |files| match inspect_log(files).unwrap().end {
         Ending::Corruption { repairable, .. } => repairable,
         other => panic!("{other:?}"),
     };
     assert!(!is_repairable(&files) && open(&files, SMALL).is_err());
-    write_file(&files, SUSPECT_FILE, &suspect_record(6, false).encode());
+    write_file(
+        &files,
+        SUSPECT_FILE,
+        &suspect_record(6, NOT_TRUNCATED).encode(),
+    );
     assert!(is_repairable(&files));
     let expected = inspect_log(&files).unwrap().main().clone();
-    assert_eq!(expected.hard_state, suspect_record(6, false).hard_state);
-    assert_eq!(expected.suspicion, Some(suspect_record(6, false).suspicion));
+    assert_eq!(
+        expected.hard_state,
+        suspect_record(6, NOT_TRUNCATED).hard_state
+    );
+    assert_eq!(
+        expected.suspicion,
+        Some(suspect_record(6, NOT_TRUNCATED).suspicion)
+    );
     for call in 0..30 {
         for mode in [Crash::Process, Crash::Lose, Crash::Tear(call)] {
             let copy = files.crash(Crash::Process);
             copy.fail_after(call);
+            // The last round must succeed, which shows that the loop covers every operation.
             assert!(open(&copy, SMALL).is_ok() || call < 29);
             let after = copy.crash(mode);
             let (_, found) = open(&after, SMALL).unwrap();
@@ -126,11 +142,11 @@ fn d3_suspect_file_is_used_unless_corrupt_or_foreign() {
         opened
     };
     assert_eq!(
-        open_with_suspect_file(&suspect_record(4, true).encode()).ok(),
-        Some(suspect_record(4, true).suspicion)
+        open_with_suspect_file(&suspect_record(4, TRUNCATED).encode()).ok(),
+        Some(suspect_record(4, TRUNCATED).suspicion)
     );
-    assert!(open_with_suspect_file(&suspect_record(5, false).encode()).is_ok());
-    let foreign = open_with_suspect_file(&suspect_record(4, false).encode());
+    assert!(open_with_suspect_file(&suspect_record(5, NOT_TRUNCATED).encode()).is_ok());
+    let foreign = open_with_suspect_file(&suspect_record(4, NOT_TRUNCATED).encode());
     assert!(matches!(foreign, Err(WalError::ForeignSuspectFile { .. })));
     let unknown = open_with_suspect_file(b"damaged").unwrap();
     assert_eq!((unknown.to, unknown.since), (None, Term(5)));
@@ -143,6 +159,7 @@ fn format_1_continues_in_current_format() {
     // Build a format 1 segment by hand from the first ten writes.
     let mut bytes = Vec::new();
     let identity = FileIdentity { format: 1, ..OWNER };
+    // `push` takes the record's number, and the number of the last synced record.
     record::push(&mut bytes, RecordKind::Open, 1, 0, &identity);
     for (number, write) in (2..).zip(&all[..10]) {
         let body = (write.hard_state, write.cut_from, write.append.to_vec());

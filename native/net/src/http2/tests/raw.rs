@@ -9,6 +9,9 @@ use proptest::prelude::*;
 use std::time::Duration;
 use tokio::io::{AsyncWriteExt, DuplexStream};
 
+/// The `grpc-status` value of a successful call.
+const GRPC_OK: &str = "0";
+
 fn frame(kind: u8, flags: u8, id: u32, payload: &[u8]) -> Vec<u8> {
     let length = (payload.len() as u32).to_be_bytes();
     [&length[1..], &[kind, flags], &id.to_be_bytes(), payload].concat()
@@ -67,6 +70,7 @@ impl Raw {
     async fn next(&mut self, kind: u8, flags: u8, id: u32) -> Vec<u8> {
         let search = async {
             loop {
+                // A frame header has the length (3 bytes), type, flags and stream ID (4 bytes).
                 let mut head = [0; 9];
                 self.0.read_exact(&mut head).await.unwrap();
                 let mut payload = vec![0; (&head[..]).get_uint(3) as usize];
@@ -122,6 +126,7 @@ async fn partial_messages_do_not_exhaust_connection_window() {
     let ids = (1..).step_by(2).take(count);
     for id in ids.clone() {
         while window < first.len() {
+            // Stream ID 0 stands for the whole connection.
             window += raw.window_update(0).await;
         }
         window -= first.len();
@@ -130,7 +135,7 @@ async fn partial_messages_do_not_exhaust_connection_window() {
     }
     for id in ids {
         raw.send(&frame(DATA, END_STREAM, id, rest)).await;
-        assert_eq!(raw.status(id).await, "0");
+        assert_eq!(raw.status(id).await, GRPC_OK);
     }
 }
 
@@ -140,6 +145,7 @@ async fn large_request_gets_window_for_whole_body() {
     let message = framed(&vec![7; 1_500_000]);
     let length = message.len().to_string();
     let put = headers(3, &[&PUT[..], &[("content-length", &length)]].concat());
+    // Stream 1 is a gRPC call, and stream 3 is a plain HTTP request.
     for (id, head) in [(1, call(1, "/echo")), (3, put)] {
         let (first, rest) = message.split_at(INITIAL_WINDOW);
         raw.send(&[head, data(id, first)].concat()).await;
@@ -149,7 +155,7 @@ async fn large_request_gets_window_for_whole_body() {
         }
         raw.send(&[data(id, rest), end(id)].concat()).await;
         match id {
-            1 => assert_eq!(raw.status(id).await, "0"),
+            1 => assert_eq!(raw.status(id).await, GRPC_OK),
             _ => assert_eq!(raw.header(0, id, ":status").await, "200"),
         }
     }
@@ -165,7 +171,7 @@ async fn blocked_calls_do_not_delay_others() {
     }
     raw.send(&[call(7, "/echo"), data(7, &framed(b"x")), end(7)].concat())
         .await;
-    assert_eq!(raw.status(7).await, "0");
+    assert_eq!(raw.status(7).await, GRPC_OK);
 }
 
 /// Three connections each try to buffer the whole process-wide limit.
@@ -183,6 +189,7 @@ fn unread_input_limit_drops_newest_streams() {
         shared.lock().limit_unread();
         shared
     };
+    // Returns how many bytes of a connection's input survived, counting from its oldest stream.
     let kept = |shared: &SharedStreams| {
         let first_byte = |id| shared.lock().take(id, 1, 1, std::task::Waker::noop());
         let is_kept = |id: &u32| matches!(first_byte(*id), Poll::Ready(Some(_)));
@@ -276,6 +283,7 @@ fn responses_take_turns_regardless_of_poll_order() {
     for (id, _) in responses {
         streams.begin(id, true);
     }
+    // The first round has no window, and only puts the three responses in the queue.
     for window in [0, 1, 1, 1, 1, 1, 1] {
         streams.window = window;
         for (id, rest) in &mut responses {
@@ -313,10 +321,11 @@ async fn api_handler_survives_reset_and_disconnect() {
 #[tokio::test]
 async fn trailers_end_request() {
     let mut raw = Raw::new().await;
+    // The payload is the HPACK encoding of the field `a: b`.
     let trailers = frame(HEADERS, END_HEADERS | END_STREAM, 1, b"\0\x01a\x01b");
     raw.send(&[call(1, "/echo"), data(1, &framed(b"x")), trailers].concat())
         .await;
-    assert_eq!(raw.status(1).await, "0");
+    assert_eq!(raw.status(1).await, GRPC_OK);
 }
 
 #[test]
@@ -328,19 +337,24 @@ fn malformed_frame_closes_connection() {
     bomb[0] = 0x40;
     bomb.extend([0xbe; 20]);
     for (frames, code) in [
+        // The arguments of `frame` are the type, the flags, the stream ID and the payload.
         (frame(PING, 0, 0, &[0; 7]), FRAME_SIZE_ERROR),
         (frame(PING, 0, 1, &[0; 8]), PROTOCOL_ERROR),
         (frame(SETTINGS, 0, 1, &[]), PROTOCOL_ERROR),
+        // An acknowledgment (flag 1) with a payload.
         (frame(SETTINGS, 1, 0, &[0; 6]), FRAME_SIZE_ERROR),
+        // Invalid values: ENABLE_PUSH = 2, INITIAL_WINDOW_SIZE = 2^31 and MAX_FRAME_SIZE = 1.
         (frame(SETTINGS, 0, 0, &[0, 2, 0, 0, 0, 2]), PROTOCOL_ERROR),
         (
             frame(SETTINGS, 0, 0, &[0, 4, 128, 0, 0, 0]),
             FLOW_CONTROL_ERROR,
         ),
         (frame(SETTINGS, 0, 0, &[0, 5, 0, 0, 0, 1]), PROTOCOL_ERROR),
+        // An increment of zero, a payload of the wrong length, and an overflowing increment.
         (frame(WINDOW_UPDATE, 0, 0, &[0; 4]), PROTOCOL_ERROR),
         (frame(WINDOW_UPDATE, 0, 0, &[1; 5]), FRAME_SIZE_ERROR),
         (frame(WINDOW_UPDATE, 0, 0, &[255; 4]), FLOW_CONTROL_ERROR),
+        // Stream 3 was never opened.
         (frame(RST_STREAM, 0, 3, &[0; 4]), PROTOCOL_ERROR),
         (frame(CONTINUATION, 0, 1, &[]), PROTOCOL_ERROR),
         (frame(HEADERS, END_HEADERS, 3, &bomb), COMPRESSION_ERROR),
@@ -375,7 +389,7 @@ async fn ping_after_each_response_is_not_a_flood() {
     for id in (1..).step_by(2).take(3 * HTTP2_PINGS.burst as usize) {
         raw.send(&[frame(PING, 0, 0, &[0; 8]), call(id, "/echo"), end(id)].concat())
             .await;
-        assert_eq!(raw.status(id).await, "0");
+        assert_eq!(raw.status(id).await, GRPC_OK);
     }
 }
 
@@ -383,6 +397,7 @@ async fn ping_after_each_response_is_not_a_flood() {
 async fn plain_request_is_told_from_grpc_call() {
     for (first, is_served) in [(call(1, "/echo"), false), (headers(1, &PUT), true)] {
         let all = [PREFACE, &first].concat();
+        // The preface and part of the first frame are buffered, and the rest is still unread.
         let mut input = BytesMut::from(&all[..30]);
         let mut socket = &all[30..];
         assert_eq!(
@@ -398,10 +413,13 @@ proptest! {
 
     #[test]
     fn hpack_output_is_bounded_for_any_input(text in vec(any::<u8>(), 0..40)) {
+        // A `:path` field (static table index 4) whose value is marked as Huffman-coded (0x80).
         let path = [&[4, 0x80 | text.len() as u8][..], &text].concat();
         for block in [path, text] {
             let mut fields = Vec::new();
             hpack::Decoder::default().decode(&block, &mut fields);
+            // Static table values have at most 13 bytes, and Huffman decoding less than doubles a
+            // text.
             prop_assert!(fields.iter().all(|(_, value)| value.len() <= 13 + 2 * block.len()));
         }
     }
