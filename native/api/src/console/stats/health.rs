@@ -1,10 +1,18 @@
 //! Merges the health problems of all nodes into one list for the cluster.
 
 use super::NodeStats;
-use raftwerk_wire::client::health::Severity::{Critical, Degraded};
+use raftwerk_wire::client::health::Severity::{Critical, Degraded, Warning};
 use raftwerk_wire::client::health::{HealthProblem, PEER_UNREACHABLE};
 use raftwerk_wire::metrics::ClusterMetrics;
 use std::collections::BTreeSet;
+
+/// A disk with fewer free bytes is nearly full.
+const LOW_DISK_BYTES: u64 = 256 << 20;
+/// A second is slow if its fsyncs took longer than this on average (microseconds).
+const SLOW_FSYNC: u64 = 100_000;
+/// Fsyncs are reported as slow if at least [`SLOW_SECONDS`] of this many last seconds were slow.
+const RECENT_SECONDS: usize = 5;
+const SLOW_SECONDS: usize = 4;
 
 /// Sets the problems of the nodes and their links, and the fault tolerance. `known_leader` is the
 /// leader according to this node, and is used only if no node claims leadership.
@@ -64,6 +72,7 @@ pub fn assess_nodes(
     problems.extend(
         reported.filter(|problem| ![PEER_UNREACHABLE, "no_leader"].contains(&&*problem.kind)),
     );
+    problems.extend(responding.iter().flat_map(|stats| disk_warnings(stats)));
     // The node that raised an alarm may be gone.
     for alarm in &metrics.alarms {
         let problem = match alarm.as_str() {
@@ -106,6 +115,35 @@ fn broken_links(responding: &[&NodeStats]) -> BTreeSet<(u64, u64)> {
         broken.extend(unreachable.map(|to| link(from.node.id, to)));
     }
     broken
+}
+
+/// Warns of a disk that is nearly full or slow, before the node reports it as full or stalled.
+fn disk_warnings(stats: &NodeStats) -> Vec<HealthProblem> {
+    let node = &stats.node;
+    let reports = |kind: &str| node.problems.iter().any(|problem| problem.kind == kind);
+    let mut warnings = Vec::new();
+    // Zero means that the free space is unknown.
+    if (1..LOW_DISK_BYTES).contains(&node.disk_free) && !reports("disk_full") {
+        let message = format!("its disk has only {} MiB free", node.disk_free >> 20);
+        warnings.push(
+            Warning
+                .problem("disk_nearly_full", &message, "Free disk space.")
+                .on(node.id),
+        );
+    }
+    // Older releases also send their peers' samples.
+    let samples = stats.samples.iter().filter(|sample| sample.node == node.id);
+    let recent = samples
+        .rev()
+        .take(RECENT_SECONDS)
+        .map(|sample| &sample.syncs);
+    let slow = recent.filter(|syncs| syncs.micros.checked_div(syncs.count) > Some(SLOW_FSYNC));
+    if slow.count() >= SLOW_SECONDS && !reports("disk_stalled") {
+        let message = format!("its fsyncs take over {} ms", SLOW_FSYNC / 1_000);
+        let remedy = "Check its disk, and what else writes to it.";
+        warnings.push(Warning.problem("fsync_slow", &message, remedy).on(node.id));
+    }
+    warnings
 }
 
 fn reported_problems(stats: &NodeStats) -> Vec<HealthProblem> {
@@ -170,6 +208,29 @@ mod tests {
             assess_nodes(&mut metrics, &all_stats, &voters, Some(1));
             assert_eq!(metrics.spare_voters, expected);
         }
+    }
+
+    #[test]
+    fn low_disk_and_slow_fsyncs_are_warnings() {
+        let kinds = |disk_free: u64, fsync_millis: [u64; 5]| {
+            let mut stats = NodeStats::default();
+            stats.node.disk_free = disk_free;
+            stats
+                .samples
+                .resize_with(fsync_millis.len(), Default::default);
+            for (sample, millis) in stats.samples.iter_mut().zip(fsync_millis) {
+                sample.syncs.count = 1;
+                sample.syncs.micros = millis * 1_000;
+            }
+            Vec::from_iter(
+                disk_warnings(&stats)
+                    .into_iter()
+                    .map(|problem| problem.kind),
+            )
+        };
+        assert_eq!(kinds(1 << 20, [1; 5]), ["disk_nearly_full"]);
+        assert_eq!(kinds(1 << 30, [200, 200, 1, 200, 200]), ["fsync_slow"]);
+        assert!(kinds(0, [1, 1, 1, 900, 900]).is_empty());
     }
 
     #[test]
