@@ -30,3 +30,57 @@ pub fn allow(origin: HeaderValue, headers: &mut HeaderMap) {
     headers.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, exposed);
     headers.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from(600));
 }
+
+/// Lets the console request `/livez` from the other nodes, so that it can move to one that responds if
+/// this node dies. With authentication it never moves, and the addresses are not public.
+pub fn allow_member_probes(node: &LocalNode, headers: &mut HeaderMap) {
+    let Some(policy) = headers.get_mut(header::CONTENT_SECURITY_POLICY) else {
+        return;
+    };
+    if node.settings().access.enabled {
+        return;
+    }
+    let nodes = node.known_nodes();
+    let others = nodes.iter().filter(|(id, _)| *id != node.id);
+    let urls = others.map(|(_, url)| url.as_str());
+    if let Ok(text) = policy.to_str()
+        && let Ok(extended) = HeaderValue::try_from(with_probes(text, urls))
+    {
+        *policy = extended;
+    }
+}
+
+/// Adds each node's `/livez` to the `connect-src` of a content security policy.
+fn with_probes<'a>(policy: &str, urls: impl Iterator<Item = &'a str>) -> String {
+    const SAME_ORIGIN: &str = "connect-src 'self'";
+    // Other characters could add a wildcard or a directive. A policy cannot name an IPv6 address.
+    let is_plain = |url: &&str| {
+        let authority = url.strip_prefix("http://").or(url.strip_prefix("https://"));
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-:".contains(&byte);
+        authority.is_some_and(|authority| authority.bytes().all(is_allowed))
+    };
+    let mut directive = SAME_ORIGIN.to_string();
+    for url in urls.map(|url| url.trim_end_matches('/')).filter(is_plain) {
+        directive.extend([" ", url, "/livez"]);
+    }
+    policy.replacen(SAME_ORIGIN, &directive, 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn policy_gains_only_the_liveness_routes() {
+        let urls = [
+            "https://node2:7001",
+            "http://*",
+            "http://a; script-src *",
+            "http://[::1]:7001",
+        ];
+        assert_eq!(
+            with_probes("connect-src 'self'; base-uri 'none'", urls.into_iter()),
+            "connect-src 'self' https://node2:7001/livez; base-uri 'none'"
+        );
+    }
+}

@@ -106,6 +106,7 @@ pub async fn handle(
     if let Some(origin) = cors_origin {
         cors::allow(origin, headers);
     }
+    cors::allow_member_probes(&state.node, headers);
     // A forwarded response already names the leader.
     headers
         .entry(HeaderName::from_static(HEADER_NODE))
