@@ -263,8 +263,14 @@ async fn the_last_minutes_can_be_looked_at() -> Result<()> {
             .every(e => e.getBoundingClientRect().right <= 390); \
         return wide === 390 && line.length === 1 && line[0].height < 30 && inside";
     browser.wait_for(fits).await?;
+    let timeline_width = "return document.getElementById('timeline').offsetWidth";
+    let width_at_present = browser.script(timeline_width).await?;
     browser.press("Space").await?;
     browser.find("#to-now").await?;
+    ensure!(
+        browser.script(timeline_width).await? == width_at_present,
+        "the button must not resize the timeline"
+    );
     browser.screenshot(&artifact("live-phone.png")).await
 }
 

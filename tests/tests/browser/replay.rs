@@ -123,6 +123,36 @@ async fn an_election_that_nobody_watched_is_replayed_with_its_gap() -> Result<()
     step_until(&browser, "[data-flight][data-kind=Vote]").await
 }
 
+/// Only `main` is recorded. Its failover must replay in full while a range has its own elections.
+#[tokio::test]
+async fn a_sharded_cluster_replays_the_failover_of_main() -> Result<()> {
+    let (_play, url) = play()?;
+    let add = ["range", "add", "users", "u..v"];
+    until("a range", async || Ok(cli(&url, &add).ok())).await?;
+    until("a write to the range", async || {
+        Ok(cli(&url, &["put", "user/1", "Ada"]).ok())
+    })
+    .await?;
+    let mut browser = Browser::open(Viewport::DESKTOP).await?;
+    browser.goto(&format!("{url}/?mode=live")).await?;
+    browser.find("[data-role=leader]").await?;
+    browser.click("[data-action=crash]").await?;
+    browser.click("#confirm").await?;
+    browser
+        .wait_for_text("#replay-title", "Failover took")
+        .await?;
+    let phases = browser.script(PHASES).await?;
+    ensure!(
+        phases.as_array().is_some_and(|all| all.len() == 3),
+        "{phases}"
+    );
+    step_until(&browser, "[data-flight][data-kind=Vote]").await?;
+    browser.press("End").await?;
+    let winner = format!("S{} wins term", leader(&url)?);
+    browser.wait_for_text(".feed", &winner).await?;
+    browser.ensure_no_console_errors().await
+}
+
 #[tokio::test]
 async fn the_static_site_has_a_recorded_failover() -> Result<()> {
     let (site, _directory) = crate::site::serve()?;

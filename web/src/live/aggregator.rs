@@ -232,13 +232,15 @@ impl Aggregator {
         }
     }
 
-    /// Applies a report that takes effect at `at` and was created at `reported_at`.
+    /// Applies a report that takes effect at `at` and was created at `reported_at`. The node counts as
+    /// running until `alive_until`. All three are on the browser's clock.
     fn apply_report(&mut self, at: u64, reported_at: u64, alive_until: u64, report: Report) {
         let id = report.node;
         let boot = report.boot;
         let clock = report.clock;
         let Some(node) = self.node(id) else { return };
         let previously_seen = node.last_seen;
+        // A new boot ID means that the node has restarted, with a new clock and no cut links.
         if node.boot != boot {
             node.boot = boot;
             node.offset = None;
@@ -259,8 +261,8 @@ impl Aggregator {
         node.offset = Some(offset);
         // Animate a message from its arrival in the browser, or only the end of its flight would be visible.
         let animated_at = at.max(self.arrived);
-        let is_recent =
-            observed_offset - offset + signed(animated_at - at) < signed(MAX_MESSAGE_DELAY);
+        let delay = observed_offset - offset + signed(animated_at - at);
+        let is_recent = delay < signed(MAX_MESSAGE_DELAY);
         let link = |from, boot, to| Link { from, boot, to };
         self.detect_gap(at, previously_seen, &report);
         // Reports that change the node's state are recorded at the end. The others return early.
@@ -268,10 +270,10 @@ impl Aggregator {
             ReportKind::Hello {
                 members,
                 chaos,
-                insecure_warning: unguarded,
+                insecure_warning: warning,
                 ..
             } => {
-                self.security_warning = unguarded;
+                self.security_warning = warning;
                 self.on_hello(&members, chaos);
             }
             ReportKind::View(view) => {
@@ -331,7 +333,8 @@ impl Aggregator {
             self.last_reports.insert(report.node, (report.boot, last));
         }
         // For an item that was read late, the last contact may be later than `at`.
-        if let (true, Some(from)) = (missing, previously_seen.map(|seen| seen.min(at))) {
+        if missing && let Some(seen) = previously_seen {
+            let from = seen.min(at);
             self.history.record_gap(report.node, Gap { from, to: at });
         }
     }
@@ -424,7 +427,7 @@ impl Aggregator {
         position.copied()
     }
 
-    /// The cluster view at a time on the browser's clock, without clients. Logs and keys are details.
+    /// The cluster view at a time on the browser's clock, without clients. `with_details` adds logs and keys.
     #[must_use]
     pub fn view(&self, now: u64, with_details: bool) -> ClusterView {
         let known = || {
@@ -473,6 +476,7 @@ impl Aggregator {
         }
     }
 
+    /// A node's state, which is created on first use. `None` beyond [`MAX_NODES`].
     fn node(&mut self, id: u64) -> Option<&mut Node> {
         if self.nodes.len() >= MAX_NODES && !self.nodes.contains_key(&id) {
             return None;

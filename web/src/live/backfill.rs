@@ -67,9 +67,9 @@ fn mark_missing_starts(aggregator: &mut Aggregator, captured_at: u64) {
 #[must_use]
 pub fn apply_event(view: Option<&SharedView>, event: &Event) -> Option<SharedView> {
     let mut state = match view {
-        Some(view) if view.rest().clock > event.at.0 => return None,
-        Some(view) if view.rest().term > event.term.0 => return None,
-        Some(view) => view.outline(),
+        Some(view) if view.summary().clock > event.at.0 => return None,
+        Some(view) if view.summary().term > event.term.0 => return None,
+        Some(view) => view.cloned_summary(),
         None => NodeView {
             id: event.node.0,
             ..NodeView::default()

@@ -82,7 +82,7 @@ impl ClientTable {
         now: u64,
         client: u64,
         request_id: u64,
-        answer: String,
+        response: String,
         outcome: &str,
     ) {
         let found = self.clients.iter_mut().find(|other| other.id == client);
@@ -94,7 +94,7 @@ impl ClientTable {
             return;
         };
         operation.view.ended = Some(now);
-        operation.view.answer = Some(answer);
+        operation.view.answer = Some(response);
         operation.view.outcome = Some(outcome.to_string());
         client.done.push_back(operation);
         if client.done.len() > MAX_COMPLETED {
@@ -197,8 +197,8 @@ impl Operation {
         flight.content.kind = "Answer".to_string();
         flight.content.reply = true;
         flight.content.accepted = Some(outcome == Some("ok"));
-        if let Some(answer) = &snapshot.answer {
-            let field = ("response".to_string(), answer.clone());
+        if let Some(response) = &snapshot.answer {
+            let field = ("response".to_string(), response.clone());
             flight.content.fields.push(field);
         }
         Some(flight)
@@ -241,7 +241,7 @@ mod tests {
             "one operation at a time"
         );
         assert!(clients.start(1, 9, 2, &op()).is_err());
-        clients.complete(6, 1, first, "no answer".into(), "unknown");
+        clients.complete(6, 1, first, "no response".into(), "unknown");
         let second = clients.start(7, 1, 2, &op()).unwrap();
         clients.complete(8, 1, first, "done".into(), "ok");
         assert!(clients.view(8)[0].current.is_some());
@@ -270,6 +270,7 @@ mod tests {
     }
 
     #[test]
+    // The arguments of `start` are the time, the client and the node.
     fn request_is_in_flight_until_its_response() {
         let mut clients = ClientTable::default();
         let request_id = clients.start(1_000, 2, 3, &op()).unwrap();
@@ -278,12 +279,15 @@ mod tests {
         assert_eq!((waiting.len(), waiting[0].due), (1, None));
         clients.complete(600_000, 2, request_id, "done".into(), "ok");
         assert_eq!(clients.flights(500_000)[0].due, None, "unconfirmed then");
-        let answer = clients.flights(600_001);
-        assert_eq!((answer.len(), answer[0].content.accepted), (1, Some(true)));
-        assert_ne!(answer[0].id, waiting[0].id);
+        let responses = clients.flights(600_001);
+        assert_eq!(
+            (responses.len(), responses[0].content.accepted),
+            (1, Some(true))
+        );
+        assert_ne!(responses[0].id, waiting[0].id);
         assert!(clients.flights(600_001 + TRAVEL_TIME).is_empty());
         let request_id = clients.start(2_000_000, 2, 3, &op()).unwrap();
-        clients.complete(3_000_000, 2, request_id, "no answer".into(), "unknown");
+        clients.complete(3_000_000, 2, request_id, "no response".into(), "unknown");
         assert!(
             clients.flights(3_000_001).is_empty(),
             "no response is shown"

@@ -5,6 +5,7 @@
 //! | `stats` | Polls the cluster's metrics once a second |
 //! | `health` | The health problems that the server reports, and their remedies |
 //! | `identity` | The cluster's name, user and health in the header |
+//! | `other_nodes` | Continues on another node when the serving node dies |
 //! | `charts` | Charts of the last few minutes |
 //! | `tables` | Nodes, alarms, ranges, leases, watchers and users |
 //! | `failover_test` | Writes keys, kills the leader and verifies the writes |
@@ -15,6 +16,7 @@ mod charts;
 pub mod failover_test;
 pub mod health;
 pub mod identity;
+pub mod other_nodes;
 pub mod stats;
 mod tables;
 
@@ -128,23 +130,4 @@ fn note(props: &ConsoleProps) -> Option<String> {
 fn console_url(node: &NodeMetrics) -> Option<String> {
     let is_web = node.url.starts_with("http://") || node.url.starts_with("https://");
     is_web.then(|| node.url.clone())
-}
-
-/// Links to the consoles of all nodes except `lost`.
-///
-/// The console cannot switch by itself: each node is another origin, with its own login.
-pub fn other_consoles(cached: &CachedStats, lost: u64) -> Option<Html> {
-    let others = cached
-        .stats
-        .as_ref()?
-        .nodes
-        .iter()
-        .filter(|node| node.id != lost);
-    let link = |node: &NodeMetrics| {
-        Some(html! { <>{ " " }<a href={console_url(node)?}>{ format!("S{}", node.id) }</a></> })
-    };
-    let links = Vec::from_iter(others.filter_map(link));
-    (!links.is_empty()).then(
-        || html! { <span id="other-consoles">{ " " }{ t!("console.continue_on") }{ links }</span> },
-    )
 }

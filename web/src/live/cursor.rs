@@ -38,7 +38,8 @@ impl Cursor {
             Action::NextNotableEvent => nearest_mark(history, current, false),
             Action::BackTime => Some(current.saturating_sub(TIME_STEP)),
             Action::ForwardTime => Some(current.saturating_add(TIME_STEP)),
-            Action::Start => Some(0),
+            // There is no start until the first report has arrived.
+            Action::Start => Some(history.complete_from()).filter(|start| *start > 0),
             // In Live, the position of an event or fault is its time.
             Action::Seek(step) => Some(*step).filter(|step| *step >= history.complete_from()),
             Action::SeekTime(moment) => Some(*moment),

@@ -130,10 +130,10 @@ fn focus(selectors: &[&str]) {
 
 /// The messages that update the Data tab.
 pub enum Msg {
-    Find(String),
+    Search(String),
     /// Toggles whether the search includes values.
-    Values,
-    Show(ListMode),
+    ToggleValues,
+    SetMode(ListMode),
     /// Goes to the next page (true) or the previous one.
     ChangePage(bool),
     Response(QueryResult),
@@ -175,15 +175,15 @@ impl Component for Data {
 
     fn update(&mut self, ctx: &Context<Data>, msg: Msg) -> bool {
         match msg {
-            Msg::Find(text) => {
+            Msg::Search(text) => {
                 self.query.search = text;
                 self.load_first_page(ctx, SEARCH_DEBOUNCE_MS);
             }
-            Msg::Values => {
+            Msg::ToggleValues => {
                 self.query.values ^= true;
                 self.load_first_page(ctx, 0.0);
             }
-            Msg::Show(mode) => {
+            Msg::SetMode(mode) => {
                 self.query.mode = mode;
                 if mode == ListMode::Folders {
                     self.query.search.clear();
@@ -195,8 +195,8 @@ impl Component for Data {
                     return false;
                 };
                 match listed.next().filter(|_| forward) {
-                    Some(start) => self.query.page_cursors.push(start),
-                    None => drop(self.query.page_cursors.pop()),
+                    Some(start) => self.query.page_starts.push(start),
+                    None => drop(self.query.page_starts.pop()),
                 }
                 self.start_polling(ctx, 0.0);
             }
@@ -263,7 +263,7 @@ impl Data {
     /// Resets pagination and polls the first page after `delay` milliseconds.
     fn load_first_page(&mut self, ctx: &Context<Data>, delay: f64) {
         self.query.prefix = bytes::unescape_key(&ctx.props().location.prefix);
-        self.query.page_cursors.clear();
+        self.query.page_starts.clear();
         self.start_polling(ctx, delay);
     }
 
@@ -274,7 +274,7 @@ impl Data {
             let find = encode_bytes(&bytes::unescape_key(&query.search));
             params += &format!("&contains={find}&values={}", query.values);
         }
-        let cursor = query.page_cursors.last().map(|start| start.0.clone());
+        let cursor = query.page_starts.last().map(|start| start.cursor.clone());
         let request = Query::list(&query.prefix, &params, cursor);
         self.poll_handle = Some(request.poll(delay, ctx.link().callback(Msg::Response)));
     }
@@ -282,14 +282,14 @@ impl Data {
     fn search(&self, ctx: &Context<Data>) -> Html {
         let link = ctx.link();
         let oninput = link.callback(|event: InputEvent| {
-            Msg::Find(event.target_unchecked_into::<HtmlInputElement>().value())
+            Msg::Search(event.target_unchecked_into::<HtmlInputElement>().value())
         });
         let hint = match &*ctx.props().location.prefix {
             "" => t!("data.search").to_string(),
             prefix => t!("data.search_in", prefix),
         };
         let show = |show: ListMode| {
-            let onclick = link.callback(move |_| Msg::Show(show));
+            let onclick = link.callback(move |_| Msg::SetMode(show));
             choice(show.name(), show == self.query.effective_mode(), onclick)
         };
         html! {
@@ -298,7 +298,7 @@ impl Data {
                     placeholder={hint.clone()} aria-label={hint} value={self.query.search.clone()} {oninput} />
                 <label class="check">
                     <input id="data-values" type="checkbox" checked={self.query.values}
-                        onchange={link.callback(|_| Msg::Values)} />
+                        onchange={link.callback(|_| Msg::ToggleValues)} />
                     { t!("data.include_values") }
                 </label>
                 <div class="choices" role="group" aria-label={t!("data.list_mode")}>

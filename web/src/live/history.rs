@@ -69,7 +69,7 @@ pub struct LiveHistory {
     /// The time of the first item.
     first: Option<u64>,
     /// The first time at which every node had reported.
-    begun: Option<u64>,
+    all_reported_at: Option<u64>,
 }
 
 impl LiveHistory {
@@ -86,8 +86,8 @@ impl LiveHistory {
         history.states.push_back(State { at, node });
         history.merge_states(at);
         history.evict(at);
-        if self.begun.is_none() && self.nodes.values().all(NodeHistory::is_known) {
-            self.begun = Some(at);
+        if self.all_reported_at.is_none() && self.nodes.values().all(NodeHistory::is_known) {
+            self.all_reported_at = Some(at);
         }
     }
 
@@ -115,23 +115,25 @@ impl LiveHistory {
         history.evict(at);
     }
 
-    /// Merges the nodes' stored history for a missed period, and adds `shift` to its event IDs. The period
+    /// Merges the nodes' stored history for a missed period, and adds `id_offset` to its event IDs. The period
     /// before the web UI was opened starts at 0.
-    pub fn backfill(&mut self, stored: LiveHistory, missed: Gap, shift: u64) {
-        let is_first = missed.from == 0;
+    pub fn backfill(&mut self, stored: LiveHistory, missed: Gap, id_offset: u64) {
+        let is_initial = missed.from == 0;
         for (id, stored_node) in stored.nodes {
             let history = self.nodes.entry(id).or_default();
             // A stream's first items only say that the node is up, so the stored states replace them.
             let mut states = history.states.iter();
-            let unknown = states.position(|state| state.node.reported_state().is_some());
-            if let Some(unknown) = unknown.filter(|_| is_first && stored_node.is_known()) {
-                for removed in history.states.drain(..unknown) {
+            let first_reported = states.position(|state| state.node.reported_state().is_some());
+            if let Some(first_reported) =
+                first_reported.filter(|_| is_initial && stored_node.is_known())
+            {
+                for removed in history.states.drain(..first_reported) {
                     history.state_bytes -= removed.node.estimated_size();
                 }
             }
             // Insert the stored states that precede the first one received after the gap.
             let mut times = history.states.iter().map(|state| state.at);
-            let resumed_at = times.find(|at| is_first || *at >= missed.to);
+            let resumed_at = times.find(|at| is_initial || *at >= missed.to);
             let from = missed.from;
             let to = resumed_at.unwrap_or(u64::MAX);
             let missed = Gap { from, to };
@@ -147,11 +149,14 @@ impl LiveHistory {
                 history.state_bytes += state.node.estimated_size();
                 history.states.insert(index, state);
             }
-            history.events.backfill(stored_node.events, missed, shift);
-            if !is_first {
+            history
+                .events
+                .backfill(stored_node.events, missed, id_offset);
+            if !is_initial {
                 continue;
             }
             history.states_from = stored_node.states_from;
+            // The stored gaps all precede the stream, so they go in front and end where it starts.
             for gap in stored_node
                 .gaps
                 .into_iter()
@@ -162,9 +167,9 @@ impl LiveHistory {
                 history.gaps.push_front(Gap { to, ..gap });
             }
         }
-        if is_first {
+        if is_initial {
             self.first = stored.first.or(self.first);
-            self.begun = stored.begun.or(self.begun);
+            self.all_reported_at = stored.all_reported_at.or(self.all_reported_at);
         }
     }
 
@@ -250,8 +255,8 @@ impl LiveHistory {
     #[must_use]
     pub fn complete_from(&self) -> u64 {
         let dropped = self.nodes.values().map(|history| history.states_from).max();
-        let begun = self.begun.or(self.first).unwrap_or(0);
-        begun.max(dropped.unwrap_or(0))
+        let all_reported_at = self.all_reported_at.or(self.first).unwrap_or(0);
+        all_reported_at.max(dropped.unwrap_or(0))
     }
 
     /// The earliest time from which all events are retained.

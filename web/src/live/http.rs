@@ -123,6 +123,26 @@ pub async fn fault(fault: &Chaos) -> Result<(), String> {
     }
 }
 
+/// Whether a URL of another origin responds at all within [`TIMEOUT_MS`]. The response cannot be read.
+pub async fn responds(url: &str) -> bool {
+    let (Some(window), Ok(abort)) = (web_sys::window(), AbortController::new()) else {
+        return false;
+    };
+    let init = RequestInit::new();
+    init.set_signal(Some(&abort.signal()));
+    for (option, value) in [
+        ("mode", "no-cors"),
+        ("cache", "no-store"),
+        ("credentials", "omit"),
+    ] {
+        let _ = js_sys::Reflect::set(&init, &option.into(), &value.into());
+    }
+    let _timer = gloo_timers::callback::Timeout::new(TIMEOUT_MS, move || abort.abort());
+    JsFuture::from(window.fetch_with_str_and_init(url, &init))
+        .await
+        .is_ok()
+}
+
 /// Sends a request. An HTTP error status is returned as `Ok`.
 pub async fn send(request: &Request) -> Result<Reply, HttpError> {
     send_to_range(request, None).await

@@ -51,7 +51,7 @@ impl Node {
     /// The last reported state, without the log and keys.
     #[must_use]
     pub fn reported_state(&self) -> Option<&NodeView> {
-        self.view.as_ref().map(SharedView::rest)
+        self.view.as_ref().map(SharedView::summary)
     }
 
     /// Approximate memory use in bytes.
@@ -84,9 +84,10 @@ pub struct CardOptions {
     pub with_details: bool,
 }
 
-/// Builds a node's card, without its last event. `gap` means that reports are missing at that time.
+/// Builds a node's card (its entry in the cluster view), without its last event. `in_gap` means that
+/// its reports are missing at that time.
 #[must_use]
-pub fn card(id: u64, node: Option<&Node>, options: CardOptions, gap: bool) -> NodeCard {
+pub fn card(id: u64, node: Option<&Node>, options: CardOptions, in_gap: bool) -> NodeCard {
     let CardOptions {
         now,
         started_at,
@@ -105,7 +106,7 @@ pub fn card(id: u64, node: Option<&Node>, options: CardOptions, gap: bool) -> No
     // UI started.
     let last_seen = node.reported_at.or(node.last_seen).unwrap_or(started_at);
     let condition = match node.condition(now) {
-        NodeCondition::Up if gap => NodeCondition::Unknown,
+        NodeCondition::Up if in_gap => NodeCondition::Unknown,
         condition => condition,
     };
     let offset = node.offset.unwrap_or(0);
@@ -117,7 +118,7 @@ pub fn card(id: u64, node: Option<&Node>, options: CardOptions, gap: bool) -> No
             let view = if with_details {
                 view.view()
             } else {
-                view.outline()
+                view.cloned_summary()
             };
             to_browser_clock(view, offset)
         }),
@@ -161,7 +162,7 @@ fn to_browser_clock(mut view: NodeView, offset: i64) -> NodeView {
         transfer.limit = timer(&transfer.limit);
     }
     for peer in &mut view.peers {
-        peer.last_contact = peer.last_contact.map(|heard| shifted(heard, offset));
+        peer.last_contact = peer.last_contact.map(|contact| shifted(contact, offset));
     }
     view
 }

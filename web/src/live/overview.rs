@@ -8,7 +8,7 @@ use crate::ranges::replicas;
 use crate::text::t;
 use raftwerk_core::NodeId;
 use raftwerk_core::trace::{Cause, Kind, Role};
-use raftwerk_sim::TimelineMarkerKind;
+use raftwerk_sim::LandmarkKind;
 use raftwerk_wire::view::NodeCondition;
 use std::collections::BTreeMap;
 
@@ -32,9 +32,9 @@ pub struct Overview {
     /// The earliest moment that can be looked at.
     pub oldest: u64,
     /// One per node, in order of id.
+    /// One row per node, in order of ID.
     pub lanes: Vec<Lane>,
-    /// In order of time.
-    pub marks: Vec<Landmark>,
+    pub marks: Vec<Mark>,
 }
 
 /// One node's row in the timeline.
@@ -92,7 +92,7 @@ pub enum MarkKind {
 
 /// An election, fault or recovery that the timeline marks.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Landmark {
+pub struct Mark {
     /// When it happened.
     pub at: u64,
     pub kind: MarkKind,
@@ -135,7 +135,7 @@ pub fn overview(history: &LiveHistory, now: u64) -> Overview {
 }
 
 /// Sorts the marks, and gives each partition or heal a single one. Nodes report them link by link.
-fn merge_link_changes(mut marks: Vec<Landmark>) -> Vec<Landmark> {
+fn merge_link_changes(mut marks: Vec<Mark>) -> Vec<Mark> {
     marks.sort_by_key(|mark| mark.at);
     marks.dedup_by(|next, first| {
         let is_same = next.is_link_change && first.is_link_change && next.kind == first.kind;
@@ -152,7 +152,7 @@ fn merge_link_changes(mut marks: Vec<Landmark>) -> Vec<Landmark> {
 }
 
 /// All marks, grouped by node and not sorted by time.
-fn marks(history: &LiveHistory) -> impl Iterator<Item = Landmark> + '_ {
+fn marks(history: &LiveHistory) -> impl Iterator<Item = Mark> + '_ {
     let nodes = history.nodes();
     let reported = nodes.flat_map(|(node, node_history)| {
         faults(node, node_history).chain(election_marks(node, node_history))
@@ -166,70 +166,71 @@ pub fn last_faults(
     history: &LiveHistory,
     moment: u64,
     limit: usize,
-) -> Vec<raftwerk_sim::TimelineMarker> {
+) -> Vec<raftwerk_sim::Landmark> {
     let faults = marks(history).filter(|mark| mark.kind != MarkKind::Election && mark.at <= moment);
     let faults = merge_link_changes(faults.collect());
     let older = faults.len().saturating_sub(limit);
-    let landmark = |mark: Landmark| raftwerk_sim::TimelineMarker {
+    let to_marker = |mark: Mark| raftwerk_sim::Landmark {
         time: mark.at,
         position: mark.at,
-        kind: TimelineMarkerKind::Fault,
+        kind: LandmarkKind::Fault,
         text: mark.text,
         action: None,
     };
-    faults.into_iter().skip(older).map(landmark).collect()
+    faults.into_iter().skip(older).map(to_marker).collect()
 }
 
 /// Infers leader failures from the followers' events. Without a supervisor, a crash is not
 /// reported, so the only evidence is the first follower in each term that lost contact with the
 /// leader.
-fn inferred_leader_failures(history: &LiveHistory) -> Vec<Landmark> {
-    let mut first: Vec<(u64, Landmark)> = Vec::new();
+fn inferred_leader_failures(history: &LiveHistory) -> Vec<Mark> {
+    let mut earliest_by_term: BTreeMap<u64, Mark> = BTreeMap::new();
     for record in history
         .nodes()
         .flat_map(|(_, node_history)| node_history.events().notable())
     {
-        let (at, event) = (record.at, &record.event.event);
-        // If the leader's connection closes, followers start a pre-vote without a timeout.
-        let ((
-            &Kind::ElectionTimedOut {
-                leader: Some(leader),
-                ..
-            },
-            _,
-        )
-        | (&Kind::StartedPreVote { .. }, &Cause::Link(leader))) = (&event.kind, &event.cause)
-        else {
-            continue;
+        let at = record.at;
+        let event = &record.event.event;
+        let leader = match (&event.kind, &event.cause) {
+            (
+                Kind::ElectionTimedOut {
+                    leader: Some(leader),
+                    ..
+                },
+                _,
+            ) => *leader,
+            // If the leader's connection closes, followers start a pre-vote without a timeout.
+            (Kind::StartedPreVote { .. }, Cause::Link(leader)) => *leader,
+            _ => continue,
         };
-        // Skip failures that were reported, and keep only the earliest mark of each term.
+        // A failure that the supervisor or a closed stream revealed already has a mark.
         let leader_state = history.state_at(leader.0, at);
         let is_reported =
             leader_state.is_some_and(|node| node.process.is_some() || node.is_unreachable);
         let term = event.term.0;
-        let has_earlier =
-            |(marked_term, mark): &(u64, Landmark)| *marked_term == term && mark.at <= at;
-        if is_reported || first.iter().any(has_earlier) {
+        if is_reported
+            || earliest_by_term
+                .get(&term)
+                .is_some_and(|mark| mark.at <= at)
+        {
             continue;
         }
-        first.retain(|(marked_term, _)| *marked_term != term);
+        // In a range's Raft group, events carry replica IDs, which differ from node IDs.
         let node_of = |replica: NodeId| NodeId(replicas::current_replicas().node(replica.0));
         let text = t!(
             "live.leader_unreachable",
             leader = node_of(leader),
             node = node_of(event.node)
         );
-        first.push((
-            term,
-            Landmark {
-                at,
-                kind: MarkKind::Fault,
-                text,
-                is_link_change: false,
-            },
-        ));
+        let mark = Mark {
+            at,
+            kind: MarkKind::Fault,
+            text,
+            is_link_change: false,
+        };
+        earliest_by_term.insert(term, mark);
     }
-    first.into_iter().map(|(_, mark)| mark).collect()
+    earliest_by_term.into_values().collect()
 }
 
 /// The time of the nearest mark before or after `moment`. Unlike in a simulated run, minor events
@@ -285,7 +286,7 @@ fn inferred_leader_spans(history: &LiveHistory, node: u64, from: u64, until: u64
     spans_by_term.values().copied().collect()
 }
 
-/// A lane's spans, with those too short to see merged into their predecessor. A leader's span is
+/// A node's spans, with those too short to see merged into their predecessor. A leader's span is
 /// always kept.
 fn spans(node_history: &NodeHistory, from: u64, now: u64) -> Vec<Span> {
     let min_length = (now - from) / RESOLUTION;
@@ -356,7 +357,7 @@ fn gaps(node_history: &NodeHistory, from: u64) -> Vec<(u64, u64)> {
 }
 
 /// Marks for changes to a node's process and links.
-fn faults(node: u64, node_history: &NodeHistory) -> impl Iterator<Item = Landmark> + '_ {
+fn faults(node: u64, node_history: &NodeHistory) -> impl Iterator<Item = Mark> + '_ {
     // Skip states from while the UI was disconnected, which say nothing about the node.
     let states = node_history.states().iter().filter(|State { node, .. }| {
         node.connected || node.process.is_some() || node.is_unreachable
@@ -366,7 +367,7 @@ fn faults(node: u64, node_history: &NodeHistory) -> impl Iterator<Item = Landmar
         .zip(states.skip(1))
         .filter_map(move |(before, after)| {
             let (kind, text) = change(node, before, after)?;
-            Some(Landmark {
+            Some(Mark {
                 at: after.at,
                 kind,
                 text,
@@ -379,6 +380,7 @@ fn faults(node: u64, node_history: &NodeHistory) -> impl Iterator<Item = Landmar
 fn change(node: u64, before: &State, after: &State) -> Option<(MarkKind, String)> {
     use MarkKind::{Fault, Recovery};
     use NodeCondition::{Crashed, Frozen, Up};
+    // In a range's Raft group, reports carry replica IDs. The text names their nodes.
     let replicas = replicas::current_replicas();
     let node = replicas.node(node);
     let old = &before.node;
@@ -403,11 +405,11 @@ fn change(node: u64, before: &State, after: &State) -> Option<(MarkKind, String)
 }
 
 /// Marks for the elections that a node won.
-fn election_marks(node: u64, node_history: &NodeHistory) -> impl Iterator<Item = Landmark> + '_ {
+fn election_marks(node: u64, node_history: &NodeHistory) -> impl Iterator<Item = Mark> + '_ {
     let node = replicas::current_replicas().node(node);
     node_history.events().notable().filter_map(move |record| {
         let event = &record.event.event;
-        matches!(event.kind, Kind::BecameLeader { .. }).then(|| Landmark {
+        matches!(event.kind, Kind::BecameLeader { .. }).then(|| Mark {
             at: record.at,
             kind: MarkKind::Election,
             is_link_change: false,

@@ -3,9 +3,10 @@
 //! A node reports only its own state, but relays its peers' streams. Each stream has its own socket, which
 //! reconnects with exponential backoff and resumes after the last report received.
 
+use super::connection::{MAX_RETRY_DELAY_MS, MIN_RETRY_DELAY_MS};
 use super::reader::Item;
 use super::socket::{Socket, SocketEvent};
-use super::{Inner, MAX_RETRY_DELAY_MS, MIN_RETRY_DELAY_MS, browser_now};
+use super::{Inner, browser_now};
 use crate::text::t;
 use gloo_timers::callback::Timeout;
 use std::cell::RefCell;
@@ -33,13 +34,13 @@ impl PeerStreams {
 
 /// Opens a stream for each known peer that has none.
 pub fn follow(inner: &Rc<Inner>) {
-    let own = match inner.serving_node.get() {
-        Some(own) if !inner.aggregator.borrow().supervisor() => own,
+    let serving_node = match inner.serving_node.get() {
+        Some(serving_node) if !inner.aggregator.borrow().supervisor() => serving_node,
         _ => return,
     };
-    inner.aggregator.borrow_mut().discover_members(own);
+    inner.aggregator.borrow_mut().discover_members(serving_node);
     let members = inner.aggregator.borrow().members();
-    for node in members.into_iter().filter(|node| *node != own) {
+    for node in members.into_iter().filter(|node| *node != serving_node) {
         if !inner.peers.0.borrow().contains_key(&node) {
             open(inner, node, MIN_RETRY_DELAY_MS);
         }
@@ -101,8 +102,8 @@ fn on_socket_event(inner: &Rc<Inner>, node: u64, event: SocketEvent) {
 }
 
 fn schedule_retry(inner: &Rc<Inner>, node: u64, retry_delay_ms: u32) {
-    let mut others = inner.peers.0.borrow_mut();
-    let Some(stream) = others.get_mut(&node) else {
+    let mut streams = inner.peers.0.borrow_mut();
+    let Some(stream) = streams.get_mut(&node) else {
         return;
     };
     let next = (retry_delay_ms * 2).clamp(MIN_RETRY_DELAY_MS, MAX_RETRY_DELAY_MS);

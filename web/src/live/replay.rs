@@ -40,7 +40,7 @@ use raftwerk_wire::view::{
     AppendRejection, ClusterView, EventView, InFlightMessage, MessageView, NodeCondition,
 };
 use scope::Scope;
-use state::{Catalog, ClusterState};
+use state::{ClusterState, RecordedData};
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -73,7 +73,7 @@ pub struct Replay {
     recording: ClusterRecording,
     scope: Scope,
     gaps: Vec<Gap>,
-    catalog: Catalog,
+    recorded_data: RecordedData,
     /// The cluster before the first step.
     initial: ClusterState,
     /// The steps to show, and the position of each.
@@ -93,10 +93,10 @@ impl Replay {
         if scope.steps.len() > MAX_STEPS {
             return Err(ReplayError::TooLarge);
         }
-        let catalog = Catalog::of(&steps);
+        let recorded_data = RecordedData::of(&steps);
         let mut initial = ClusterState::with_nodes_of(&steps);
         for step in &steps[..scope.steps.start] {
-            initial.apply(step, &catalog);
+            initial.apply(step, &recorded_data);
         }
         let gaps = gaps::find(&steps, &scope, &initial);
         steps.truncate(scope.steps.end);
@@ -108,7 +108,7 @@ impl Replay {
             recording,
             scope,
             gaps,
-            catalog,
+            recorded_data,
             initial,
             steps,
             positions,
@@ -137,7 +137,7 @@ impl Replay {
     fn view(&self, position: u64) -> ClusterView {
         let mut state = self.initial.clone();
         for step in &self.steps[..self.steps_done(position)] {
-            state.apply(step, &self.catalog);
+            state.apply(step, &self.recorded_data);
         }
         let in_flight = self.flights.iter().filter(|flight| {
             (flight.sent..flight.due.unwrap_or(flight.sent + FLIGHT)).contains(&position)
@@ -216,7 +216,7 @@ impl Replay {
         let mut state = self.initial.clone();
         let mut flights = Vec::new();
         for (index, step) in self.steps.iter().enumerate() {
-            state.apply(step, &self.catalog);
+            state.apply(step, &self.recorded_data);
             let Some(ReportKind::Sent {
                 serial,
                 to,
@@ -242,7 +242,7 @@ impl Replay {
                 })
             });
             content.last_entry = appended
-                .and_then(|last| self.catalog.entry(step.node, last, content.term))
+                .and_then(|last| self.recorded_data.entry(step.node, last, content.term))
                 .map(|entry| Box::new(entry.clone()));
             if content.kind == "AppendReply" {
                 self.restore_append_result(&mut content, index, state.durable_index(step.node));

@@ -413,14 +413,14 @@ mod tests {
     #[test]
     fn only_writes_have_unknown_outcomes() {
         assert_eq!(
-            no_response_outcome(&write(), "no answer in 6 s").1,
+            no_response_outcome(&write(), "no response in 6 s").1,
             "unknown"
         );
         let get = Op::Get {
             key: "x".into(),
             mode: ReadMode::Leader,
         };
-        assert_eq!(no_response_outcome(&get, "no answer in 6 s").1, "failed");
+        assert_eq!(no_response_outcome(&get, "no response in 6 s").1, "failed");
         assert_eq!(parse_outcome(&write(), &reply(504, "")).1, "unknown");
         assert_eq!(parse_outcome(&write(), &reply(503, "")).1, "failed");
         assert_eq!(parse_outcome(&write(), &reply(200, "{}")).1, "ok");

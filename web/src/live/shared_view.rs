@@ -8,7 +8,7 @@ use std::rc::Rc;
 #[derive(Clone, Debug)]
 pub struct SharedView {
     /// The view without its log entries and keys.
-    rest: Rc<NodeView>,
+    summary: Rc<NodeView>,
     entries: Rc<Vec<EntryView>>,
     items: Rc<Vec<ItemView>>,
     estimated_size: usize,
@@ -16,7 +16,7 @@ pub struct SharedView {
 
 impl PartialEq for SharedView {
     fn eq(&self, other: &SharedView) -> bool {
-        Rc::ptr_eq(&self.rest, &other.rest)
+        Rc::ptr_eq(&self.summary, &other.summary)
     }
 }
 
@@ -43,21 +43,21 @@ impl SharedView {
             },
             |previous| previous.items.clone(),
         );
-        let rest = Rc::new(view);
+        let summary = Rc::new(view);
         SharedView {
-            rest,
+            summary,
             entries,
             items,
             estimated_size: size,
         }
     }
 
-    /// A copy with the same log and keys, but with all other fields from `rest`.
+    /// A copy with the same log and keys, but with all other fields from `summary`.
     #[must_use]
-    pub fn with(&self, rest: NodeView) -> SharedView {
-        let size = size_of::<NodeView>() + heap_size(&rest);
+    pub fn with(&self, summary: NodeView) -> SharedView {
+        let size = size_of::<NodeView>() + heap_size(&summary);
         SharedView {
-            rest: Rc::new(rest),
+            summary: Rc::new(summary),
             estimated_size: size,
             ..self.clone()
         }
@@ -66,7 +66,7 @@ impl SharedView {
     /// Reassembles the full view.
     #[must_use]
     pub fn view(&self) -> NodeView {
-        let mut view = (*self.rest).clone();
+        let mut view = (*self.summary).clone();
         view.log.entries.clone_from(&self.entries);
         view.store.items.clone_from(&self.items);
         view
@@ -74,14 +74,14 @@ impl SharedView {
 
     /// A copy of the view without its log and keys.
     #[must_use]
-    pub fn outline(&self) -> NodeView {
-        (*self.rest).clone()
+    pub fn cloned_summary(&self) -> NodeView {
+        (*self.summary).clone()
     }
 
     /// Borrows the view without its log and keys.
     #[must_use]
-    pub fn rest(&self) -> &NodeView {
-        &self.rest
+    pub fn summary(&self) -> &NodeView {
+        &self.summary
     }
 
     /// The approximate number of bytes that it does not share with the previous view.
@@ -94,7 +94,9 @@ impl SharedView {
     /// and durable indexes.
     #[must_use]
     pub fn is_similar(&self, other: &SharedView) -> bool {
-        let (a, b) = (&*self.rest, &*other.rest);
+        let a = &*self.summary;
+        let b = &*other.summary;
+        // `fenced`, `suspect` and `exclusion` are the reasons why a node may not participate.
         (a.role, a.term, a.vote, a.leader) == (b.role, b.term, b.vote, b.leader)
             && a.votes == b.votes
             && (&a.fenced, &a.suspect, &a.exclusion) == (&b.fenced, &b.suspect, &b.exclusion)

@@ -4,7 +4,7 @@ use super::overview::{MarkKind, Overview, Span, SpanState};
 use crate::panels::panel::format_coarse;
 use crate::text::t;
 use raftwerk_core::trace::Role;
-use raftwerk_sim::{Lane, Timeline, TimelineMarker, TimelineMarkerKind};
+use raftwerk_sim::{Landmark, LandmarkKind, Lane, Timeline};
 use raftwerk_wire::view::NodeCondition;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,7 +28,7 @@ impl LiveTimeline {
     #[must_use]
     pub fn timeline(&self) -> Timeline {
         let overview = &self.overview;
-        let mark = |at: u64, kind, text| TimelineMarker {
+        let mark = |at: u64, kind, text| Landmark {
             time: at.saturating_sub(overview.from),
             position: at,
             kind,
@@ -51,15 +51,15 @@ impl LiveTimeline {
                     node,
                     time = format_coarse(to.saturating_sub(*from))
                 );
-                marks.push(mark(*from, TimelineMarkerKind::Fault, text));
+                marks.push(mark(*from, LandmarkKind::Fault, text));
             }
         }
-        for landmark in &overview.marks {
-            let kind = match landmark.kind {
-                MarkKind::Election => TimelineMarkerKind::Leader,
-                MarkKind::Fault | MarkKind::Recovery => TimelineMarkerKind::Fault,
+        for overview_mark in &overview.marks {
+            let kind = match overview_mark.kind {
+                MarkKind::Election => LandmarkKind::Leader,
+                MarkKind::Fault | MarkKind::Recovery => LandmarkKind::Fault,
             };
-            marks.push(mark(landmark.at, kind, landmark.text.clone()));
+            marks.push(mark(overview_mark.at, kind, overview_mark.text.clone()));
         }
         marks.sort_by_key(|mark| mark.position);
         Timeline {

@@ -6,6 +6,7 @@ use crate::app::action::{Action, LivePage, Mode};
 use crate::app::shortcuts::{self, Shortcut};
 use crate::live::Live;
 use crate::live::console::identity::Identity;
+use crate::live::console::other_nodes::{automatic_switch, other_consoles};
 use crate::live::console::stats::Access;
 use crate::panels::panel::{format_coarse, format_duration};
 use crate::text::{self, t};
@@ -74,7 +75,8 @@ impl App {
             (Access::KeysOnly, _) => t!("console.keys_only").into(),
             (Access::Root, Some(node)) => html! { <>
                 { t!("console.server_lost", node) }
-                { crate::live::console::other_consoles(&known, node) }
+                { other_consoles(&known, node) }
+                if !self.has_work_in_progress() { { automatic_switch(&known, node) } }
             </> },
             _ if live.is_saved_replay() && self.replays.is_site_example => {
                 t!("replay.on_site").into()
@@ -84,6 +86,11 @@ impl App {
         };
         let is_alone = self.feed.view.nodes.is_empty() && self.shows_cluster();
         html! { <p id="live-notice" class={classes!("notice", is_alone.then_some("alone"))} role="status">{ content }</p> }
+    }
+
+    /// Whether leaving the page could lose an edit, a failover test or a place in the history.
+    fn has_work_in_progress(&self) -> bool {
+        self.is_past() || self.lock.unlocked && !self.shows_cluster()
     }
 
     /// Replaces the stage's headline, which describes the present.
@@ -122,20 +129,23 @@ impl App {
             <TimelineBar data={self.feed.timeline.clone()} now={self.feed.snapshot.view.now.saturating_sub(origin)} at_end={is_present}
                 is_live=true periods={self.feed.periods.clone()} marks_commits=false playhead={&shared.animated.playhead}
                 lang={text::language()} dispatch={seek} />
-            if let Some(player) = &shared.replay {
-                <div id="replay-clock" class="moment" title={t!("replay.pace")}>
-                    <b>{ format!("+{}", format_duration(player.elapsed())) }</b><small>{ player.replay().speed() }</small>
-                </div>
-            } else {
-                <div id="live-moment" class="moment" data-live={is_present.to_string()} data-fresh={timeline.age.is_none().to_string()}>
-                    <b>{ timeline.time_label() }</b>
-                    if let Some(caveat) = timeline.caveat() { <small>{ caveat }</small> }
-                </div>
-                if !is_present && timeline.recorded_at.is_none() {
-                    <button id="to-now" class="primary" title={shortcuts::tooltip(t!("live.back_to_now"), Shortcut::End)}
-                        onclick={dispatch.reform(|_| Action::End)}>{ t!("live.back_to_now") }</button>
+            // The fixed width keeps the timeline from resizing when the button appears.
+            <div class="moment-slot">
+                if let Some(player) = &shared.replay {
+                    <div id="replay-clock" class="moment" title={t!("replay.pace")}>
+                        <b>{ format!("+{}", format_duration(player.elapsed())) }</b><small>{ player.replay().speed() }</small>
+                    </div>
+                } else {
+                    <div id="live-moment" class="moment" data-live={is_present.to_string()} data-fresh={timeline.age.is_none().to_string()}>
+                        <b>{ timeline.time_label() }</b>
+                        if let Some(caveat) = timeline.caveat() { <small>{ caveat }</small> }
+                    </div>
+                    if !is_present && timeline.recorded_at.is_none() {
+                        <button id="to-now" class="primary" title={shortcuts::tooltip(t!("live.back_to_now"), Shortcut::End)}
+                            onclick={dispatch.reform(|_| Action::End)}>{ t!("live.back_to_now") }</button>
+                    }
                 }
-            }
+            </div>
         </> }
     }
 }

@@ -81,10 +81,8 @@ pub fn line(class: &'static str, points: &mut dyn Iterator<Item = Option<(f64, f
     // The final `None` closes the last segment's area.
     for point in points.chain([None]) {
         if let Some((x, y)) = point {
-            let (x, y) = (
-                (x * VIEW_BOX_SIZE) as i32,
-                ((1.0 - y) * VIEW_BOX_SIZE) as i32,
-            );
+            let x = (x * VIEW_BOX_SIZE) as i32;
+            let y = ((1.0 - y) * VIEW_BOX_SIZE) as i32;
             if !is_open {
                 // With round ends, this is a dot if no other point follows.
                 let _ = write!(line, "M{x} {y}");
@@ -129,7 +127,7 @@ fn charts() -> [Chart; 4] {
         title,
         series: vec![series("p99", "p99", p99), series("p50", "p50", p50)],
         scale: Scale::for_durations,
-        format: time,
+        format: format_latency,
     };
     [
         Chart {
@@ -166,7 +164,7 @@ fn charts() -> [Chart; 4] {
     ]
 }
 
-fn time(micros: u64) -> String {
+fn format_latency(micros: u64) -> String {
     match micros {
         0 => DASH.to_string(),
         1..100 => format!("{micros} \u{b5}s"),

@@ -11,7 +11,7 @@ use crate::playground::driver::real_now;
 use crate::text::t;
 use crate::widgets::units::grouped;
 use gloo_timers::callback::Interval;
-use load::{LEASE_MINUTES, LoadRun, PREFIX, Phase, RUN};
+use load::{CURRENT_RUN, LEASE_MINUTES, LoadRun, PREFIX, Phase};
 use raftwerk_sim::Action as SimAction;
 use yew::prelude::*;
 
@@ -69,7 +69,7 @@ impl Component for FailoverTest {
     }
 
     fn update(&mut self, ctx: &Context<FailoverTest>, msg: Msg) -> bool {
-        let (phase, leader) = RUN.with_borrow(|run| (run.phase.clone(), run.leader));
+        let (phase, leader) = CURRENT_RUN.with_borrow(|run| (run.phase.clone(), run.leader));
         let is_busy = matches!(phase, Phase::Writing | Phase::Checking);
         match (msg, leader) {
             // Redraw while the test runs, and once more after it ends.
@@ -77,7 +77,7 @@ impl Component for FailoverTest {
             (Msg::Load, _) if is_busy => stop_load(),
             (Msg::Load, _) => ctx.props().dispatch.emit(Action::StartLoad),
             (Msg::Kill, Some(leader)) => {
-                RUN.with_borrow_mut(|run| run.killed = Some(leader));
+                CURRENT_RUN.with_borrow_mut(|run| run.killed = Some(leader));
                 ctx.props()
                     .dispatch
                     .emit(Action::Intervene(SimAction::Crash(leader)));
@@ -89,7 +89,7 @@ impl Component for FailoverTest {
     }
 
     fn view(&self, ctx: &Context<FailoverTest>) -> Html {
-        RUN.with_borrow(|run| {
+        CURRENT_RUN.with_borrow(|run| {
             let props = ctx.props();
             let is_writing = run.phase == Phase::Writing;
             let is_ready = is_writing && run.leader.is_some() && run.killed.is_none() && run.outage.is_none();
@@ -127,14 +127,14 @@ impl Component for FailoverTest {
 
 /// Starts writing test keys, unless a run is in progress.
 pub fn start_load() {
-    if !RUN.with_borrow(|run| matches!(run.phase, Phase::Writing | Phase::Checking)) {
+    if !CURRENT_RUN.with_borrow(|run| matches!(run.phase, Phase::Writing | Phase::Checking)) {
         load::begin(range_of_load());
     }
 }
 
 /// Stops writing. The keys written so far are still verified and deleted.
 pub fn stop_load() {
-    RUN.with_borrow_mut(|run| {
+    CURRENT_RUN.with_borrow_mut(|run| {
         if run.phase == Phase::Writing {
             run.phase = Phase::Checking;
         }
@@ -152,7 +152,8 @@ fn range_of_load() -> Option<String> {
     found.map(|range| range.name.clone())
 }
 
-/// Returns the result so far, and a hint about the current phase or the user's next step.
+/// Returns the failover test's result so far, and a hint about the current phase or the user's next
+/// step. Its messages are the catalog's `drill.*` keys.
 fn status_text(run: &LoadRun, props: &FailoverTestProps) -> (String, String) {
     let outage_text = run.outage.map_or_else(String::new, |outage| {
         let (old, new) = outage.leaders;

@@ -109,6 +109,7 @@ pub fn Identity(props: &IdentityProps) -> Html {
                 if count > 0 { <span id="live-status">{ t!("console.nodes_up", count, all) }</span> }
             </span>
             <span class="names">
+                if let Some(problem) = &summary.problem { <span class="problem">{ problem }</span> }
                 if let Some(name) = summary.name() {
                     <span class="cluster" title={summary.cluster.clone()}>{ format!("Cluster {name}") }</span>
                 }

@@ -31,9 +31,9 @@ pub enum Msg {
     /// Shows long values in full.
     ShowAll,
     /// Lists more versions.
-    Earlier,
+    ListEarlier,
     /// Opens or closes the version at this index of the list.
-    Choose(usize),
+    SelectVersion(usize),
     VersionLoaded(Rc<SelectedVersion>),
     Compare(Compare),
     /// Starts editing, from this version if the key exists.
@@ -75,15 +75,15 @@ pub struct KeyDetails {
     history: Option<Rc<Page>>,
     failure: Option<Rc<QueryResult>>,
     /// How many times the user has requested earlier versions.
-    depth: usize,
+    expansions: usize,
     poll_handle: Option<PollHandle>,
     /// The newest version, if the key exists.
     current: Option<Rc<Entry>>,
-    form: Option<ValueFormat>,
+    format: Option<ValueFormat>,
     shows_all: bool,
     /// The key's lease, while it is being polled.
     lease: Option<PolledLease>,
-    chosen: Option<Rc<SelectedVersion>>,
+    selected: Option<Rc<SelectedVersion>>,
     compare: Option<Compare>,
     draft: Option<Draft>,
     /// The key's revision when the user pressed Delete, while awaiting confirmation.
@@ -144,16 +144,16 @@ impl Component for KeyDetails {
                 .iter_mut()
                 .for_each(|lease| lease.result = Some(result.clone())),
             Msg::CurrentLoaded(entry) => self.set_current(ctx, entry),
-            Msg::SetFormat(form) => self.form = Some(form),
+            Msg::SetFormat(format) => self.format = Some(format),
             Msg::ShowAll => self.shows_all = true,
-            Msg::Earlier => {
-                self.depth += 1;
-                self.chosen = None;
+            Msg::ListEarlier => {
+                self.expansions += 1;
+                self.selected = None;
                 self.start_polling(ctx);
             }
-            Msg::Choose(index) => self.select_version(ctx, index),
-            Msg::VersionLoaded(chosen) => {
-                self.chosen = Some(chosen);
+            Msg::SelectVersion(index) => self.select_version(ctx, index),
+            Msg::VersionLoaded(selected) => {
+                self.selected = Some(selected);
                 self.compare = None;
                 // Focusing scrolls the version into view. Skip that for a deleted key, whose last
                 // version opens without a click.
@@ -213,7 +213,7 @@ impl Component for KeyDetails {
             Msg::Finished(kind, outcome) => self.on_change_finished(ctx, kind, outcome),
         }
         if invalidates_values {
-            self.rendered_values = (self.draw_value(ctx), self.render_selected(ctx));
+            self.rendered_values = (self.render_value(ctx), self.render_selected(ctx));
         }
         true
     }
@@ -237,7 +237,7 @@ impl Component for KeyDetails {
                     <h2 id="data-title" class={(!self.key.is_empty()).then_some("mono")} tabindex="-1">{ title }</h2>
                     { props.link(props.location.with(None), "close", t!("common.close").into()) }
                 </div>
-                <p id="data-facts" class="soft">{ self.facts() }</p>
+                <p id="data-facts" class="soft">{ self.metadata_line() }</p>
                 { for failure.map(failed) }
                 { for self.history.as_deref().map(list::staleness) }
                 <div id="data-now">
@@ -289,6 +289,7 @@ impl KeyDetails {
         };
         let has_changed = self.failure.take().is_some() || self.history.as_ref() != Some(page);
         let is_first = self.history.replace(page.clone()).is_none();
+        // `deleted` is the revision of a deletion, or 0 for a version that holds a value.
         match page.entries.first().filter(|newest| newest.deleted == 0) {
             Some(newest) if newest.mod_revision != self.revision() => {
                 // The list may hold a truncated value, so load the new version in full.
@@ -308,7 +309,7 @@ impl KeyDetails {
             Some(_) => {}
             None if self.current.take().is_some() || is_first => {
                 self.lease = None;
-                self.chosen = None;
+                self.selected = None;
                 self.pending_delete = None;
                 self.rendered_values = Default::default();
                 // For a deleted key, open the last version before the deletion.
@@ -352,7 +353,7 @@ impl KeyDetails {
         let (value, base) = match kind {
             EditKind::Delete => (None, None),
             EditKind::Restore => {
-                let (version, _) = self.chosen.as_ref()?.values.as_ref().ok()?;
+                let (version, _) = self.selected.as_ref()?.values.as_ref().ok()?;
                 (Some(version.data.clone()), Some(version))
             }
             EditKind::Save => {
@@ -403,7 +404,7 @@ impl KeyDetails {
             EditKind::Restore => t!("data.restored_as", at),
         };
         props.dispatch.emit(Action::Toast(done));
-        self.chosen = None;
+        self.selected = None;
         self.focus = Some("#data-title");
         let draft = self.draft.take_if(|_| kind == EditKind::Save);
         if let Some(draft) = draft.filter(|_| self.key.is_empty()) {
@@ -413,7 +414,7 @@ impl KeyDetails {
     }
 
     /// The line below the title, with the key's version, revisions, size and range.
-    fn facts(&self) -> String {
+    fn metadata_line(&self) -> String {
         let Some(history) = &self.history else {
             return String::new();
         };
@@ -442,24 +443,24 @@ impl KeyDetails {
         (!self.shows_all).then(|| callback_for(ctx, Msg::ShowAll))
     }
 
-    fn draw_value(&self, ctx: &Context<KeyDetails>) -> Html {
+    fn render_value(&self, ctx: &Context<KeyDetails>) -> Html {
         let Some(entry) = &self.current else {
             return html! {};
         };
-        let forms = ValueFormat::available_for(&entry.data);
-        let shown = self.form.filter(|form| forms.contains(form));
-        let shown = shown.unwrap_or(forms[0]);
-        let format_button = |form: &ValueFormat| {
+        let formats = ValueFormat::available_for(&entry.data);
+        let shown = self.format.filter(|format| formats.contains(format));
+        let shown = shown.unwrap_or(formats[0]);
+        let format_button = |format: &ValueFormat| {
             choice(
-                form.name(),
-                *form == shown,
-                callback_for(ctx, Msg::SetFormat(*form)),
+                format.name(),
+                *format == shown,
+                callback_for(ctx, Msg::SetFormat(*format)),
             )
         };
         html! { <>
             <div class="row between">
                 <div class="choices" role="group" aria-label={t!("data.value_format")}>
-                    { for forms.iter().map(format_button) }
+                    { for formats.iter().map(format_button) }
                 </div>
                 { editor::export_buttons(entry, &ctx.props().dispatch) }
             </div>

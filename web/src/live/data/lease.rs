@@ -12,16 +12,16 @@ const MAX_LISTED_KEYS: usize = 100;
 
 /// Formats a duration with its two largest units, such as "2 h 5 min".
 fn format_ttl(seconds: u64) -> String {
-    let (large, small, names) = match seconds {
+    let ((large, large_name), (small, small_name)) = match seconds {
         0..120 => return format!("{seconds} s"),
-        120..7_200 => (60, 1, ["min", "s"]),
-        7_200..172_800 => (3_600, 60, ["h", "min"]),
-        _ => (86_400, 3_600, ["days", "h"]),
+        120..7_200 => ((60, "min"), (1, "s")),
+        7_200..172_800 => ((3_600, "h"), (60, "min")),
+        _ => ((86_400, "days"), (3_600, "h")),
     };
-    let whole = format!("{} {}", seconds / large, names[0]);
+    let whole = format!("{} {large_name}", seconds / large);
     match seconds % large / small {
         0 => whole,
-        rest => format!("{whole} {rest} {}", names[1]),
+        rest => format!("{whole} {rest} {small_name}"),
     }
 }
 

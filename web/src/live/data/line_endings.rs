@@ -76,12 +76,14 @@ pub fn unchanged(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
     // Only the part between the common prefix and suffix needs a diff.
     let same = |(a, b): &(&&str, &&str)| a == b;
     let head = old.iter().zip(new).take_while(same).count();
-    let (old, new) = (&old[head..], &new[head..]);
+    let old = &old[head..];
+    let new = &new[head..];
     let tail = old.iter().rev().zip(new.iter().rev()).take_while(same);
     let tail = tail.count();
-    let (old, new) = (&old[..old.len() - tail], &new[..new.len() - tail]);
-    let last = (0..tail).map(|at| (old.len() + at, new.len() + at));
-    let later = common_subsequence(old, new).into_iter().chain(last);
+    let old = &old[..old.len() - tail];
+    let new = &new[..new.len() - tail];
+    let suffix_pairs = (0..tail).map(|at| (old.len() + at, new.len() + at));
+    let later = common_subsequence(old, new).into_iter().chain(suffix_pairs);
     let later = later.map(|(from, to)| (head + from, head + to));
     (0..head).map(|at| (at, at)).chain(later).collect()
 }
@@ -90,7 +92,9 @@ pub fn unchanged(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
 /// pair of equal lines.
 fn greedy_subsequence(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
     let mut pairs = Vec::new();
-    let (mut from, mut to) = (0, 0);
+    // The positions in `old` and `new` after the last match.
+    let mut from = 0;
+    let mut to = 0;
     // The candidate pair skips `distance` lines in total, `skipped` of them in `old`.
     let mut distance = 0;
     let mut skipped = 0;
@@ -101,7 +105,8 @@ fn greedy_subsequence(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
             .is_some_and(|line| new.get(pair.1) == Some(line))
         {
             pairs.push(pair);
-            (from, to) = (pair.0 + 1, pair.1 + 1);
+            from = pair.0 + 1;
+            to = pair.1 + 1;
             distance = 0;
             skipped = 0;
         } else if skipped < distance {
@@ -135,11 +140,13 @@ fn common_subsequence(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
     }
     // Follow the table from the start to collect the matching lines.
     let mut pairs = Vec::new();
-    let (mut from, mut to) = (0, 0);
+    let mut from = 0;
+    let mut to = 0;
     while from < old.len() && to < new.len() {
         if old[from] == new[to] {
             pairs.push((from, to));
-            (from, to) = (from + 1, to + 1);
+            from += 1;
+            to += 1;
         } else if longest[cell(from + 1, to)] >= longest[cell(from, to + 1)] {
             from += 1;
         } else {

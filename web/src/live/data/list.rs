@@ -43,8 +43,17 @@ pub struct ListQuery {
     pub search: String,
     /// Whether the search includes values.
     pub values: bool,
-    /// For this page and those before it, except the first: its cursor, and how many keys precede it.
-    pub page_cursors: Vec<(String, u64)>,
+    /// The start of this page and of those before it, except the first.
+    pub page_starts: Vec<PageStart>,
+}
+
+/// Where a page of the list starts.
+#[derive(Clone, PartialEq, Eq)]
+pub struct PageStart {
+    /// The server's continuation token.
+    pub cursor: String,
+    /// How many keys precede the page.
+    pub keys_before: u64,
 }
 
 impl ListQuery {
@@ -95,6 +104,7 @@ pub fn preview(entry: &Entry, before: Option<&Rc<Entry>>) -> Html {
         0
     };
     let dots = if from > 0 { "\u{2026}" } else { "" };
+    // Folders and deleted keys have no version, and no value to preview.
     let (class, text) = if entry.version == 0 {
         ("preview", String::new())
     } else if data.is_empty() {
@@ -136,14 +146,20 @@ pub fn staleness(page: &Page) -> Html {
 impl ListResult {
     /// How many keys precede this page, and how many precede the next.
     fn span(&self) -> (u64, u64) {
-        let before = self.query.page_cursors.last().map_or(0, |start| start.1);
+        let start = self.query.page_starts.last();
+        let before = start.map_or(0, |start| start.keys_before);
         let counts = self.page.entries.iter().map(|entry| entry.keys.max(1));
         (before, before + counts.sum::<u64>())
     }
 
     /// Where the next page starts.
-    pub fn next(&self) -> Option<(String, u64)> {
-        Some((self.page.next.clone()?, self.span().1))
+    pub fn next(&self) -> Option<PageStart> {
+        let (_, keys_before) = self.span();
+        let cursor = self.page.next.clone()?;
+        Some(PageStart {
+            cursor,
+            keys_before,
+        })
     }
 
     fn summary(&self) -> String {
@@ -158,7 +174,8 @@ impl ListResult {
             from = grouped((before + 1).min(end)),
             to = grouped(end)
         );
-        match (query.search.is_empty(), page.more || before > 0) {
+        let is_paginated = page.more || before > 0;
+        match (query.search.is_empty(), is_paginated) {
             _ if page.is_legacy => t!("data.keys_part", part),
             (true, false) => all,
             (true, true) => t!("data.part_of", part, all),
@@ -171,7 +188,7 @@ impl ListResult {
         let query = &self.query;
         let text = match query.mode {
             _ if self.page.more => t!("data.no_matches_yet"),
-            _ if !query.page_cursors.is_empty() => t!("data.no_more"),
+            _ if !query.page_starts.is_empty() => t!("data.no_more"),
             _ if !query.search.is_empty() => t!("data.no_matches"),
             ListMode::Deleted => t!("data.none_deleted"),
             _ if !query.prefix.is_empty() => t!("data.none_with_prefix"),
@@ -259,8 +276,8 @@ impl ListResult {
                     { self.summary() }
                     if page.restricted { { " " }{ t!("data.permitted") } }
                 </p>
-                if page.more || !query.page_cursors.is_empty() {
-                    { button("data-before", t!("data.previous"), page_handler(false, !query.page_cursors.is_empty())) }
+                if page.more || !query.page_starts.is_empty() {
+                    { button("data-before", t!("data.previous"), page_handler(false, !query.page_starts.is_empty())) }
                     { button("data-next", t!("data.next"), page_handler(true, page.more)) }
                 }
             </div>

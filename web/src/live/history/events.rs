@@ -14,6 +14,8 @@ pub const MAX_BYTES: usize = 1 << 20;
 
 /// The number of ring buffers: state transitions, details and routine events, in that order.
 pub const LEVELS: usize = 3;
+const TRANSITIONS: usize = 0;
+const DETAILS: usize = 1;
 const ROUTINE: usize = 2;
 
 /// Whether a live cluster produces this event constantly, at least under load.
@@ -23,7 +25,7 @@ pub fn is_routine(kind: &Kind) -> bool {
         || matches!(kind, Kind::SnapshotTaken { .. } | Kind::Trimmed { .. })
 }
 
-/// An event with its timestamp, which is also its `step`.
+/// An event with its timestamp. In a live cluster, the timestamp is also its timeline position (`step`).
 #[derive(Clone, Debug)]
 pub struct EventRecord {
     /// Browser time in microseconds.
@@ -49,7 +51,8 @@ impl EventLog {
     pub fn push(&mut self, at: u64, mut event: EventView) {
         let ring = match &event.event.kind {
             kind if is_routine(kind) => ROUTINE,
-            kind => usize::from(priority(kind) != EventPriority::Milestone),
+            kind if priority(kind) == EventPriority::Milestone => TRANSITIONS,
+            _ => DETAILS,
         };
         let newest = self.rings().filter_map(|records| Some(records.back()?.at));
         let at = newest.max().map_or(at, |newest| at.max(newest + 1));
@@ -77,9 +80,9 @@ impl EventLog {
         }
     }
 
-    /// Backfills the `missed` period from the server's history, adding `shift` to its event IDs.
+    /// Backfills the `missed` period from the server's history, adding `id_offset` to its event IDs.
     /// That history omits most routine events.
-    pub fn backfill(&mut self, history: EventLog, missed: Gap, shift: u64) {
+    pub fn backfill(&mut self, history: EventLog, missed: Gap, id_offset: u64) {
         for (ring, history) in self.rings.iter_mut().zip(history.rings) {
             for mut record in history
                 .records
@@ -87,8 +90,8 @@ impl EventLog {
                 .filter(|record| missed.contains(record.at))
             {
                 let event = Rc::make_mut(&mut record.event);
-                event.id += shift;
-                event.cause = event.cause.map(|cause| cause + shift);
+                event.id += id_offset;
+                event.cause = event.cause.map(|cause| cause + id_offset);
                 let index = ring
                     .records
                     .partition_point(|existing| existing.at <= record.at);

@@ -156,7 +156,8 @@ fn prepare(
     Replay::new(recording)
 }
 
-/// The index of the last entry with this label, in any recorded log.
+/// The index of the last entry with this label, in any recorded log. Nodes and the UI derive labels
+/// with the same function, so they match even if they are truncated.
 fn find_write(recording: &ClusterRecording, label: &str) -> Option<u64> {
     let logs = recording.items.iter().filter_map(|item| match &item.item {
         SupervisorEvent::Node(report) => match &report.kind {
@@ -165,12 +166,7 @@ fn find_write(recording: &ClusterRecording, label: &str) -> Option<u64> {
         },
         _ => None,
     });
-    let writes = logs.flatten().filter(|entry| match &entry.command {
-        Some(CommandView::Write(text)) => match text.strip_suffix('\u{2026}') {
-            Some(prefix) => label.starts_with(prefix),
-            None => text == label,
-        },
-        _ => false,
-    });
+    let command = Some(CommandView::Write(label.to_string()));
+    let writes = logs.flatten().filter(|entry| entry.command == command);
     writes.map(|entry| entry.index).max()
 }

@@ -2,7 +2,7 @@
 //!
 //! A message cannot arrive before it is sent. If A sends at 100 by its clock and B receives at 5,130 by
 //! its own, B is at most 5,030 ahead. If B's reply leaves at 5,140 and arrives at 170, B is at least
-//! 4,970 ahead. Like NTP, we take the middle: 5,000.
+//! 4,970 ahead. As in NTP, the estimate is the middle: 5,000.
 
 use std::collections::BTreeMap;
 

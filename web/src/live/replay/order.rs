@@ -259,8 +259,8 @@ fn merge(mut queues: Vec<VecDeque<RecordedStep>>) -> Vec<RecordedStep> {
                 .is_some_and(|dependency| pending.contains(&dependency));
             (is_blocked, step.time)
         };
-        let heads = queues.iter_mut().filter(|queue| !queue.is_empty());
-        let next = heads.min_by_key(|queue| priority(&queue[0]));
+        let nonempty = queues.iter_mut().filter(|queue| !queue.is_empty());
+        let next = nonempty.min_by_key(|queue| priority(&queue[0]));
         let Some(mut step) = next.and_then(VecDeque::pop_front) else {
             return merged;
         };

@@ -12,7 +12,7 @@ pub const LEAD_OUT: u64 = 1_500_000;
 /// The shortest flight of a message that has an effect.
 pub const FLIGHT: u64 = 650_000;
 /// The measured time is stretched to this length, before flights are lengthened.
-const STRETCHED: u64 = 3_000_000;
+const STRETCHED_LENGTH: u64 = 3_000_000;
 /// The longest pause between two steps.
 const MAX_PAUSE: u64 = 1_200_000;
 /// A busy cluster's replay is sped up to fit this length.
@@ -39,7 +39,7 @@ pub fn positions(
     let mut time = scope.start;
     for (index, step) in steps.iter().enumerate() {
         if index == 0 || !is_same_input(&steps[index - 1], step) {
-            let pause = step.time.abs_diff(time).saturating_mul(STRETCHED) / duration.max(1);
+            let pause = step.time.abs_diff(time).saturating_mul(STRETCHED_LENGTH) / duration.max(1);
             position += pause.clamp(1, MAX_PAUSE);
         }
         // Delay an arrival until its message has been visible for a full flight.

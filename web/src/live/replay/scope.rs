@@ -74,7 +74,8 @@ impl Scope {
     }
 }
 
-/// Searches causally ordered steps. Its methods identify steps by their index in `steps`.
+/// Searches causally ordered steps (recorded events, messages and faults). Its methods identify steps
+/// by their index in `steps`, so `won` and `campaign` are indexes.
 struct Search<'a> {
     steps: &'a [RecordedStep],
     /// Earlier steps only describe the initial state.

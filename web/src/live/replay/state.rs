@@ -18,24 +18,27 @@ const MAX_NODES: usize = 32;
 /// Log entries and stores, collected from all states in a recording. Events refer to them only by
 /// index.
 #[derive(Default)]
-pub struct Catalog {
-    /// Each entry and the nodes that had it, by index and term.
+pub struct RecordedData {
+    /// Each entry and the IDs of the nodes that had it, keyed by (index, term).
     entries: BTreeMap<(u64, u64), (EntryView, BTreeSet<u64>)>,
     /// Stores by applied index, at which all replicas are identical.
     stores: BTreeMap<u64, StoreView>,
 }
 
-impl Catalog {
-    pub fn of(steps: &[RecordedStep]) -> Catalog {
-        let mut catalog = Catalog::default();
+impl RecordedData {
+    pub fn of(steps: &[RecordedStep]) -> RecordedData {
+        let mut recorded_data = RecordedData::default();
         for step in steps {
             if let Some(ReportKind::View(view)) = step.report() {
                 for entry in &view.log.entries {
-                    catalog.add(step.node, entry.clone());
+                    recorded_data.add(step.node, entry.clone());
                 }
-                catalog.stores.insert(view.applied, view.store.clone());
+                recorded_data
+                    .stores
+                    .insert(view.applied, view.store.clone());
             }
         }
+        // An entry that no recorded state contains is known only by its index and term.
         for event in steps.iter().filter_map(RecordedStep::event) {
             let (id, kind) = match event.kind {
                 Kind::AppendedNoop { id } => (id, "noop"),
@@ -49,9 +52,9 @@ impl Catalog {
                 text: "\u{2026}".to_string(),
                 command: None,
             };
-            catalog.add(event.node.0, placeholder);
+            recorded_data.add(event.node.0, placeholder);
         }
-        catalog
+        recorded_data
     }
 
     fn add(&mut self, node: u64, entry: EntryView) {
@@ -133,7 +136,7 @@ impl ClusterState {
     }
 
     /// Updates the state of the step's node.
-    pub fn apply(&mut self, step: &RecordedStep, catalog: &Catalog) {
+    pub fn apply(&mut self, step: &RecordedStep, recorded_data: &RecordedData) {
         let Some(node) = self.nodes.get_mut(&step.node) else {
             return;
         };
@@ -154,7 +157,7 @@ impl ClusterState {
                 view.id = step.node;
                 update(view, &event.event);
                 apply_election(view, &event.event);
-                apply_replication(view, &event.event, catalog);
+                apply_replication(view, &event.event, recorded_data);
             }
             _ => {}
         }
@@ -223,6 +226,7 @@ fn apply_election(view: &mut NodeView, event: &Event) {
         }
         Kind::BecameLeader { .. } => {
             let members = view.voters.iter().chain(&view.learners);
+            // A new leader probes each follower, starting at the end of its own log.
             let peer = |&id: &u64| PeerView {
                 id,
                 pace: Pace::Probe,
@@ -243,10 +247,10 @@ fn apply_election(view: &mut NodeView, event: &Event) {
 }
 
 /// Updates a node's log, commitIndex, matchIndex and store from a replication event.
-fn apply_replication(view: &mut NodeView, event: &Event, catalog: &Catalog) {
+fn apply_replication(view: &mut NodeView, event: &Event, recorded_data: &RecordedData) {
     let mut extend = |leader: u64, last: u64, term: u64| {
         extend_log(&mut view.log, last, |index| {
-            catalog.entry(leader, index, term)
+            recorded_data.entry(leader, index, term)
         });
     };
     match event.kind {
@@ -260,6 +264,7 @@ fn apply_replication(view: &mut NodeView, event: &Event, catalog: &Catalog) {
             extend(event.node.0, index.0, term.0);
         }
         Kind::AcceptedAppend { leader, last, .. } => extend(leader.0, last.0, event.term.0),
+        // The node truncated its log from index `at` on.
         Kind::CutLog { at, .. } => {
             view.log.entries.retain(|entry| entry.index < at.0);
             set_last(&mut view.log, at.0.saturating_sub(1));
@@ -277,7 +282,7 @@ fn apply_replication(view: &mut NodeView, event: &Event, catalog: &Catalog) {
             let is_noop = |entry: &EntryView| entry.index == to.0 && entry.kind == "noop";
             let is_unchanged =
                 to.0.saturating_sub(view.applied) <= 1 && view.log.entries.iter().any(is_noop);
-            if let Some(store) = catalog.stores.get(&to.0) {
+            if let Some(store) = recorded_data.stores.get(&to.0) {
                 view.store = store.clone();
             } else if !is_unchanged {
                 view.store.items.clear();

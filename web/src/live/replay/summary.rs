@@ -9,7 +9,7 @@ use crate::panels::panel::format_duration;
 use crate::text::t;
 use crate::widgets::timeline::{Period, Phase};
 use crate::widgets::units::grouped;
-use raftwerk_sim::{Timeline, TimelineMarker, TimelineMarkerKind};
+use raftwerk_sim::{Landmark, LandmarkKind, Timeline};
 use raftwerk_wire::recording::ReplaySubject;
 use raftwerk_wire::view::NodeCondition;
 
@@ -77,22 +77,22 @@ impl Replay {
     }
 
     /// The faults and gaps, in order. Their times count from the start.
-    pub(super) fn landmarks(&self) -> Vec<TimelineMarker> {
-        let landmark = |position, time, text| TimelineMarker {
+    pub(super) fn timeline_markers(&self) -> Vec<Landmark> {
+        let marker = |position, time, text| Landmark {
             time,
             position,
-            kind: TimelineMarkerKind::Fault,
+            kind: LandmarkKind::Fault,
             text,
             action: None,
         };
         let faults = self.faults();
-        let faults = faults.map(|(at, step)| landmark(at, self.elapsed(step), fault_text(step)));
+        let faults = faults.map(|(at, step)| marker(at, self.elapsed(step), fault_text(step)));
         let mut marks = Vec::from_iter(faults);
         for gap in &self.gaps {
             let position = self.position_of(gap.time);
             let time = gap.time.abs_diff(self.scope.start);
             let text = gap_text(gap.kind, &[gap.node]);
-            marks.push(landmark(
+            marks.push(marker(
                 position,
                 time,
                 text.trim_end_matches('.').to_string(),
@@ -117,7 +117,7 @@ impl Replay {
             let from = self.position_of(last.time.end);
             periods.push(period(from, leader_phase(self.scope.new_leader)));
         }
-        let mut marks = self.landmarks();
+        let mut marks = self.timeline_markers();
         for mark in &mut marks {
             mark.time = mark.position;
         }

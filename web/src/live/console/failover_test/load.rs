@@ -31,7 +31,7 @@ const READ_RETRY_DELAY_MS: f64 = 500.0;
 
 thread_local! {
     /// Global, so that the test continues while another tab of the console is shown.
-    pub static RUN: RefCell<LoadRun> = RefCell::default();
+    pub static CURRENT_RUN: RefCell<LoadRun> = RefCell::default();
 }
 
 /// The progress of a failover test.
@@ -108,13 +108,13 @@ impl LoadRun {
 
 /// Starts a test. `range` owns the keys under [`PREFIX`], or is `None` for `main`.
 pub fn begin(range: Option<String>) {
-    RUN.set(LoadRun {
+    CURRENT_RUN.set(LoadRun {
         phase: Phase::Writing,
         ..LoadRun::default()
     });
     wasm_bindgen_futures::spawn_local(async move {
         let phase = Load { range }.run().await.unwrap_or_else(Phase::Failed);
-        RUN.with_borrow_mut(|run| run.phase = phase);
+        CURRENT_RUN.with_borrow_mut(|run| run.phase = phase);
     });
 }
 
@@ -134,7 +134,7 @@ impl Load {
         let session = self.open("sessions", None).await.map_err(start_error)?;
         let prefix = format!("{PREFIX}{lease}/");
         self.write(&prefix, &lease, &session).await;
-        let count = RUN.with_borrow_mut(|run| {
+        let count = CURRENT_RUN.with_borrow_mut(|run| {
             run.phase = Phase::Checking;
             run.ended = Some(real_now());
             run.acknowledged.len()
@@ -163,14 +163,14 @@ impl Load {
         let started_at = real_now();
         let mut number = 1_usize;
         let mut sent = started_at;
-        while RUN.with_borrow(|run| run.should_continue(started_at, real_now())) {
+        while CURRENT_RUN.with_borrow(|run| run.should_continue(started_at, real_now())) {
             let path = format!("kv/{prefix}{number}?lease={lease}");
             let value = number.to_string();
             let headers = [(HEADER_SESSION, session), (HEADER_SEQUENCE, &value)];
             match self.send("PUT", path, Some(value.clone()), &headers).await {
                 Ok(reply) if reply.status == 200 => {
                     let leader = reply.node.and_then(|node| node.parse().ok());
-                    RUN.with_borrow_mut(|run| run.acknowledge(sent, real_now(), leader));
+                    CURRENT_RUN.with_borrow_mut(|run| run.acknowledge(sent, real_now(), leader));
                     // On a busy page, even a timer without delay takes a frame.
                     if real_now() < sent + WRITE_INTERVAL_MS {
                         sleep(sent + WRITE_INTERVAL_MS - real_now()).await;
@@ -181,7 +181,7 @@ impl Load {
                 other => {
                     let is_final = other.as_ref().is_ok_and(|reply| reply.status < 500);
                     let err = other.map_or_else(|err| err, |reply| describe_problem(&reply));
-                    RUN.with_borrow_mut(|run| run.last_error = Some(err));
+                    CURRENT_RUN.with_borrow_mut(|run| run.last_error = Some(err));
                     if is_final {
                         return;
                     }

@@ -206,23 +206,23 @@ impl KeyDetails {
                     t!("data.has_changed")
                 };
                 let revision = current.mod_revision;
-                let theirs = match current.lease {
+                let current_revision = match current.lease {
                     Some(lease) => t!("data.leased_revision_is", revision, lease),
                     None => t!("data.revision_is", revision),
                 };
-                let text = format!("{conflict} {theirs}");
-                let retry_label = [
-                    t!("data.overwrite"),
-                    t!("data.delete_anyway"),
-                    t!("data.restore_anyway"),
-                ];
-                (text, retry_label[*kind as usize], Some(current))
+                let text = format!("{conflict} {current_revision}");
+                let retry_label = match kind {
+                    EditKind::Save => t!("data.overwrite"),
+                    EditKind::Delete => t!("data.delete_anyway"),
+                    EditKind::Restore => t!("data.restore_anyway"),
+                };
+                (text, retry_label, Some(current))
             }
         };
         let revision = current.map_or(0, |current| current.mod_revision);
         let can_repeat =
             !retry_label.is_empty() && (current.is_some() || *kind != EditKind::Delete);
-        let theirs =
+        let editable_current =
             current.filter(|current| *kind == EditKind::Save && text_of(current).is_some());
         html! {
             <div id="data-conflict" role="alert" tabindex="-1">
@@ -231,8 +231,8 @@ impl KeyDetails {
                 if can_repeat {
                     <div class="row">
                         { button("data-mine", retry_label, self.change_handler(ctx, Msg::Send(*kind, revision))) }
-                        if theirs.is_some() {
-                            { button("data-theirs", t!("data.use_value"), Some(callback_for(ctx, Msg::Edit(theirs.cloned())))) }
+                        if editable_current.is_some() {
+                            { button("data-theirs", t!("data.use_value"), Some(callback_for(ctx, Msg::Edit(editable_current.cloned())))) }
                         }
                     </div>
                 }

@@ -59,11 +59,11 @@ fn compaction_notice(history: &Page) -> String {
 impl KeyDetails {
     /// The current maximum number of listed versions.
     pub(super) fn version_limit(&self) -> usize {
-        VERSION_LIMITS[self.depth.min(VERSION_LIMITS.len() - 1)]
+        VERSION_LIMITS[self.expansions.min(VERSION_LIMITS.len() - 1)]
     }
 
     fn shown_history(&self) -> Option<&Rc<Page>> {
-        let frozen = self.chosen.as_ref().map(|chosen| &chosen.history);
+        let frozen = self.selected.as_ref().map(|selected| &selected.history);
         frozen.or(self.history.as_ref())
     }
 
@@ -72,8 +72,8 @@ impl KeyDetails {
         self.failed_change
             .take_if(|(kind, _)| *kind == EditKind::Restore);
         if self
-            .chosen
-            .take_if(|chosen| chosen.index == index)
+            .selected
+            .take_if(|selected| selected.index == index)
             .is_some()
         {
             return;
@@ -104,7 +104,7 @@ impl KeyDetails {
 
     /// Renders the open version as a diff or as a plain value, with buttons to switch between them.
     pub(super) fn render_selected(&self, ctx: &Context<KeyDetails>) -> Html {
-        let (version, before) = match self.chosen.as_ref().map(|chosen| &chosen.values) {
+        let (version, before) = match self.selected.as_ref().map(|selected| &selected.values) {
             None => return html! {},
             Some(Err(err)) => return html! { <p class="wrong" role="alert">{ err }</p> },
             Some(Ok(values)) => values,
@@ -145,7 +145,10 @@ impl KeyDetails {
         if entry.deleted > 0 {
             return html! { <li key={revision}><p class="version"><b>{ t!("data.deleted") }</b><span />{ fact }</p></li> };
         }
-        let chosen = self.chosen.as_ref().filter(|chosen| chosen.index == index);
+        let selected = self
+            .selected
+            .as_ref()
+            .filter(|selected| selected.index == index);
         let is_current = revision == self.revision();
         let restore = self.change_handler(ctx, Msg::Send(EditKind::Restore, self.revision()));
         let restore = html! { <>
@@ -155,8 +158,8 @@ impl KeyDetails {
         html! {
             <li key={revision}>
                 <button class="version" data-version={entry.version.to_string()}
-                    aria-expanded={if chosen.is_some() { "true" } else { "false" }}
-                    onclick={callback_for(ctx, Msg::Choose(index))}>
+                    aria-expanded={if selected.is_some() { "true" } else { "false" }}
+                    onclick={callback_for(ctx, Msg::SelectVersion(index))}>
                     <b>
                         { format!("Version {}", entry.version) }
                         if is_current { <span class="badge">{ "now" }</span> }
@@ -164,10 +167,10 @@ impl KeyDetails {
                     { list::preview(entry, entries.get(index + 1)) }
                     { fact }
                 </button>
-                if let Some(chosen) = chosen {
+                if let Some(selected) = selected {
                     <div id="data-chosen" tabindex="-1">
                         { self.rendered_values.1.clone() }
-                        if !is_current && chosen.values.is_ok() {
+                        if !is_current && selected.values.is_ok() {
                             <div class="row">{ KeyDetails::buttons_if_unlocked(ctx, "data-arm-back", restore) }</div>
                         }
                         { self.failure_notice(ctx, true) }
@@ -184,7 +187,7 @@ impl KeyDetails {
         let has_more = history.more || history.entries.len() > self.version_limit();
         let footer = match has_more {
             false => compaction_notice(history),
-            true if self.depth + 1 < VERSION_LIMITS.len() => String::new(),
+            true if self.expansions + 1 < VERSION_LIMITS.len() => String::new(),
             true => t!(
                 "data.showing_last",
                 count = grouped(self.version_limit() as u64)
@@ -204,7 +207,7 @@ impl KeyDetails {
                 if !footer.is_empty() {
                     <p class="soft">{ footer }</p>
                 } else if has_more {
-                    <p>{ button("data-earlier", t!("data.earlier_versions"), Some(callback_for(ctx, Msg::Earlier))) }</p>
+                    <p>{ button("data-earlier", t!("data.earlier_versions"), Some(callback_for(ctx, Msg::ListEarlier))) }</p>
                 }
             </section>
         }
