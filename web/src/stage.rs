@@ -367,7 +367,7 @@ impl Component for Stage {
 
 /// Dispatches a button's actions. In a simulation, injecting a fault also resumes playback.
 fn press(props: &StageProps, actions: Vec<Action>) {
-    // A user who has opened the inspector is stepping through the run.
+    // A user who has opened the inspector is stepping through the run, so it stays paused.
     let resumes = props.caps.simulated
         && !props.display.details
         && matches!(actions.first(), Some(Action::Intervene(_)));

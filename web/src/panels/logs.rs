@@ -180,10 +180,16 @@ fn select_entry(props: &PanelProps) -> Callback<MouseEvent> {
 fn legend(props: &PanelProps) -> Html {
     let display = &props.display;
     let key = |class: &'static str, text: &str| html! { <span><i {class} />{ text }</span> };
+    // A row shows what its node knows, unless a lesson hides commitIndex.
+    let dashed = if display.commits {
+        t!("logs.not_known_committed")
+    } else {
+        t!("logs.not_committed")
+    };
     html! {
         <div class={classes!("legend", term_class(0))} aria-hidden="true">
-            { key("key committed", if display.commits { t!("logs.known_committed") } else { t!("logs.agreed") }) }
-            { key("key", t!("logs.not_yet")) }
+            { key("key committed", t!("logs.committed")) }
+            { key("key", dashed) }
             { key("key conflict", t!("logs.conflict")) }
             if display.commits { { key("commit-index", "commitIndex") } }
             if marks_unsynced(props) { { key("wavy", t!("logs.not_disk")) } }

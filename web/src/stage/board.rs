@@ -39,9 +39,9 @@ impl Stage {
             .filter_map(|client| Some((client.id, client.current.as_ref()?.node)));
         let non_members = membership::non_members(view);
         // The voter sets of a pending membership change are outlined, except during a partition.
-        let mut halves = membership::pending_voter_sets(view);
-        let confirmed = membership::confirmed(&halves);
-        halves.retain(|_| self.islands.is_empty());
+        let mut voter_sets = membership::pending_voter_sets(view);
+        let confirmed = membership::confirmed(&voter_sets);
+        voter_sets.retain(|_| self.islands.is_empty());
         let nodes = geometry
             .slots
             .iter()
@@ -54,7 +54,7 @@ impl Stage {
                 ondblclick={link.callback(Msg::DoubleClick)} onkeydown={link.callback(Msg::KeyDown)} {oncontextmenu}>
                 <svg viewBox={size.clone()}>
                     <Islands geometry={self.target.clone()} islands={self.islands.clone()} {lang} />
-                    <Quorums geometry={geometry.clone()} {halves} {lang} />
+                    <Quorums geometry={geometry.clone()} {voter_sets} {lang} />
                     <Links geometry={geometry.clone()} cuts={view.cuts.clone()} clogs={view.clogs.clone()}
                         settings={view.settings.clone()} islands={self.contents.islands.clone()}
                         used={links::used(view, &non_members)} down={links::down(view)} requests={Vec::from_iter(pending_requests)} {selected} {lang} />
@@ -81,7 +81,8 @@ impl Stage {
     ) -> Option<Html> {
         let id = slot.id;
         let card = props.view.nodes.iter().find(|card| card.id == id)?;
-        let mut model = NodeModel::of(card, props.caps.reported, &props.display);
+        let is_live = props.caps.reported;
+        let mut model = NodeModel::of(card, is_live, &props.display);
         model.is_non_member = non_members.contains(&id);
         // A new learner has not received the configuration that adds it yet.
         let is_new = card

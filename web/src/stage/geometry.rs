@@ -14,6 +14,7 @@
 //!
 //! Every label has reserved space. The layout is the one with the largest nodes in which nothing
 //! overlaps. If that would make the nodes too small, labels are shortened and then dropped.
+//! On a ring of five or more, labels stand beside their nodes if the width allows, clear of the links.
 
 mod dock;
 mod paths;
@@ -26,6 +27,10 @@ use super::layout::Layout;
 
 /// The distance between a node or label and the edge of its area.
 const PADDING: f64 = 6.0;
+/// The distance between a node and a label above or below it.
+const STACKED_LABEL_GAP: f64 = 7.0;
+/// The distance between a node and a label to its left or right.
+pub const SIDE_LABEL_GAP: f64 = 12.0;
 /// A stage below this width or height uses smaller headings, gaps and clients.
 const COMPACT: (f64, f64) = (520.0, 280.0);
 
@@ -83,38 +88,59 @@ impl LabelSize {
     }
 }
 
+/// The side of a node that its label is on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Side {
+    Above,
+    Below,
+    Left,
+    Right,
+}
+
 /// The position of a node.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Slot {
     pub id: u64,
     pub at: Point,
-    pub label_above: bool,
+    pub label_side: Side,
 }
 
 impl Slot {
     /// The space that is reserved for its label.
     fn label(&self, size: LabelSize, radius: f64) -> Rect {
-        let top = if self.label_above {
-            -radius - size.height()
-        } else {
-            radius
+        let width = size.width();
+        let height = size.height();
+        let (left, top) = match self.label_side {
+            Side::Above => (-width / 2.0, -radius - height),
+            Side::Below => (-width / 2.0, radius),
+            Side::Left => (-radius - width, -height / 2.0),
+            Side::Right => (radius, -height / 2.0),
         };
         Rect {
-            x: self.at.x - size.width() / 2.0,
+            x: self.at.x + left,
             y: self.at.y + top,
-            width: size.width(),
-            height: size.height(),
+            width,
+            height,
         }
     }
 
-    /// The part of that space that a typical label covers.
-    fn label_text(&self, size: LabelSize, radius: f64) -> Option<Rect> {
+    /// The part of that space that a typical label covers. `None` if labels are hidden.
+    #[must_use]
+    pub fn label_text(&self, size: LabelSize, radius: f64) -> Option<Rect> {
         let reserved = self.label(size, radius);
+        let width = 0.7 * reserved.width;
+        let spare_width = reserved.width - width;
+        let (left, top) = match self.label_side {
+            Side::Above => (spare_width / 2.0, 0.0),
+            Side::Below => (spare_width / 2.0, STACKED_LABEL_GAP),
+            Side::Left => (spare_width - SIDE_LABEL_GAP, STACKED_LABEL_GAP / 2.0),
+            Side::Right => (SIDE_LABEL_GAP, STACKED_LABEL_GAP / 2.0),
+        };
         (size != LabelSize::Hidden).then_some(Rect {
-            x: reserved.x + 0.15 * reserved.width,
-            y: reserved.y + if self.label_above { 0.0 } else { 7.0 },
-            width: 0.7 * reserved.width,
-            height: reserved.height - 7.0,
+            x: reserved.x + left,
+            y: reserved.y + top,
+            width,
+            height: reserved.height - STACKED_LABEL_GAP,
         })
     }
 }
@@ -242,7 +268,8 @@ impl Geometry {
                     y: clamp_with_margin(y * self.height, self.radius + PADDING, self.height),
                 };
                 // Keeps the label on the stage.
-                slot.label_above = slot.at.y > self.radius + self.labels.height();
+                let fits_above = slot.at.y > self.radius + self.labels.height();
+                slot.label_side = if fits_above { Side::Above } else { Side::Below };
             }
         }
     }
@@ -319,6 +346,45 @@ mod tests {
                         others.all(|other| other.at.distance(*at) > 2.0 * radius),
                         "{case:?}"
                     );
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn seven_nodes_form_a_round_ring_on_a_short_stage() {
+        let contents = Contents {
+            clients: Vec::new(),
+            ..contents(7, 0)
+        };
+        let geometry = Geometry::new((753.0, 295.0), &contents, &Layout::default());
+        let spread = |axis: fn(&Slot) -> f64| {
+            let values = || geometry.slots.iter().map(axis);
+            values().fold(f64::MIN, f64::max) - values().fold(f64::MAX, f64::min)
+        };
+        assert_eq!(geometry.labels, LabelSize::Full);
+        assert!(spread(|slot| slot.at.x) < 1.25 * spread(|slot| slot.at.y));
+    }
+
+    #[test]
+    fn entries_in_flight_stay_clear_of_labels() {
+        let entry_at = |center: Point| Rect::centered(center, 46.0, 26.0);
+        for size in [(790.0, 590.0), (760.0, 370.0)] {
+            for nodes in [3, 5, 7] {
+                let geometry = Geometry::new(size, &contents(nodes, 0), &Layout::default());
+                let slots = geometry.slots.iter();
+                let labels =
+                    slots.filter_map(|slot| slot.label_text(geometry.labels, geometry.radius));
+                let labels = Vec::from_iter(labels);
+                let links = (1..=nodes).flat_map(|from| (1..from).map(move |to| (from, to)));
+                for (from, to) in links {
+                    let path = geometry.segment(Endpoints::Link(from, to)).unwrap();
+                    // A message starts and ends a little away from the nodes.
+                    for tenth in 3..=7 {
+                        let entry = entry_at(path.at(f64::from(tenth) / 10.0));
+                        let is_clear = !labels.iter().any(|label| label.intersects(entry));
+                        assert!(is_clear, "{size:?}, {nodes} nodes, S{from} to S{to}");
+                    }
                 }
             }
         }

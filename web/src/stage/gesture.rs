@@ -107,25 +107,25 @@ impl Gesture {
     /// The SVG path to draw while dragging.
     #[must_use]
     pub fn trail(&self, geometry: &Geometry) -> String {
-        let mut d = String::new();
+        let mut path_data = String::new();
         let points: Vec<Point> = match self.from {
             Some((Target::Node(id), _)) => {
                 let ends = [geometry.node_center(id), self.path.last().copied()];
                 ends.into_iter().flatten().collect()
             }
             Some(_) => self.path.clone(),
-            None => return d,
+            None => return path_data,
         };
         for (i, point) in points.iter().enumerate() {
             let _ = write!(
-                d,
+                path_data,
                 "{}{:.0} {:.0}",
                 if i == 0 { 'M' } else { 'L' },
                 point.x,
                 point.y
             );
         }
-        d
+        path_data
     }
 
     /// Finishes the gesture at a pointer release.

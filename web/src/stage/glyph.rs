@@ -38,13 +38,13 @@ pub struct Glyph {
 }
 
 impl Glyph {
-    /// Chooses a message's shape and label from its type and outcome. `is_compact` selects short
-    /// labels.
+    /// Chooses a message's shape and label from its type and outcome.
     #[must_use]
-    pub fn of(message: &Message, view: &ClusterView, is_compact: bool) -> Glyph {
+    pub fn of(message: &Message, view: &ClusterView, short_labels: bool) -> Glyph {
         let content = message.content;
         let response = Shape::Response(content.accepted);
         let is_rejection = content.accepted == Some(false);
+        // Message kinds are the core's: `Append` is AppendEntries, and `Vote` is RequestVote.
         let (shape, label) = match (message.endpoints, content.kind.as_str()) {
             (Endpoints::Request(..), "OpenSession") => {
                 (Shape::Request, t!("entry.session").to_string())
@@ -65,7 +65,11 @@ impl Glyph {
             (Endpoints::Link(from, to), "AppendReply")
                 if is_unsynced_ack(message, view, from, to) =>
             {
-                let label = if is_compact { "" } else { t!("glyph.received") };
+                let label = if short_labels {
+                    ""
+                } else {
+                    t!("glyph.received")
+                };
                 (response, label.to_string())
             }
             (Endpoints::Link(from, to), "AppendReply")
@@ -73,13 +77,13 @@ impl Glyph {
             {
                 (Shape::Dot, String::new())
             }
-            (_, "Vote") if is_compact => (Shape::Request, t!("glyph.vote").to_string() + "?"),
+            (_, "Vote") if short_labels => (Shape::Request, t!("glyph.vote").to_string() + "?"),
             (_, "Vote") => (Shape::Request, "RequestVote".to_string()),
             (_, "VoteReply" | "PreVoteReply") if is_rejection => {
                 (response, t!("glyph.denied").to_string())
             }
             _ if is_rejection => (response, rejection_label(message)),
-            (_, "AppendReply") if !is_compact => (response, t!("glyph.stored").to_string()),
+            (_, "AppendReply") if !short_labels => (response, t!("glyph.stored").to_string()),
             (_, "VoteReply") => (response, t!("glyph.vote").to_string()),
             (_, "PreVoteReply") => (response, t!("logs.pre_vote").to_string()),
             _ if content.reply => (response, String::new()),
@@ -180,13 +184,12 @@ impl Glyph {
         let _ = write!(svg, r#"<text x="{text_x}" y="4.5">"#);
         // The label may be a user's key and value.
         escape(&mut svg, &self.label);
-        svg + "</text>" + &drop_marker(1.0)
+        svg + "</text>" + &drop_marker(-HEIGHT / 2.0)
     }
 }
 
-/// The red cross on a message that has been dropped. `offset` moves it to the upper edge.
-fn drop_marker(offset: f64) -> String {
-    let y = -13.0 * offset;
+/// The red cross on a message that has been dropped, at the vertical offset `y`.
+fn drop_marker(y: f64) -> String {
     format!(
         r#"<g class="drop" transform="translate(0 {y})"><circle r="7"/><path d="M-2.8-2.8 2.8 2.8M2.8-2.8-2.8 2.8"/></g>"#
     )
@@ -195,6 +198,7 @@ fn drop_marker(offset: f64) -> String {
 fn request_label(view: &ClusterView, client: u64, kind: &str) -> String {
     let client = view.clients.iter().find(|other| other.id == client);
     let label = match client.and_then(|client| client.current.as_ref()) {
+        // Only reads have a mode.
         Some(op) if op.mode.is_some() => t!("glyph.read", key = op.label),
         Some(op) => op.label.clone(),
         None => kind.to_string(),
@@ -280,8 +284,10 @@ mod tests {
             }
             response_labels(&mut history)
         };
+        // S1 wins an election, and client 1 writes through it.
         assert!(run(&["time-out 1"]).contains("vote"));
         assert!(run(&["ask 1 at 1: put x=1"]).contains("stored"));
+        // S2 wins term 2 without S1, whose next heartbeat is then rejected.
         run(&["isolate 1", "time-out 2"]);
         assert!(run(&["heal", "beat 1"]).contains("term 2"));
     }

@@ -43,10 +43,10 @@ pub struct Headline {
 }
 
 impl Headline {
-    /// `view` must include the logs. `reported` marks a live cluster, whose entries change too fast to name.
+    /// `view` must include the logs. `is_live` marks a live cluster, whose entries change too fast to name.
     #[must_use]
-    pub fn of(view: &ClusterView, reported: bool, repair: &Repair, tried: Tried) -> Headline {
-        let situation = Situation { view, reported };
+    pub fn of(view: &ClusterView, is_live: bool, repair: &Repair, tried: Tried) -> Headline {
+        let situation = Situation { view, is_live };
         let (title, detail) = match menus::leaders(view)[..] {
             [] => situation.without_leader(),
             [leader] if situation.has_quorum(leader) => situation
@@ -65,12 +65,12 @@ impl Headline {
     }
 }
 
-/// Queries on a cluster view, from which the headline is built.
+/// Queries on a cluster view, from which the headline is built. A description is (title, detail).
 #[derive(Clone, Copy)]
 struct Situation<'a> {
     view: &'a ClusterView,
-    /// Whether the view comes from a live cluster's reports instead of the simulator.
-    reported: bool,
+    /// Whether the view comes from real nodes instead of the simulator.
+    is_live: bool,
 }
 
 impl<'a> Situation<'a> {
@@ -145,22 +145,29 @@ impl<'a> Situation<'a> {
             .collect()
     }
 
-    /// The last committed, or the last uncommitted, write in a node's log, according to its
-    /// commitIndex.
-    fn last_write(self, node: &'a NodeView, committed: bool) -> Option<&'a EntryView> {
-        let entries = node.log.entries.iter().filter(|_| !self.reported);
-        entries
-            .filter(|entry| (entry.index <= node.commit) == committed)
-            .rfind(|entry| entry::is_write(entry))
+    /// The last client write up to a node's commitIndex.
+    fn last_committed_write(self, node: &'a NodeView) -> Option<&'a EntryView> {
+        self.writes(node).rfind(|entry| entry.index <= node.commit)
+    }
+
+    /// The last client write beyond a node's commitIndex.
+    fn last_pending_write(self, node: &'a NodeView) -> Option<&'a EntryView> {
+        self.writes(node).rfind(|entry| entry.index > node.commit)
+    }
+
+    /// The client writes in a node's log. None for a real cluster, where they change too fast to name.
+    fn writes(self, node: &'a NodeView) -> impl DoubleEndedIterator<Item = &'a EntryView> {
+        let entries = node.log.entries.iter();
+        entries.filter(move |entry| !self.is_live && entry::is_write(entry))
     }
 
     fn is_committing_no_op(self, leader: &NodeView) -> bool {
         let is_pending = |entry: &EntryView| entry.kind == "noop" && entry.index > leader.commit;
-        !self.reported && leader.log.entries.last().is_some_and(is_pending)
+        !self.is_live && leader.log.entries.last().is_some_and(is_pending)
     }
 
     /// For example "S5 is down."
-    fn outage(self) -> String {
+    fn down_nodes_sentence(self) -> String {
         match &self.down()[..] {
             [] => String::new(),
             down => t!("headline.down", nodes = node_list(down), count = down.len()),
@@ -170,21 +177,16 @@ impl<'a> Situation<'a> {
     /// The title and detail when no node leads: no quorum, an election, or a wait for a timeout.
     fn without_leader(self) -> (String, String) {
         // A node whose state is unknown may be the leader.
-        if self
-            .view
-            .nodes
-            .iter()
-            .any(|card| card.condition == NodeCondition::Unknown)
-            || self.view.nodes.is_empty()
-        {
-            return (t!("bar.leader-unknown").to_string(), self.outage());
+        let mut cards = self.view.nodes.iter();
+        let has_unknown_node = cards.any(|card| card.condition == NodeCondition::Unknown);
+        if has_unknown_node || self.view.nodes.is_empty() {
+            return (
+                t!("bar.leader-unknown").to_string(),
+                self.down_nodes_sentence(),
+            );
         }
-        // No election can succeed if no node reaches a majority.
-        if !self
-            .running()
-            .any(|node| !node.voters.is_empty() && self.has_quorum(node))
-            && !self.voters_unknown()
-        {
+        let could_win = |node: &NodeView| !node.voters.is_empty() && self.has_quorum(node);
+        if !self.running().any(could_win) && !self.voters_unknown() {
             let title = if self.view.cuts.is_empty() {
                 t!("headline.too_few")
             } else {
@@ -225,7 +227,7 @@ impl<'a> Situation<'a> {
     fn conflicting_write(self, leader: &'a NodeView) -> Option<EntryView> {
         let committed = CommittedLog::of(self.view);
         let is_connected =
-            |id: u64| !self.reported && self.connected(leader).any(|node| node.id == id);
+            |id: u64| !self.is_live && self.connected(leader).any(|node| node.id == id);
         let cards = self.view.nodes.iter().filter(|card| is_connected(card.id));
         let mut entries =
             cards.flat_map(|card| committed.statuses(card, &DisplayOptions::default()));
@@ -257,16 +259,22 @@ impl<'a> Situation<'a> {
             let title = t!("headline.overwritten", nodes, count, entry, node);
             return Some((
                 title,
-                sentences([t!("headline.never_committed", entry), self.outage()]),
+                sentences([
+                    t!("headline.never_committed", entry),
+                    self.down_nodes_sentence(),
+                ]),
             ));
         }
         // No write was lost, so report only the step-down.
         let old = repair.deposed.filter(|old| *old != node)?;
-        Some((t!("headline.deposed", old, node, term), self.outage()))
+        Some((
+            t!("headline.deposed", old, node, term),
+            self.down_nodes_sentence(),
+        ))
     }
 
     /// Names the nodes that a leader cannot reach, or else those that have yet to learn of a commit.
-    fn stragglers(self, leader: &'a NodeView) -> String {
+    fn lagging_nodes(self, leader: &'a NodeView) -> String {
         let cut_off = self
             .running()
             .filter(|node| !self.is_open(leader.id, node.id));
@@ -278,7 +286,9 @@ impl<'a> Situation<'a> {
                 count = cut_off.len()
             );
         }
-        let index = self.last_write(leader, true).map_or(0, |write| write.index);
+        let index = self
+            .last_committed_write(leader)
+            .map_or(0, |write| write.index);
         let is_member = |id: u64| leader.peers.iter().any(|peer| peer.id == id);
         let behind = self
             .running()
@@ -297,8 +307,8 @@ impl<'a> Situation<'a> {
     fn healthy(self, leader: &'a NodeView) -> (String, String) {
         let node = leader.id;
         let term = leader.term;
-        let Some(pending) = self.last_write(leader, false) else {
-            let title = match self.last_write(leader, true) {
+        let Some(pending) = self.last_pending_write(leader) else {
+            let title = match self.last_committed_write(leader) {
                 _ if self.is_committing_no_op(leader) => {
                     t!("headline.committing_no_op", node, term)
                 }
@@ -310,11 +320,14 @@ impl<'a> Situation<'a> {
                 ),
                 None => t!("bar.leader", id = node, term),
             };
-            return (title, sentences([self.outage(), self.stragglers(leader)]));
+            return (
+                title,
+                sentences([self.down_nodes_sentence(), self.lagging_nodes(leader)]),
+            );
         };
         // A write is being replicated. Count its copies and explain what its commit waits for.
-        let has_entry = |log: &&NodeView| {
-            log.log
+        let has_entry = |node: &&NodeView| {
+            node.log
                 .entries
                 .iter()
                 .any(|entry| (entry.index, entry.term) == (pending.index, pending.term))
@@ -362,7 +375,7 @@ impl<'a> Situation<'a> {
                 detail,
             );
         }
-        let title = match self.last_write(leader, false) {
+        let title = match self.last_pending_write(leader) {
             Some(write) => t!("headline.stuck_entry", node, entry = entry::label(write)),
             None => t!("headline.stuck", node),
         };
@@ -389,7 +402,7 @@ impl<'a> Situation<'a> {
             t!("headline.two_stuck", count)
         };
         let committed_write = self
-            .last_write(newest, true)
+            .last_committed_write(newest)
             .filter(|write| write.term == term);
         let progress = committed_write
             .map(|write| t!("headline.has_committed", node, entry = entry::label(write)));
@@ -415,21 +428,23 @@ mod tests {
     use super::*;
     use raftwerk_sim::{Action, History, Op, Setup};
 
+    /// Isolates the leader, writes to it and heals the network, and checks the title at each stage.
     #[test]
     fn the_headline_follows_a_partition() {
         let mut setup = Setup::playground(5, 1);
         setup.switches = crate::app::settings::preset(setup.switches, false);
         let mut history = History::new(setup);
-        // `play_until` steps the simulation until the title contains the expected text.
         let headline = |history: &History| {
             let repair = Repair::of(&history.recent_events(400), &history.recent_faults(1));
+            let is_live = false;
             Headline::of(
                 &history.view(history.now()),
-                false,
+                is_live,
                 &repair,
                 Tried::default(),
             )
         };
+        // Steps the simulation until the title contains the expected text.
         let play_until = |history: &mut History, text: &str| {
             while !headline(history).title.contains(text) {
                 assert!(

@@ -14,9 +14,9 @@ pub fn corners(points: &[Point]) -> Vec<Point> {
     }
     let mut hull = half_hull(sorted.iter());
     hull.pop();
-    let mut back = half_hull(sorted.iter().rev());
-    back.pop();
-    hull.append(&mut back);
+    let mut return_side = half_hull(sorted.iter().rev());
+    return_side.pop();
+    hull.append(&mut return_side);
     hull
 }
 
@@ -38,15 +38,15 @@ fn half_hull<'a>(points: impl Iterator<Item = &'a Point>) -> Vec<Point> {
     side
 }
 
-/// The outline `margin` away from the corners, as the `d` of a path.
+/// SVG path data for the outline that is `margin` away from the corners.
 #[must_use]
 pub fn outline(corners: &[Point], margin: f64) -> String {
-    let mut d = String::new();
+    let mut path_data = String::new();
     // Writing to a String cannot fail.
     // A single point gets a circle, drawn as two arcs.
     if let [only] = corners {
         let _ = write!(
-            d,
+            path_data,
             "M{:.1} {:.1}a{margin:.1} {margin:.1} 0 1 1 0 {:.1}\
              a{margin:.1} {margin:.1} 0 1 1 0 {:.1}Z",
             only.x,
@@ -54,7 +54,7 @@ pub fn outline(corners: &[Point], margin: f64) -> String {
             2.0 * margin,
             -2.0 * margin
         );
-        return d;
+        return path_data;
     }
     // Shift each edge outward, then join the edges with arcs around the corners.
     let count = corners.len();
@@ -71,24 +71,24 @@ pub fn outline(corners: &[Point], margin: f64) -> String {
     }
     for (i, (from, to)) in lines.iter().enumerate() {
         if i == 0 {
-            let _ = write!(d, "M{:.1} {:.1}", from.x, from.y);
+            let _ = write!(path_data, "M{:.1} {:.1}", from.x, from.y);
         } else {
             let _ = write!(
-                d,
+                path_data,
                 "A{margin:.1} {margin:.1} 0 0 1 {:.1} {:.1}",
                 from.x, from.y
             );
         }
-        let _ = write!(d, "L{:.1} {:.1}", to.x, to.y);
+        let _ = write!(path_data, "L{:.1} {:.1}", to.x, to.y);
     }
     if let Some((first, _)) = lines.first() {
         let _ = write!(
-            d,
+            path_data,
             "A{margin:.1} {margin:.1} 0 0 1 {:.1} {:.1}Z",
             first.x, first.y
         );
     }
-    d
+    path_data
 }
 
 #[cfg(test)]

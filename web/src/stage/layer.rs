@@ -3,11 +3,14 @@
 //! Yew renders once per event. This layer writes positions directly to the DOM on every animation
 //! frame, and creates no elements between events.
 
+mod labels;
+
 use super::geometry::{Endpoints, Geometry};
 use super::glyph::Glyph;
 use super::route::{Route, blocked_path};
 use super::sprite::{Motion, Sprite};
 use crate::stage::message::{self, Message};
+use labels::Label;
 use raftwerk_wire::view::ClusterView;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
@@ -23,6 +26,8 @@ const MIN_TIMER_STEP: f64 = 0.003;
 const OVERDUE_FRACTION: f64 = 0.5;
 /// With smaller nodes than this, messages are smaller and have short labels.
 const COMPACT_RADIUS: f64 = 30.0;
+/// With more nodes than this, the links are too close together for long labels.
+const MAX_NODES_FOR_LONG_LABELS: usize = 5;
 
 /// The ring that shows a node's election timer.
 struct Timer {
@@ -46,6 +51,7 @@ pub struct Layer {
     /// Unused sprites that are kept for reuse, least recently used first.
     pool: VecDeque<Sprite>,
     timers: Vec<Timer>,
+    labels: Vec<Label>,
     is_compact: bool,
     motion: Motion,
     selected: Option<u64>,
@@ -87,8 +93,9 @@ impl Layer {
             is_first || self.selected == Some(message.id)
         });
         messages.sort_by_key(|message| message.id);
+        let short_labels = is_compact || geometry.slots.len() > MAX_NODES_FOR_LONG_LABELS;
         for message in messages {
-            let glyph = Glyph::of(&message, view, is_compact);
+            let glyph = Glyph::of(&message, view, short_labels);
             if let Some(route) = Route::new(&message, &glyph, view, geometry, &mut queues) {
                 self.sync_message(root, &message, glyph, route);
             }
@@ -102,6 +109,7 @@ impl Layer {
             }
         }
         self.sync_timers(root, view);
+        self.labels = Label::find_all(root, geometry);
         self.update_positions(self.now);
     }
 
@@ -173,7 +181,7 @@ impl Layer {
     }
 
     fn recycle(&mut self, mut sprite: Sprite) {
-        sprite.park();
+        sprite.move_offscreen();
         self.pool.push_back(sprite);
         if self.pool.len() > MAX_POOLED
             && let Some(oldest) = self.pool.pop_front()
@@ -229,6 +237,9 @@ impl Layer {
         }
         for sprite in self.sprites.values_mut() {
             sprite.update_position(now, self.motion);
+        }
+        for label in &mut self.labels {
+            label.update(self.sprites.values().filter_map(Sprite::text_bounds));
         }
     }
 

@@ -146,7 +146,7 @@ fn link(props: &LinksProps, from: u64, to: u64) -> Option<Html> {
             if is_cut && !crosses_partition {
                 <path class="break" d={if is_cut_back { CROSS } else { BLOCKED }} transform={segment.transform(0.5)} />
             }
-            if let Some(clog) = clog { { plug(segment, clog.held) } }
+            if let Some(clog) = clog { { clog_marker(segment, clog.held) } }
             if let Some(quality) = quality.filter(|_| is_selected) {
                 <text class="quality" x={format!("{:.1}", middle.x)} y={format!("{:.1}", middle.y - 12.0)}>
                     { quality.to_string() }</text>
@@ -163,8 +163,8 @@ pub const CROSS: &str = "M-6-6 6 6M6-6-6 6";
 /// The mark of a one-way cut: an arrow that ends at a bar.
 pub const BLOCKED: &str = "M-11-6-4 0-11 6M1-9V9";
 
-/// A bar across a clogged link, with the number of messages that wait behind it.
-fn plug(segment: Segment, held: usize) -> Html {
+/// A bar across a clogged (stalled) link, with the number of messages that wait behind it.
+fn clog_marker(segment: Segment, held: usize) -> Html {
     let along = segment.start.direction(segment.end);
     let count = segment
         .at(CLOG_POSITION)

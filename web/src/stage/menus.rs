@@ -126,7 +126,7 @@ pub fn cut_or_restore(view: &ClusterView, from: u64, to: u64) -> SimAction {
     }
 }
 
-/// Whether this direction is clogged.
+/// Whether this direction is clogged: stalled, so that its messages queue up.
 #[must_use]
 pub fn is_clogged(view: &ClusterView, from: u64, to: u64) -> bool {
     view.clogs
@@ -272,8 +272,8 @@ fn node_menu(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content>
         ));
     }
     if caps.reconfigure {
-        let offers = membership::available_changes(view, id).into_iter();
-        items.extend(offers.map(|(label, actions)| Item::new(label, None, actions)));
+        let changes = membership::available_changes(view, id).into_iter();
+        items.extend(changes.map(|(label, actions)| Item::new(label, None, actions)));
     }
     Some(Content {
         title: format!("S{id}"),

@@ -2,7 +2,7 @@
 //!
 //! The timer ring is static here. [`Layer`](super::layer::Layer) shortens it on every frame.
 
-use super::geometry::{LabelSize, Slot};
+use super::geometry::{LabelSize, SIDE_LABEL_GAP, Side, Slot};
 use crate::live::STALE_AFTER;
 use crate::stage::display::{DisplayOptions, Mention, truncate};
 use crate::text::t;
@@ -55,9 +55,9 @@ pub struct NodeModel {
 }
 
 impl NodeModel {
-    /// Builds the model from a node's state. `reported` is true for a live node.
+    /// Builds the model from a node's state. `is_live` is true for a live node.
     #[must_use]
-    pub fn of(card: &NodeCard, reported: bool, display: &DisplayOptions) -> NodeModel {
+    pub fn of(card: &NodeCard, is_live: bool, display: &DisplayOptions) -> NodeModel {
         let mut model = NodeModel {
             id: card.id,
             condition: card.condition,
@@ -94,8 +94,8 @@ impl NodeModel {
             note: model
                 .note
                 .clone()
-                .or_else(|| note(view, display.details && !reported)),
-            age: (reported && card.age > STALE_AFTER).then(|| age_text(card.age)),
+                .or_else(|| note(view, display.details && !is_live)),
+            age: (is_live && card.age > STALE_AFTER).then(|| age_text(card.age)),
             has_timer: display.timers
                 && !leads
                 && view.election.is_some()
@@ -192,18 +192,28 @@ impl NodeModel {
     }
 }
 
-/// A note on the node's most important state. Short-lived states are included only if `transient`.
-fn note(view: &NodeView, transient: bool) -> Option<String> {
+/// A note on the node's most important state. Short-lived states are optional, because they flicker.
+fn note(view: &NodeView, includes_transient: bool) -> Option<String> {
     let reads: usize = view.reads.iter().map(|read| read.count).sum();
-    let note = match () {
-        () if view.fenced.is_some() => t!("node.fenced"),
-        () if view.exclusion.is_some() => t!("node.out"),
-        () if view.suspect.is_some() => t!("inspector.corrupt"),
-        () if !transient => return None,
-        () if reads > 0 => return Some(t!("node.reads", count = reads)),
-        () if view.disk.writing > 0 => t!("inspector.writing"),
-        () if view.lease.is_some_and(|end| end > view.clock) => t!("node.lease"),
-        () => return None,
+    let note = if view.fenced.is_some() {
+        // The node has stopped itself after detecting a safety violation.
+        t!("node.fenced")
+    } else if view.exclusion.is_some() {
+        // The node has not been admitted to the cluster.
+        t!("node.out")
+    } else if view.suspect.is_some() {
+        // The node has lost log entries that it may have acknowledged.
+        t!("inspector.corrupt")
+    } else if !includes_transient {
+        return None;
+    } else if reads > 0 {
+        return Some(t!("node.reads", count = reads));
+    } else if view.disk.writing > 0 {
+        t!("inspector.writing")
+    } else if view.lease.is_some_and(|end| end > view.clock) {
+        t!("node.lease")
+    } else {
+        return None;
     };
     Some(note.to_string())
 }
@@ -237,9 +247,7 @@ pub struct NodeProps {
 #[function_component]
 pub fn Node(props: &NodeProps) -> Html {
     let model = &props.model;
-    let Slot {
-        at, label_above, ..
-    } = props.slot;
+    let Slot { at, label_side, .. } = props.slot;
     let radius = props.radius;
     let (label, has_term) = model.label(props.labels);
     // If the label omits the term, print the term inside the node or on a badge.
@@ -249,10 +257,11 @@ pub fn Node(props: &NodeProps) -> Html {
     let term_fits_inside =
         radius >= INNER_TERM_RADIUS && model.value.is_none() && model.votes.is_none();
     let height = props.labels.height();
-    let baseline = if label_above {
-        16.0 - radius - height
-    } else {
-        radius + height - 6.0
+    let (label_x, baseline, alignment) = match label_side {
+        Side::Above => (0.0, 16.0 - radius - height, None),
+        Side::Below => (0.0, radius + height - 6.0, None),
+        Side::Left => (-radius - SIDE_LABEL_GAP, 5.0, Some("at-left")),
+        Side::Right => (radius + SIDE_LABEL_GAP, 5.0, Some("at-right")),
     };
     let class = classes!(
         class(model),
@@ -276,8 +285,8 @@ pub fn Node(props: &NodeProps) -> Html {
                     if term.is_some() { { term_badge(model.term, radius) } }
                 }
                 if !label.is_empty() {
-                    <text class={classes!("label", (props.labels == LabelSize::Short).then_some("short"))}
-                        y={px(baseline)}>{ label }</text>
+                    <text class={classes!("label", alignment, (props.labels == LabelSize::Short).then_some("short"))}
+                        data-label={model.id.to_string()} x={px(label_x)} y={px(baseline)}>{ label }</text>
                 }
             </g>
         </g>
@@ -322,6 +331,7 @@ pub fn symbol(model: &NodeModel, radius: f64) -> Html {
 
 /// The body, the timer ring and the flags.
 fn outline(model: &NodeModel, radius: f64) -> Html {
+    // The timer's stroke width, and the radius of the body inside it.
     let ring = (0.075 * radius).clamp(2.0, 3.5);
     let body = if model.has_timer {
         radius - 2.3 * ring
@@ -368,6 +378,7 @@ fn contents(model: &NodeModel, radius: f64) -> Html {
     let crown = |middle, size| crown(middle, size, radius);
     let large = (0.46 * radius).max(14.0).min(0.75 * radius);
     let small = (0.3 * radius).max(10.0);
+    // The numbers below are vertical offsets, and for the crown also its relative size.
     match (&model.value, model.votes) {
         _ if model.condition == NodeCondition::Crashed => html! { <>
             { name(-0.3, large) }

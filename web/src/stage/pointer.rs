@@ -100,7 +100,8 @@ impl Stage {
             }
             Outcome::Click(Target::Node(id) | Target::Restart(id)) => {
                 // The focus stays on the node, so that keyboard shortcuts keep working.
-                self.activate(ctx, id, false);
+                let focuses_menu = false;
+                self.activate(ctx, id, focuses_menu);
                 true
             }
             Outcome::Click(_) if props.picked.is_some() => false,
@@ -137,7 +138,7 @@ impl Stage {
     }
 
     /// Opens a node's actions, or toggles it while the user is choosing one side of a partition.
-    fn activate(&mut self, ctx: &Context<Self>, id: u64, focus: bool) {
+    fn activate(&mut self, ctx: &Context<Self>, id: u64, focuses_menu: bool) {
         let props = ctx.props();
         if props.tap_crashes {
             return props
@@ -150,7 +151,7 @@ impl Stage {
         props.dispatch.emit(Action::Select(Selection::Node(id)));
         let at = self.geometry.node_center(id).unwrap_or_default();
         self.menu = Some((Target::Node(id), (at.x, at.y)));
-        self.menu_takes_focus = focus;
+        self.menu_takes_focus = focuses_menu;
     }
 
     pub(super) fn open_menu(&mut self, ctx: &Context<Self>, target: Target, at: (f64, f64)) {
@@ -201,7 +202,8 @@ impl Stage {
         }
         event.prevent_default();
         event.stop_propagation();
-        self.activate(ctx, id, true);
+        let focuses_menu = true;
+        self.activate(ctx, id, focuses_menu);
         true
     }
 }

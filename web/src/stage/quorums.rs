@@ -8,7 +8,7 @@ use yew::prelude::*;
 #[derive(Properties, PartialEq)]
 pub struct QuorumsProps {
     pub geometry: Geometry,
-    pub halves: Vec<VoterSet>,
+    pub voter_sets: Vec<VoterSet>,
     /// The current language, so that changing it redraws the text.
     pub lang: &'static str,
 }
@@ -40,5 +40,5 @@ pub fn Quorums(props: &QuorumsProps) -> Html {
             </g>
         }
     };
-    html! { <g>{ for props.halves.iter().enumerate().map(outline) }</g> }
+    html! { <g>{ for props.voter_sets.iter().enumerate().map(outline) }</g> }
 }

@@ -59,6 +59,7 @@ impl Draft {
             .nodes
             .iter()
             .filter_map(|card| Some(&card.view.as_ref()?.store));
+        // The highest number written so far. `reported` marks the view of a real cluster.
         let used = if caps.reported {
             // The stage's view of a real cluster has no keys, so the number of writes stands in.
             stores.map(|store| store.revision.saturating_sub(1)).max()

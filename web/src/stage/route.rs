@@ -12,6 +12,8 @@ use std::collections::BTreeMap;
 const DROP_PROGRESS: f64 = 0.65;
 /// A label is no longer readable below this scale.
 const MIN_SCALE: f64 = 0.65;
+/// The space between two messages of one broadcast (CSS pixels).
+const MESSAGE_GAP: f64 = 8.0;
 /// The distance between messages that queue on a clogged link, as a fraction of its length.
 const QUEUE_SPACING: f64 = 0.025;
 /// The closest that a queue gets to the sender, as a fraction of the link's length.
@@ -30,6 +32,8 @@ pub struct Route {
     /// Where the message stops if it is lost or its receiver has crashed.
     dropped_at: Option<f64>,
     hub: Option<Hub>,
+    /// The scale at which the message fits between the two nodes.
+    max_scale: f64,
 }
 
 /// A node that broadcasts a request or collects the responses. Those messages would overlap near
@@ -68,6 +72,7 @@ impl Route {
             _ => (direction.x.abs() * glyph.width() + direction.y.abs() * HEIGHT) / 2.0 + 3.0,
         };
         let margin = (half_extent / length).min(0.5);
+        let max_scale = (length / (2.0 * half_extent)).clamp(MIN_SCALE, 1.0);
         // The position at which the glyph's front edge touches an obstacle at `t`.
         let stop_before = |t: f64| (t - margin).max(margin);
         let (receiver, queue) = match message.endpoints {
@@ -107,6 +112,7 @@ impl Route {
             queue_position,
             dropped_at,
             hub,
+            max_scale,
         })
     }
 
@@ -125,7 +131,7 @@ impl Route {
             .map_or(1.0, |hub| hub.center.distance(at) / hub.full_size_distance);
         Pose {
             at,
-            scale: scale.clamp(MIN_SCALE, 1.0),
+            scale: scale.clamp(MIN_SCALE, self.max_scale),
             is_dropped: self.dropped_at.is_some()
                 && progress >= DROP_PROGRESS
                 && t <= self.queue_position,
@@ -164,8 +170,8 @@ fn find_hub(message: &Message, glyph: &Glyph, geometry: &Geometry) -> Option<Hub
         .map(|slot| {
             let other = center.direction(slot.at);
             f64::min(
-                glyph.width() / (peer_direction.x - other.x).abs(),
-                HEIGHT / (peer_direction.y - other.y).abs(),
+                (glyph.width() + MESSAGE_GAP) / (peer_direction.x - other.x).abs(),
+                (HEIGHT + MESSAGE_GAP) / (peer_direction.y - other.y).abs(),
             )
         });
     Some(Hub {

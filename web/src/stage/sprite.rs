@@ -1,7 +1,7 @@
 //! The SVG elements of one message, and its position as a pure function of time.
 
-use super::geometry::{Endpoints, Point};
-use super::glyph::Glyph;
+use super::geometry::{Endpoints, Point, Rect};
+use super::glyph::{Glyph, HEIGHT, Shape};
 use super::route::Route;
 use crate::stage::message::Message;
 use crate::widgets::palette::term_class;
@@ -14,7 +14,7 @@ const UNCONFIRMED_REACH: f64 = 0.42;
 /// The time constant of that approach, in microseconds.
 const UNCONFIRMED_TIME_CONSTANT: f64 = 400_000.0;
 /// Where unused elements wait. Hiding them with a style would cost a layout.
-const PARKED: (f32, f32) = (-4_000.0, -4_000.0);
+const OFFSCREEN: (f32, f32) = (-4_000.0, -4_000.0);
 /// Smaller movements are not written (CSS pixels).
 const MIN_STEP: f32 = 0.04;
 const MIN_SCALE_STEP: f32 = 0.01;
@@ -60,8 +60,11 @@ impl Sprite {
         let document = root.owner_document()?;
         let mover = document.create_element_ns(Some(SVG), "g").ok()?;
         let group = document.create_element_ns(Some(SVG), "g").ok()?;
-        let parked = format!("translate({} {}) scale({scale:.2})", PARKED.0, PARKED.1);
-        mover.set_attribute("transform", &parked).ok()?;
+        let offscreen = format!(
+            "translate({} {}) scale({scale:.2})",
+            OFFSCREEN.0, OFFSCREEN.1
+        );
+        mover.set_attribute("transform", &offscreen).ok()?;
         group.set_inner_html(&glyph.markup());
         mover.append_child(&group).ok()?;
         root.append_child(&mover).ok()?;
@@ -75,7 +78,7 @@ impl Sprite {
             direction: Point::default(),
             mover,
             group,
-            at: PARKED,
+            at: OFFSCREEN,
             glyph,
             endpoints: Endpoints::None,
             generation: 0,
@@ -152,8 +155,8 @@ impl Sprite {
     }
 
     /// Moves the elements off screen until they are reused.
-    pub fn park(&mut self) {
-        self.move_to(PARKED);
+    pub fn move_offscreen(&mut self) {
+        self.move_to(OFFSCREEN);
         let _ = self.group.remove_attribute("data-flight");
         self.set_title(None);
     }
@@ -167,7 +170,7 @@ impl Sprite {
         // Live views arrive too rarely to add or remove a sprite on time, so hide it outside its
         // flight.
         if motion.live && (now < self.sent || self.due.is_some_and(|due| now > due)) {
-            return self.move_to(PARKED);
+            return self.move_to(OFFSCREEN);
         }
         let mut t = self.progress(now);
         if motion.reduced {
@@ -184,6 +187,16 @@ impl Sprite {
             let _ = self.scaling.set_scale(scale, scale);
         }
         self.move_to((pose.at.x as f32, pose.at.y as f32));
+    }
+
+    /// The area inside its outline, with a margin. `None` for a heartbeat, which has no text.
+    pub fn text_bounds(&self) -> Option<Rect> {
+        /// A label may touch this much of the outline and its padding (CSS pixels on each side).
+        const MARGIN: f64 = 4.0;
+        let center = Point::from((f64::from(self.at.0), f64::from(self.at.1)));
+        let scaled = |length: f64| length * f64::from(self.scale) - 2.0 * MARGIN;
+        let bounds = Rect::centered(center, scaled(self.glyph.width()), scaled(HEIGHT));
+        (self.glyph.shape != Shape::Dot).then_some(bounds)
     }
 
     fn move_to(&mut self, at: (f32, f32)) {

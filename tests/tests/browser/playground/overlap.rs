@@ -39,6 +39,12 @@ const OVERLAPS: &str = "
             ...outside > a.slack + 1 ? [`${a.name} is outside the stage`] : []];
     })";
 
+/// Lists the headline, client and button texts that their boxes cut off.
+const CLIPPED: &str = "
+    return [...document.querySelectorAll('.stage :is(.situation h2, .situation p, .client, .action-bar button)')]
+        .filter(box => box.scrollWidth > box.clientWidth + 1 || box.scrollHeight > box.clientHeight + 1)
+        .map(box => `${box.textContent} is clipped`)";
+
 /// Resizes the window, waits for the stage to follow, and describes what overlaps.
 pub async fn overlaps_at(
     browser: &Browser,
@@ -87,6 +93,20 @@ pub async fn overlaps(
     Ok(found)
 }
 
+/// Like [`overlaps`], and also describes text that is cut off.
+async fn overlaps_and_clipping(browser: &Browser, state: &str) -> Result<Vec<String>> {
+    let mut found = Vec::new();
+    for window in WINDOWS {
+        found.extend(overlaps_at(browser, state, window).await?);
+        let clipped = browser.script(CLIPPED).await?;
+        if clipped != json!([]) {
+            found.push(format!("{state} at {window:?}: {clipped}"));
+        }
+    }
+    Ok(found)
+}
+
+/// Checks a paused cluster: whole, in each partition, and with a crashed node and two waiting clients.
 async fn nothing_overlaps(nodes: u64) -> Result<()> {
     let (mut browser, _server) = open_stage(
         Viewport::DESKTOP,
@@ -99,7 +119,7 @@ async fn nothing_overlaps(nodes: u64) -> Result<()> {
     browser.find(".client[data-outcome=ok]").await?;
     browser.script("document.activeElement.blur()").await?;
     browser.press("Space").await?;
-    let mut found = overlaps(&browser, &format!("{nodes}-whole"), &WINDOWS).await?;
+    let mut found = overlaps_and_clipping(&browser, &format!("{nodes}-whole")).await?;
     // The leader alone, and then with as many nodes as a minority can have.
     for size in 1..=nodes / 2 {
         browser.press("h").await?;
@@ -118,8 +138,24 @@ async fn nothing_overlaps(nodes: u64) -> Result<()> {
         browser
             .wait_for_text(".island:not(.quorum)", &size.to_string())
             .await?;
-        found.extend(overlaps(&browser, &format!("{nodes}-minority-{size}"), &WINDOWS).await?);
+        found.extend(overlaps_and_clipping(&browser, &format!("{nodes}-minority-{size}")).await?);
     }
+    // Each button resumes playback, so the script pauses again before any time passes.
+    for action in ["write", "write", "crash"] {
+        let press = format!(
+            "document.querySelector('[data-action={action}]').click(); \
+             return Promise.resolve().then(() => document.getElementById('play').click())"
+        );
+        browser.script(&press).await?;
+    }
+    browser.find(".node.crashed").await?;
+    browser.find(".client + .client").await?;
+    found.extend(overlaps_and_clipping(&browser, &format!("{nodes}-crashed-in-partition")).await?);
+    browser.press("h").await?;
+    browser
+        .wait_for("return !document.querySelector('.island')")
+        .await?;
+    found.extend(overlaps_and_clipping(&browser, &format!("{nodes}-crashed")).await?);
     ensure!(found.is_empty(), "{}", found.join("\n"));
     browser.ensure_no_console_errors().await
 }

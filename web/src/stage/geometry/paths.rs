@@ -4,8 +4,12 @@ use super::{Endpoints, Geometry, Point, Segment, Slot};
 
 /// The number of points at which a path is tested for obstacles.
 const SAMPLES: u32 = 24;
-/// A path is clear if it keeps this distance from nodes and labels.
-const CLEARANCE: f64 = 8.0;
+/// A path is clear if it keeps these distances from nodes and from labels. The first leaves room for
+/// a short message.
+const NODE_CLEARANCE: f64 = 22.0;
+const LABEL_CLEARANCE: f64 = 6.0;
+/// A path also keeps this distance from the middle of its node's links, where entries in flight are seen.
+const LINK_CLEARANCE: f64 = 28.0;
 /// The distance between the end points that are tried for a path.
 const STEP: f64 = 14.0;
 
@@ -107,20 +111,40 @@ impl Geometry {
         Segment { start, end }
     }
 
-    /// How far a path from `node` intrudes on labels and on the other nodes. Zero if it is clear.
+    /// How far a path from `node` intrudes on labels, on the other nodes and on the links to them. Zero
+    /// if it is clear.
     fn obstruction(&self, node: u64, path: Segment) -> f64 {
+        let center = self.node_center(node).unwrap_or_default();
+        let peers = self.slots.iter().filter(|slot| slot.id != node);
+        let links = peers.map(|slot| Segment {
+            start: center,
+            end: slot.at,
+        });
+        let links = links.filter(|link| self.crossing(*link).is_none());
+        let link_middles = Vec::from_iter(links.map(|link| link.at(0.5)));
+        // Running through a node or a label is worse, so a link counts for less.
+        let on_links = |point: Point| {
+            let depths = link_middles
+                .iter()
+                .map(|middle| LINK_CLEARANCE - point.distance(*middle));
+            0.1 * depths.fold(0.0, f64::max)
+        };
         let intrusion = |point: Point, slot: &Slot| {
-            let on_node = self.radius + CLEARANCE - point.distance(slot.at);
+            let on_node = self.radius + NODE_CLEARANCE - point.distance(slot.at);
             let on_label = slot
                 .label_text(self.labels, self.radius)
-                .map(|text| 2.0 - text.distance(point));
+                .map(|text| LABEL_CLEARANCE - text.distance(point));
             let on_node = if slot.id == node { 0.0 } else { on_node };
             on_node.max(on_label.unwrap_or(0.0)).max(0.0)
         };
         let points = (0..=SAMPLES).map(|at| path.at(f64::from(at) / f64::from(SAMPLES)));
-        points
-            .flat_map(|point| self.slots.iter().map(move |slot| intrusion(point, slot)))
-            .sum()
+        let on_slots = |point| {
+            self.slots
+                .iter()
+                .map(|slot| intrusion(point, slot))
+                .sum::<f64>()
+        };
+        points.map(|point| on_slots(point) + on_links(point)).sum()
     }
 }
 

@@ -1,6 +1,6 @@
 //! Arranges nodes on rings, as large as they can be without overlapping.
 
-use super::{Geometry, LabelSize, PADDING, Rect, Slot};
+use super::{Geometry, LabelSize, PADDING, Rect, Side, Slot};
 use std::f64::consts::{PI, TAU};
 
 const MAX_RADIUS: u32 = 50;
@@ -9,45 +9,108 @@ const MIN_RADIUS: f64 = 11.0;
 const ASPECTS: [f64; 4] = [1.2, 1.7, 2.5, 6.0];
 /// The fraction by which nodes must grow to justify the next flatter ring.
 const FLATNESS_COST: f64 = 0.09;
+/// From this many nodes on, the links between neighbors cross labels above and below the nodes.
+const SIDE_LABEL_NODES: usize = 5;
+/// The fraction by which nodes may shrink to make room for labels beside them.
+const SIDE_LABEL_COST: f64 = 0.2;
+/// The smallest node radius with labels beside the nodes.
+const SIDE_LABEL_MIN_RADIUS: u32 = 25;
+
+/// The size and shape that all rings of a stage share.
+#[derive(Clone, Copy)]
+struct Style {
+    radius: f64,
+    labels: LabelSize,
+    /// Whether large rings have their labels to the left and right of the nodes.
+    side_labels: bool,
+    /// An index into [`ASPECTS`].
+    flatness: usize,
+}
+
+impl Style {
+    /// The best style for these groups of nodes, each in its area.
+    fn choose(areas: &[(Rect, &[u64])]) -> Style {
+        let largest = |labels: LabelSize, side_labels: bool, flatness: usize| {
+            let min_radius = if side_labels {
+                SIDE_LABEL_MIN_RADIUS
+            } else {
+                labels.minimums().0
+            };
+            let radii = (min_radius..=MAX_RADIUS).rev().map(f64::from);
+            let mut styles = radii.map(|radius| Style {
+                radius,
+                labels,
+                side_labels,
+                flatness,
+            });
+            styles.find(|style| areas.iter().all(|(area, nodes)| style.fits(*area, nodes)))
+        };
+        // Labels above and below the nodes: use the largest label size for which some ring fits.
+        let best_stacked = |labels| {
+            let stacked = |flatness| largest(labels, false, flatness);
+            let styles = (0..ASPECTS.len()).filter_map(stacked);
+            styles.max_by(|a, b| a.score().total_cmp(&b.score()))
+        };
+        let sizes = [LabelSize::Full, LabelSize::Short, LabelSize::Hidden];
+        let stacked = sizes.into_iter().find_map(best_stacked).unwrap_or(Style {
+            radius: MIN_RADIUS,
+            labels: LabelSize::Hidden,
+            side_labels: false,
+            flatness: ASPECTS.len() - 1,
+        });
+        if areas
+            .iter()
+            .all(|(_, nodes)| nodes.len() < SIDE_LABEL_NODES)
+        {
+            return stacked;
+        }
+        // A round ring with full labels beside the nodes is better, unless its nodes are much smaller.
+        let is_better = |round: &Style| {
+            stacked.labels == LabelSize::Hidden
+                || round.radius >= (1.0 - SIDE_LABEL_COST) * stacked.score()
+        };
+        largest(LabelSize::Full, true, 0)
+            .filter(is_better)
+            .unwrap_or(stacked)
+    }
+
+    /// The node radius, discounted for a flat ring.
+    fn score(self) -> f64 {
+        self.radius * (1.0 - FLATNESS_COST * self.flatness as f64)
+    }
+
+    /// Whether a ring stays in its area, with no overlap and with room for messages.
+    fn fits(self, area: Rect, nodes: &[u64]) -> bool {
+        let Style { radius, labels, .. } = self;
+        let ring = ring(area, nodes, self);
+        let label = |slot: &Slot| slot.label(labels, radius);
+        let gap = if self.side_labels {
+            1.5 * radius
+        } else {
+            labels.minimums().1.max(1.2 * radius)
+        };
+        let is_clear = |a: &Slot, b: &Slot| {
+            let has_label = labels != LabelSize::Hidden;
+            let collides = label(a).intersects(label(b)) || label(a).distance(b.at) < radius + 4.0;
+            a.at.distance(b.at) >= 2.0 * radius + gap && !(has_label && collides)
+        };
+        area.width >= labels.width().max(2.0 * (radius + PADDING))
+            && area.height >= 2.0 * (radius + labels.height() + PADDING)
+            && ring
+                .iter()
+                .all(|a| ring.iter().all(|b| a.id == b.id || is_clear(a, b)))
+    }
+}
 
 impl Geometry {
     /// Puts each group on a ring in its area, with one node size and label size for all.
     pub(super) fn place_nodes(&mut self, areas: &[(Rect, &[u64])]) {
-        let arrange = |labels, radius, aspect| {
-            let rings = areas
-                .iter()
-                .map(|(area, nodes)| ring(*area, nodes, labels, radius, aspect));
-            rings.collect::<Vec<Vec<Slot>>>()
-        };
-        // For one label size, finds the largest radius that fits each aspect, and picks the best.
-        let best = |labels: LabelSize| {
-            let options = ASPECTS.iter().enumerate().filter_map(|(flatness, aspect)| {
-                let mut radii = (labels.minimums().0..=MAX_RADIUS).rev().map(f64::from);
-                let radius = radii.find(|radius| {
-                    let rings = arrange(labels, *radius, *aspect);
-                    rings
-                        .iter()
-                        .zip(areas)
-                        .all(|(ring, (area, _))| fits(ring, *area, labels, *radius))
-                })?;
-                Some((
-                    radius * (1.0 - FLATNESS_COST * flatness as f64),
-                    radius,
-                    *aspect,
-                ))
-            });
-            let (_, radius, aspect) = options.max_by(|a, b| a.0.total_cmp(&b.0))?;
-            Some((labels, radius, aspect))
-        };
-        // Use the largest label size for which some arrangement fits.
-        let sizes = [LabelSize::Full, LabelSize::Short, LabelSize::Hidden];
-        let fallback = (LabelSize::Hidden, MIN_RADIUS, ASPECTS[3]);
-        let (labels, radius, aspect) = sizes.into_iter().find_map(best).unwrap_or(fallback);
-        let rings = arrange(labels, radius, aspect);
-        let mut slots = Vec::from_iter(rings.into_iter().flat_map(|ring| self.rotated(ring)));
+        let style = Style::choose(areas);
+        let rings = areas.iter().map(|(area, nodes)| ring(*area, nodes, style));
+        let mut slots = Vec::from_iter(rings.flat_map(|ring| self.rotated(ring)));
         slots.sort_by_key(|slot| slot.id);
-        self.labels = labels;
-        self.radius = radius;
+        self.labels = style.labels;
+        self.radius = style.radius;
         self.slots = slots;
     }
 
@@ -69,7 +132,9 @@ impl Geometry {
 }
 
 /// Puts nodes clockwise on an ellipse that is centered in `area`.
-fn ring(area: Rect, nodes: &[u64], labels: LabelSize, radius: f64, aspect: f64) -> Vec<Slot> {
+fn ring(area: Rect, nodes: &[u64], style: Style) -> Vec<Slot> {
+    let Style { radius, labels, .. } = style;
+    let side_labels = style.side_labels && nodes.len() >= SIDE_LABEL_NODES;
     // The first node's angle, clockwise from the top, in radians.
     let start = match nodes.len() {
         2 if area.width > 1.5 * area.height => -PI / 2.0,
@@ -89,42 +154,54 @@ fn ring(area: Rect, nodes: &[u64], labels: LabelSize, radius: f64, aspect: f64) 
     };
     let (mid_x, span_x) = extent(|point| point.0);
     let (mid_y, span_y) = extent(|point| point.1);
-    let usable_width = area.width - 2.0 * (radius.max(labels.width() / 2.0) + PADDING);
-    let usable_height = area.height - 2.0 * (radius + labels.height() + PADDING);
+    // The margins between the outermost node centers and the area's edges. With labels at the sides,
+    // an odd ring has no node at the very bottom, and so no label below it.
+    let x_margin = if side_labels {
+        radius + labels.width()
+    } else {
+        radius.max(labels.width() / 2.0) + PADDING
+    };
+    let top_margin = radius + labels.height() + PADDING;
+    let has_bottom_label = !side_labels || nodes.len().is_multiple_of(2);
+    let bottom_margin = if has_bottom_label {
+        top_margin
+    } else {
+        radius + PADDING
+    };
     // Few nodes on a large stage stay near each other.
     let limit = radius * (1.0 + 0.75 * nodes.len() as f64);
     // The ellipse's semi-axes `rx` and `ry` are bounded by the area and by the aspect ratio.
-    let max_x = usable_width.max(0.0) / span_x;
-    let max_y = usable_height.max(0.0) / span_y;
-    let ry = max_y.min(limit).min(max_x * 1.5);
+    let max_x = (area.width - 2.0 * x_margin).max(0.0) / span_x;
+    let max_y = (area.height - top_margin - bottom_margin).max(0.0) / span_y;
+    let max_tallness = if side_labels { 1.1 } else { 1.5 };
+    let ry = max_y.min(limit).min(max_x * max_tallness);
     // A stage that is too short for labels needs a wide ring to leave space for messages.
     let min_aspect = if labels == LabelSize::Hidden {
         ASPECTS[1]
     } else {
         1.0
     };
-    let rx = max_x.min(ry * aspect.max(min_aspect));
-    let center = area.center();
-    let slot = |(id, (x, y)): (&u64, &(f64, f64))| Slot {
+    let rx = max_x.min(ry * ASPECTS[style.flatness].max(min_aspect));
+    let center_x = area.center().x;
+    let center_y = area.center().y + (top_margin - bottom_margin) / 2.0;
+    let slot = |(id, &(x, y)): (&u64, &(f64, f64))| Slot {
         id: *id,
-        at: (center.x + rx * (x - mid_x), center.y + ry * (y - mid_y)).into(),
-        label_above: *y < 0.01,
+        at: (center_x + rx * (x - mid_x), center_y + ry * (y - mid_y)).into(),
+        label_side: outward_side(x, y, side_labels),
     };
     nodes.iter().zip(&unit).map(slot).collect()
 }
 
-/// Whether a ring stays in its area, with no overlap and with room for messages.
-fn fits(ring: &[Slot], area: Rect, labels: LabelSize, radius: f64) -> bool {
-    let label = |slot: &Slot| slot.label(labels, radius);
-    let gap = labels.minimums().1.max(1.2 * radius);
-    let is_clear = |a: &Slot, b: &Slot| {
-        let has_label = labels != LabelSize::Hidden;
-        let collides = label(a).intersects(label(b)) || label(a).distance(b.at) < radius + 4.0;
-        a.at.distance(b.at) >= 2.0 * radius + gap && !(has_label && collides)
-    };
-    area.width >= labels.width().max(2.0 * (radius + PADDING))
-        && area.height >= 2.0 * (radius + labels.height() + PADDING)
-        && ring
-            .iter()
-            .all(|a| ring.iter().all(|b| a.id == b.id || is_clear(a, b)))
+/// The side that faces away from the ring's center, for a node at `(x, y)` on the unit circle.
+fn outward_side(x: f64, y: f64, side_labels: bool) -> Side {
+    const ROUNDING_ERROR: f64 = 0.01;
+    if side_labels && x < -ROUNDING_ERROR {
+        Side::Left
+    } else if side_labels && x > ROUNDING_ERROR {
+        Side::Right
+    } else if y < ROUNDING_ERROR {
+        Side::Above
+    } else {
+        Side::Below
+    }
 }

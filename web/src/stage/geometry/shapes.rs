@@ -56,11 +56,22 @@ pub struct Rect {
 
 impl Rect {
     #[must_use]
+    pub fn centered(center: Point, width: f64, height: f64) -> Rect {
+        Rect {
+            x: center.x - width / 2.0,
+            y: center.y - height / 2.0,
+            width,
+            height,
+        }
+    }
+
+    #[must_use]
     pub fn center(self) -> Point {
         (self.x + self.width / 2.0, self.y + self.height / 2.0).into()
     }
 
-    pub(super) fn intersects(self, other: Rect) -> bool {
+    #[must_use]
+    pub fn intersects(self, other: Rect) -> bool {
         let a = self.center();
         let b = other.center();
         2.0 * (a.x - b.x).abs() < self.width + other.width

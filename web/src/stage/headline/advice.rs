@@ -25,7 +25,7 @@ impl<'a> Situation<'a> {
             // An uncommitted write on the older of two leaders will be overwritten after healing.
             let stale_write = leaders
                 .get(1)
-                .and_then(|older| self.last_write(older, false));
+                .and_then(|older| self.last_pending_write(older));
             match (stale_write, &leaders[..]) {
                 (Some(write), _) => {
                     return (
@@ -33,6 +33,7 @@ impl<'a> Situation<'a> {
                         Some(Suggestion::Heal),
                     );
                 }
+                // The leader is cut off. Suggest a write to it, unless one is already pending.
                 (_, [leader])
                     if has_majority
                         && !self.has_quorum(leader)

@@ -22,12 +22,14 @@ impl Repair {
         let events = events.iter().rev().map(|view| &view.event);
         for event in events.take_while(|event| event.at.0 >= since) {
             match event.kind {
+                // A repair before the last request or election is no longer current.
                 Kind::AppendedCommand { .. }
                 | Kind::ReadConfirmed { .. }
                 | Kind::BecameLeader { .. } => break,
                 Kind::BecameFollower {
                     was: Role::Leader, ..
                 } => repair.deposed = Some(event.node.0),
+                // The node truncated its log.
                 Kind::CutLog { .. } => repair.truncated.push(event.node.0),
                 _ => {}
             }

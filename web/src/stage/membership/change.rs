@@ -64,11 +64,10 @@ pub fn propose_configuration(view: &ClusterView, voters: Vec<u64>, learners: Vec
 /// only the placement controller may add.
 fn next_node_id(view: &ClusterView) -> Option<u64> {
     let last = view.nodes.iter().map(|card| card.id).max().unwrap_or(0);
-    (last < MAX_NODES
-        && crate::ranges::replicas::current_replicas()
-            .range()
-            .is_none())
-    .then_some(last + 1)
+    let shows_range = crate::ranges::replicas::current_replicas()
+        .range()
+        .is_some();
+    (last < MAX_NODES && !shows_range).then_some(last + 1)
 }
 
 /// Starts a new node and makes it a learner. Without a leader, it starts as a non-member.
@@ -100,19 +99,19 @@ pub fn available_changes(view: &ClusterView, id: u64) -> Vec<(String, Vec<Action
     let learners = &config.learners;
     let other_voters = without_node(voters, id);
     let other_learners = without_node(learners, id);
-    let offer = |label: &str, voters: &[u64], learners: &[u64]| {
+    let menu_item = |label: &str, voters: &[u64], learners: &[u64]| {
         let request = propose_configuration(view, voters.to_vec(), learners.to_vec());
         (label.to_string(), vec![request])
     };
-    let remove = offer(t!("members.remove"), &other_voters, &other_learners);
+    let remove = menu_item(t!("members.remove"), &other_voters, &other_learners);
     match kind {
-        MemberKind::NonMember => vec![offer(
+        MemberKind::NonMember => vec![menu_item(
             t!("members.add-learner"),
             voters,
             &with_node(learners, id),
         )],
         MemberKind::Learner => vec![
-            offer(
+            menu_item(
                 t!("members.promote"),
                 &with_node(voters, id),
                 &other_learners,
@@ -120,14 +119,14 @@ pub fn available_changes(view: &ClusterView, id: u64) -> Vec<(String, Vec<Action
             remove,
         ],
         MemberKind::Voter => {
-            let demote = offer(
+            let demote = menu_item(
                 t!("members.demote"),
                 &other_voters,
                 &with_node(learners, id),
             );
-            let mut offers = vec![demote, remove];
-            offers.extend(replace(view, id));
-            offers
+            let mut items = vec![demote, remove];
+            items.extend(replace(view, id));
+            items
         }
     }
 }
@@ -139,12 +138,13 @@ fn replace(view: &ClusterView, id: u64) -> Option<(String, Vec<Action>)> {
         let mut cards = view.nodes.iter().map(|card| card.id);
         cards.find(|other| is_up(view, *other) && member_kind(view, *other) == Some(wanted))
     };
-    let (new, join) =
-        match find_running(MemberKind::Learner).or_else(|| find_running(MemberKind::NonMember)) {
-            Some(existing) => (existing, None),
-            None => next_node_id(view)
-                .map(|new| (new, Some(Action::Intervene(SimAction::Join(new)))))?,
-        };
+    let existing =
+        find_running(MemberKind::Learner).or_else(|| find_running(MemberKind::NonMember));
+    let new = existing.or_else(|| next_node_id(view))?;
+    // A new node must be started before it is added.
+    let join = existing
+        .is_none()
+        .then_some(Action::Intervene(SimAction::Join(new)));
     let voters = with_node(&without_node(&config.voters, id), new);
     let change = propose_configuration(view, voters, without_node(&config.learners, new));
     let actions = join.filter(|_| leader(view).is_some()).into_iter();
@@ -202,26 +202,26 @@ mod tests {
     }
 
     #[test]
-    fn offers_depend_on_member_kind() {
+    fn changes_depend_on_member_kind() {
         let view = four_nodes();
-        let offered = |id| available_changes(&view, id);
-        let offer = |label: &str, action| (label.to_string(), vec![action]);
+        let changes_for = |id| available_changes(&view, id);
+        let menu_item = |label: &str, action| (label.to_string(), vec![action]);
         assert_eq!(
-            offered(2),
+            changes_for(2),
             [
-                offer("Demote to learner", reconfigure(&[1], &[2, 3])),
-                offer("Remove", reconfigure(&[1], &[3])),
-                offer("Replace with S3", reconfigure(&[1, 3], &[])),
+                menu_item("Demote to learner", reconfigure(&[1], &[2, 3])),
+                menu_item("Remove", reconfigure(&[1], &[3])),
+                menu_item("Replace with S3", reconfigure(&[1, 3], &[])),
             ]
         );
-        let promote = offer("Promote to voter", reconfigure(&[1, 2, 3], &[]));
+        let promote = menu_item("Promote to voter", reconfigure(&[1, 2, 3], &[]));
         assert_eq!(
-            offered(3),
-            [promote, offer("Remove", reconfigure(&[1, 2], &[]))]
+            changes_for(3),
+            [promote, menu_item("Remove", reconfigure(&[1, 2], &[]))]
         );
         assert_eq!(
-            offered(4),
-            [offer("Add as learner", reconfigure(&[1, 2], &[3, 4]))]
+            changes_for(4),
+            [menu_item("Add as learner", reconfigure(&[1, 2], &[3, 4]))]
         );
         let new = [
             Action::Intervene(SimAction::Join(5)),

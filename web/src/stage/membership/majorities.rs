@@ -99,6 +99,7 @@ pub fn sides(view: &ClusterView) -> Vec<PartitionView> {
                 .count()
         };
         let has_majority = |ids: &[u64]| ids.is_empty() || running_count(ids) > ids.len() / 2;
+        // During joint consensus, `outgoing` holds the old voters.
         let quorum = has_majority(&newest.voters) && has_majority(&newest.outgoing);
         group.voters = running_count(&newest.voters);
         group.of = newest.voters.len();
