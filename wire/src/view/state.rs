@@ -13,6 +13,8 @@ pub const SHOWN_ENTRIES: usize = 64;
 pub const SHOWN_CHARS: usize = 48;
 /// The maximum length of a write's label.
 const LABEL_CHARS: usize = 24;
+/// A label names a longer key by its last path segment, because such keys usually share their start.
+const LABEL_KEY_BYTES: usize = 12;
 /// Larger commands are not decoded for a node's view.
 const MAX_DECODED_BYTES: usize = 32 << 10;
 
@@ -61,13 +63,13 @@ impl CommandView {
     /// Returns `None` for a command that has no short form.
     #[must_use]
     pub fn of(command: &Command) -> Option<CommandView> {
-        let pair = |key: &[u8], value: &[u8]| format!("{}={}", show_bytes(key), show_bytes(value));
+        let pair = |key: &[u8], value: &[u8]| format!("{}={}", short_key(key), show_bytes(value));
         let label = match command {
             Command::OpenSession | Command::CloseSession { .. } => {
                 return Some(CommandView::Session);
             }
             Command::Put { key, value } => pair(key, value),
-            Command::Delete { key } => format!("del {}", show_bytes(key)),
+            Command::Delete { key } => format!("del {}", short_key(key)),
             Command::CompareAndSet { key, value, .. } => pair(key, value.as_ref()?) + "?",
             Command::Transaction(transaction) if transaction.compares.is_empty() => {
                 match &transaction.success[..] {
@@ -78,6 +80,15 @@ impl CommandView {
             _ => return None,
         };
         Some(CommandView::Write(truncate(label, LABEL_CHARS)))
+    }
+}
+
+/// A key as a write's label shows it: `app/config/mode` becomes `mode`.
+fn short_key(key: &[u8]) -> String {
+    let mut segments = key.rsplit(|byte| *byte == b'/');
+    match segments.find(|segment| !segment.is_empty()) {
+        Some(last) if key.len() > LABEL_KEY_BYTES => show_bytes(last),
+        _ => show_bytes(key),
     }
 }
 
@@ -225,6 +236,9 @@ mod tests {
         let write = |label: &str| Some(CommandView::Write(label.to_string()));
         assert_eq!(CommandView::of(&Command::put("x", "1")), write("x=1"));
         assert_eq!(CommandView::of(&Command::delete("x")), write("del x"));
+        assert_eq!(CommandView::of(&Command::put("a/b", "1")), write("a/b=1"));
+        let nested = Command::put("app/config/mode", "on");
+        assert_eq!(CommandView::of(&nested), write("mode=on"));
         assert_eq!(
             CommandView::of(&Command::OpenSession),
             Some(CommandView::Session)
