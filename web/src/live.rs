@@ -58,7 +58,7 @@ use connection::MIN_RETRY_DELAY_MS;
 use cursor::Cursor;
 use gloo_timers::callback::{Interval, Timeout};
 use peer_streams::PeerStreams;
-use raftwerk_sim::Landmark;
+use raftwerk_sim::TimelineMarker;
 use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::view::{ClientView, ClusterView, EventView};
 use recorded::Recorded;
@@ -207,7 +207,7 @@ impl Live {
 
     /// The last faults up to the moment shown, newest last.
     #[must_use]
-    pub fn faults(&self, limit: usize) -> Vec<Landmark> {
+    pub fn faults(&self, limit: usize) -> Vec<TimelineMarker> {
         overview::last_faults(self.0.aggregator.borrow().history(), self.now(), limit)
     }
 

@@ -8,7 +8,7 @@ use crate::ranges::replicas;
 use crate::text::t;
 use raftwerk_core::NodeId;
 use raftwerk_core::trace::{Cause, Kind, Role};
-use raftwerk_sim::LandmarkKind;
+use raftwerk_sim::TimelineMarkerKind;
 use raftwerk_wire::view::NodeCondition;
 use std::collections::BTreeMap;
 
@@ -166,14 +166,14 @@ pub fn last_faults(
     history: &LiveHistory,
     moment: u64,
     limit: usize,
-) -> Vec<raftwerk_sim::Landmark> {
+) -> Vec<raftwerk_sim::TimelineMarker> {
     let faults = marks(history).filter(|mark| mark.kind != MarkKind::Election && mark.at <= moment);
     let faults = merge_link_changes(faults.collect());
     let older = faults.len().saturating_sub(limit);
-    let to_marker = |mark: Mark| raftwerk_sim::Landmark {
+    let to_marker = |mark: Mark| raftwerk_sim::TimelineMarker {
         time: mark.at,
         position: mark.at,
-        kind: LandmarkKind::Fault,
+        kind: TimelineMarkerKind::Fault,
         text: mark.text,
         action: None,
     };

@@ -4,7 +4,7 @@ use super::overview::{MarkKind, Overview, Span, SpanState};
 use crate::panels::panel::format_coarse;
 use crate::text::t;
 use raftwerk_core::trace::Role;
-use raftwerk_sim::{Landmark, LandmarkKind, Lane, Timeline};
+use raftwerk_sim::{Lane, Timeline, TimelineMarker, TimelineMarkerKind};
 use raftwerk_wire::view::NodeCondition;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,7 +28,7 @@ impl LiveTimeline {
     #[must_use]
     pub fn timeline(&self) -> Timeline {
         let overview = &self.overview;
-        let mark = |at: u64, kind, text| Landmark {
+        let mark = |at: u64, kind, text| TimelineMarker {
             time: at.saturating_sub(overview.from),
             position: at,
             kind,
@@ -51,13 +51,13 @@ impl LiveTimeline {
                     node,
                     time = format_coarse(to.saturating_sub(*from))
                 );
-                marks.push(mark(*from, LandmarkKind::Fault, text));
+                marks.push(mark(*from, TimelineMarkerKind::Fault, text));
             }
         }
         for overview_mark in &overview.marks {
             let kind = match overview_mark.kind {
-                MarkKind::Election => LandmarkKind::Leader,
-                MarkKind::Fault | MarkKind::Recovery => LandmarkKind::Fault,
+                MarkKind::Election => TimelineMarkerKind::Leader,
+                MarkKind::Fault | MarkKind::Recovery => TimelineMarkerKind::Fault,
             };
             marks.push(mark(overview_mark.at, kind, overview_mark.text.clone()));
         }

@@ -8,7 +8,7 @@ use crate::panels::narration::is_narrated;
 use crate::playground::driver::Undo;
 use crate::text::t;
 use raftwerk_core::trace::Kind;
-use raftwerk_sim::{Action as SimAction, Landmark};
+use raftwerk_sim::{Action as SimAction, TimelineMarker};
 use raftwerk_wire::view::{ClientView, ClusterView, EventView};
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -175,7 +175,7 @@ impl Cluster for Player {
         events[done.saturating_sub(limit)..done].to_vec()
     }
 
-    fn recent_faults(&self, limit: usize) -> Vec<Landmark> {
+    fn recent_faults(&self, limit: usize) -> Vec<TimelineMarker> {
         let mut marks = self.replay.timeline_markers();
         marks.retain(|mark| mark.position <= self.position);
         marks.split_off(marks.len().saturating_sub(limit))
@@ -210,8 +210,8 @@ impl Cluster for Player {
             Action::Play(_) | Action::TogglePlay => current,
             Action::Back => self.nearest(steps, true),
             Action::Forward => self.nearest(steps, false),
-            Action::PreviousLandmark => self.nearest(self.stops(), true),
-            Action::NextLandmark => self.nearest(self.stops(), false),
+            Action::PreviousNotableEvent => self.nearest(self.stops(), true),
+            Action::NextNotableEvent => self.nearest(self.stops(), false),
             Action::BackTime => current.saturating_sub(TICK),
             Action::ForwardTime => current + TICK,
             Action::Start => 0,

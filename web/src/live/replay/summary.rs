@@ -9,7 +9,7 @@ use crate::panels::panel::format_duration;
 use crate::text::t;
 use crate::widgets::timeline::{Period, Phase};
 use crate::widgets::units::grouped;
-use raftwerk_sim::{Landmark, LandmarkKind, Timeline};
+use raftwerk_sim::{Timeline, TimelineMarker, TimelineMarkerKind};
 use raftwerk_wire::recording::ReplaySubject;
 use raftwerk_wire::view::NodeCondition;
 
@@ -77,11 +77,11 @@ impl Replay {
     }
 
     /// The faults and gaps, in order. Their times count from the start.
-    pub(super) fn timeline_markers(&self) -> Vec<Landmark> {
-        let marker = |position, time, text| Landmark {
+    pub(super) fn timeline_markers(&self) -> Vec<TimelineMarker> {
+        let marker = |position, time, text| TimelineMarker {
             time,
             position,
-            kind: LandmarkKind::Fault,
+            kind: TimelineMarkerKind::Fault,
             text,
             action: None,
         };
