@@ -273,7 +273,7 @@ impl Browser {
                 body,
             })
             .await?;
-        for entry in new.as_array().context("the log is a list")? {
+        for entry in new.as_array().context("the console log is not a list")? {
             let field = |name: &str| entry[name].as_str().unwrap_or_default().to_owned();
             self.console.push(ConsoleLine {
                 level: field("level"),

@@ -99,7 +99,7 @@ impl Driver {
         });
         all.as_object()
             .cloned()
-            .context("capabilities are an object")
+            .context("the capabilities are not a JSON object")
     }
 }
 

@@ -48,7 +48,7 @@ impl FileServer {
         let index = dir.join("index.html");
         index.metadata().with_context(|| {
             format!(
-                "no {}; `cargo xtask ui --dev` makes the page",
+                "{} is missing; build the web UI with `cargo xtask ui --dev`",
                 index.display()
             )
         })?;

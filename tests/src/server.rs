@@ -19,7 +19,7 @@ pub fn binary() -> Result<PathBuf> {
     let path = target().join("debug").join(name);
     if !path.exists() {
         bail!(
-            "no {}; `cargo build -p raftwerk-native` makes it",
+            "{} is missing; build it with `cargo build -p raftwerk-native`",
             path.display()
         );
     }

@@ -81,7 +81,7 @@ struct Inner {
     aggregator: RefCell<Aggregator>,
     /// Set when showing a recording instead of a cluster.
     recorded: Option<Recorded>,
-    /// The observed range, or `None` for `main`.
+    /// The key range whose Raft group is observed, or `None` for the default group, `main`.
     range: Option<String>,
     /// The time being viewed.
     cursor: Cell<Cursor>,
@@ -89,7 +89,8 @@ struct Inner {
     /// The faults of each unfinished action. The first is being sent.
     pending_faults: RefCell<VecDeque<Vec<Chaos>>>,
     socket: RefCell<Option<Socket>>,
-    /// The node that serves the UI, or `None` for a supervisor.
+    /// The node that serves the UI. `None` if the UI is served by a supervisor, the process that
+    /// runs all nodes of a local cluster.
     serving_node: Cell<Option<u64>>,
     peers: PeerStreams,
     /// The timer for the next reconnection attempt.
@@ -106,7 +107,8 @@ struct Inner {
     dirty: Cell<bool>,
     /// The connection error or notice to show. Empty if there is none.
     message: RefCell<String>,
-    /// The start of a gap in the stream, until its backfill is requested. 0 means before page load.
+    /// The time at which the stream was interrupted, until the missed history is requested from the
+    /// nodes (a backfill). 0 stands for everything before the page load.
     gap_start: Cell<Option<u64>>,
     /// Whether the initial backfill has finished or failed.
     is_backfilled: Cell<bool>,
@@ -141,10 +143,11 @@ impl Live {
     pub fn now(&self) -> u64 {
         let recorded = self.0.recorded.as_ref().and_then(Recorded::now);
         let moment = recorded.or(self.0.cursor.get().0);
+        // While the connection is lost, the view stays at the time of the last report.
         moment.or(self.0.lost_at.get()).unwrap_or_else(browser_now)
     }
 
-    /// Now, or the end of the recording.
+    /// The current time, or the end of the recording. An opened recording ends at `PAGE_LOAD_TIME`.
     #[must_use]
     pub fn latest_time(&self) -> u64 {
         self.0
@@ -171,7 +174,8 @@ impl Live {
         outcome
     }
 
-    /// The cluster at the time being viewed, without logs and keys, which the stage does not draw.
+    /// The cluster at the time being viewed, without logs and keys, which the cluster diagram (the
+    /// stage) does not draw.
     #[must_use]
     pub fn stage_snapshot(&self) -> ClusterView {
         self.build_view(false)
@@ -199,7 +203,7 @@ impl Live {
         }
     }
 
-    /// The last events up to the moment shown, newest last.
+    /// Like [`Live::last_events`], with the limit that the panels use.
     #[must_use]
     pub fn events(&self) -> Vec<EventView> {
         self.0.aggregator.borrow().events(self.now())
@@ -267,6 +271,7 @@ impl Inner {
             lost_at: Cell::default(),
             dirty: Cell::new(true),
             message: RefCell::new(t!("live.connecting").to_string()),
+            // Everything before the page load is missing until the first backfill.
             gap_start: Cell::new(Some(0)),
             is_backfilled: Cell::new(false),
             page_loaded_at: Cell::new(page_load_unix_time()),

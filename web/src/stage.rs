@@ -170,7 +170,8 @@ pub struct Stage {
     /// The sides of a network partition. Empty if there is no partition.
     islands: Vec<PartitionView>,
     contents: Contents,
-    /// The final layout, which a slide animates toward.
+    /// The final layout. When a partition changes, the nodes move toward it in an animation (a
+    /// slide).
     target: Geometry,
     /// The layout on screen, which differs from `target` during a slide.
     geometry: Geometry,
@@ -221,6 +222,8 @@ impl Component for Stage {
     fn changed(&mut self, ctx: &Context<Self>, old: &StageProps) -> bool {
         let props = ctx.props();
         self.lay_out(ctx, props.layout != old.layout || props.large != old.large);
+        // `nudge.0` and `menu` count key presses, so a new value is a request to move the selected
+        // node or to open its menu.
         if props.nudge.0 != old.nudge.0 {
             self.nudge(props);
         }
@@ -311,6 +314,7 @@ impl Component for Stage {
         let headline = props
             .summary
             .as_ref()
+            // `caps.reported` is set for a real cluster.
             .map(|view| Headline::of(view, props.caps.reported, &props.repair, tried));
         let shows_advice = display.suggestions && props.has_action_bar() && !props.past;
         let suggestion = headline
@@ -367,7 +371,8 @@ impl Component for Stage {
 
 /// Dispatches a button's actions. In a simulation, injecting a fault also resumes playback.
 fn press(props: &StageProps, actions: Vec<Action>) {
-    // A user who has opened the inspector is stepping through the run, so it stays paused.
+    // `display.details` is set while the inspector is open. The user is then stepping through the
+    // run, so it stays paused.
     let resumes = props.caps.simulated
         && !props.display.details
         && matches!(actions.first(), Some(Action::Intervene(_)));

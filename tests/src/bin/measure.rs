@@ -33,6 +33,7 @@ async fn case(url: &str, messages: u64) -> Result<Value> {
     let stage = browser.script("return performance.now()").await?;
     let paint = "return performance.getEntriesByName('first-contentful-paint')[0]?.startTime";
     let paint = browser.wait_for(paint).await?;
+    // Switch to nine nodes with this many messages in flight.
     if messages > 0 {
         browser
             .script(&format!("window.raftwerk.stress(9, {messages})"))

@@ -154,7 +154,8 @@ impl Bench {
         let start = std::time::Instant::now();
         let mut commits = Vec::new();
         let client = Client::builder(TokioExecutor::new()).build_http::<String>();
-        // No route has the commit index of a range. Its revision is only a few entries lower.
+        // The HTTP API does not report a range's commit index, so use its revision, which is only a
+        // few entries lower.
         let (path, field) = range.map_or(("cluster", "commit"), |_| ("kv?limit=1", "revision"));
         while start.elapsed() < time {
             let sent_at = now()?;
@@ -175,7 +176,9 @@ impl Bench {
     }
 }
 
-/// The sorted lag of each frame, measured when the next frame replaced it. Times are Unix milliseconds.
+/// Returns how far each displayed commit index lagged behind the cluster when the next frame
+/// replaced it, in ascending order. `shown` and `commits` hold (time, commit index) pairs from the
+/// page and from the cluster. Times are Unix milliseconds.
 fn ages(shown: Vec<(u64, u64)>, commits: &[(u64, u64)], (start, end): (u64, u64)) -> Vec<u64> {
     let shown = Vec::from_iter(shown.into_iter().filter(|(time, _)| *time < end));
     let replaced = shown.iter().skip(1).map(|(time, _)| *time).chain([end]);

@@ -37,7 +37,7 @@ const STATES: [(&str, &str); 18] = [
     ("help", "click('#speed-menu summary'); key('?')"),
     ("partition", "key('Escape'); key('p')"),
     ("present", "key('Escape'); key('f')"),
-    ("the end of it", "key('Escape')"),
+    ("after the presentation", "key('Escape')"),
     (
         "a cut in the default view",
         "click('#tab-feed'); key('2'); key('i')",
@@ -56,6 +56,7 @@ const FAILOVER_TEST: [(&str, &str); 3] = [
     ("#confirm", "#drill-curve"),
     ("#load", "#drill[data-state='kept']"),
 ];
+/// The states of a live cluster's Data tab, timeline and replay, in the same format.
 const LIVE: [(&str, &str); 14] = [
     ("#tab-data", "[data-key='city']"),
     ("[data-key='city']", "#data-arm"),
@@ -137,7 +138,7 @@ impl Auditor {
         let foreign = self.browser.script(LIST_THIRD_PARTY_REQUESTS).await?;
         ensure!(foreign == json!([]), "{state}: requests to {foreign}");
         let violations = self.browser.script(FIND_SERIOUS_VIOLATIONS).await?;
-        let violations = violations.as_array().context("a list")?;
+        let violations = violations.as_array().context("expected a list")?;
         let line =
             |violation: &Value| format!("{state}: {}", violation.as_str().unwrap_or_default());
         self.violations.extend(violations.iter().map(line));
@@ -147,7 +148,7 @@ impl Auditor {
 
 #[tokio::test]
 #[ignore = "`cargo xtask test axe` installs what it needs"]
-async fn no_state_of_the_page_shuts_people_out() -> Result<()> {
+async fn playground_has_no_serious_accessibility_violations() -> Result<()> {
     let server = FileServer::start(&dist())?;
     let mut auditor = Auditor::new().await?;
     let base = server.url();
@@ -204,7 +205,7 @@ async fn no_state_of_the_page_shuts_people_out() -> Result<()> {
 
 #[tokio::test]
 #[ignore = "`cargo xtask test axe` installs what it needs"]
-async fn no_state_of_a_live_cluster_shuts_people_out() -> Result<()> {
+async fn live_cluster_has_no_serious_accessibility_violations() -> Result<()> {
     let port = free_port()?.to_string();
     let _play = Raftwerk::start(&["play", "--no-open", "--port", &port, "--data", "{dir}/data"])?;
     let url = format!("http://127.0.0.1:{port}");
@@ -227,7 +228,9 @@ async fn no_state_of_a_live_cluster_shuts_people_out() -> Result<()> {
     // The failover test comes last, because its load leaves deleted keys behind.
     let live = format!("{url}/?mode=live&metrics");
     auditor.open(&live, "#curves").await?;
-    auditor.click_through("the drill", &FAILOVER_TEST).await?;
+    auditor
+        .click_through("the failover test", &FAILOVER_TEST)
+        .await?;
     ensure!(
         auditor.violations.is_empty(),
         "{}",

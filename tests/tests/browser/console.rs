@@ -43,7 +43,8 @@ async fn start_load(browser: &Browser, url: &str) -> Result<Vec<String>> {
     .await
 }
 
-/// Waits until a chart has a point above its baseline.
+/// Waits until a chart has a point above its baseline. The baseline is at y = 1000, so such a
+/// point's y coordinate has at most three digits.
 async fn wait_for_chart_data(browser: &Browser, chart: &str) -> Result<()> {
     let script = format!(
         "return [...document.querySelectorAll('{chart} :is(.filled, .p50) .line')] \
@@ -53,7 +54,7 @@ async fn wait_for_chart_data(browser: &Browser, chart: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_leader_is_killed_under_load_on_one_screen_and_no_write_is_lost() -> Result<()> {
+async fn failover_test_loses_no_write_and_fits_a_phone() -> Result<()> {
     let (_play, url) = play()?;
     let old_leader = until("a leader", async || Ok(leader(&url).ok())).await?;
     let browser = open(&url, Viewport::PHONE).await?;
@@ -113,7 +114,7 @@ async fn the_leader_is_killed_under_load_on_one_screen_and_no_write_is_lost() ->
 }
 
 #[tokio::test]
-async fn without_contact_the_page_claims_no_connection_and_no_leader() -> Result<()> {
+async fn suspended_server_is_shown_as_no_contact_and_no_leader() -> Result<()> {
     let (mut play, url) = play()?;
     let browser = open(&url, Viewport::PHONE).await?;
     browser.wait_for_text("#live-status", "3 of 3").await?;
@@ -138,14 +139,14 @@ async fn without_contact_the_page_claims_no_connection_and_no_leader() -> Result
 }
 
 #[tokio::test]
-async fn writes_that_are_gone_or_changed_are_named() -> Result<()> {
+async fn failover_test_lists_missing_and_changed_writes() -> Result<()> {
     let (_play, url) = play()?;
     until("a leader", async || Ok(leader(&url).ok())).await?;
     let mut browser = open(&url, Viewport::DESKTOP).await?;
     let keys = start_load(&browser, &url).await?;
     // The load's keys are `{LOAD_PREFIX}{lease}/{number}`. Delete one and overwrite another.
     let (prefix, _) = keys[0].rsplit_once('/').context("the key has no prefix")?;
-    let lease = prefix.strip_prefix(LOAD_PREFIX).context("a lease")?;
+    let lease = prefix.strip_prefix(LOAD_PREFIX).context("found no lease")?;
     cli(&url, &["del", &format!("{prefix}/2")])?;
     cli(
         &url,
@@ -204,9 +205,9 @@ async fn leases_watchers_and_users_are_only_for_root() -> Result<()> {
     browser.wait_for_text("#users", "root").await
 }
 
-/// A frozen node makes each call wait for a second, so that the calls overlap.
+/// A suspended peer makes each metrics request wait for a second, so that the requests overlap.
 #[tokio::test]
-async fn a_node_refuses_too_many_calls_for_figures_and_the_console_recovers() -> Result<()> {
+async fn excess_metrics_requests_are_rejected_and_the_console_recovers() -> Result<()> {
     let (nodes, ports) = cluster()?;
     let browser = open(&format!("http://127.0.0.1:{}", ports[0]), Viewport::DESKTOP).await?;
     nodes.signal(3, Signal::STOP);
@@ -231,7 +232,7 @@ async fn a_node_refuses_too_many_calls_for_figures_and_the_console_recovers() ->
 }
 
 #[tokio::test]
-async fn the_page_of_a_node_has_nodes_ranges_and_alarms_and_kills_nothing() -> Result<()> {
+async fn node_console_lists_nodes_ranges_and_alarms_without_a_kill_button() -> Result<()> {
     let (mut nodes, ports) = cluster()?;
     let url = format!("http://127.0.0.1:{}", ports[0]);
     let add = ["range", "add", "users", "u..v"];
@@ -244,7 +245,8 @@ async fn the_page_of_a_node_has_nodes_ranges_and_alarms_and_kills_nothing() -> R
              .map(row => [...row.cells].map(cell => cell.textContent));"
         )
     };
-    // The columns are name, role, address and then numbers, two of which are sizes.
+    // The columns are name, role, address, version, lag, used disk space, free disk space and
+    // memory.
     let lists_all_nodes = "return rows.length === 3 && rows.filter(row => row[1] === 'leader').length === 1 \
         && rows.every(row => row[2].startsWith('127.0.0.1:') && /^[0-9]/.test(row[3]) \
             && row[4] === '0' && row.slice(5, 7).every(size => size.endsWith('B')))";
@@ -275,7 +277,7 @@ async fn the_page_of_a_node_has_nodes_ranges_and_alarms_and_kills_nothing() -> R
 }
 
 #[tokio::test]
-async fn the_page_of_a_node_says_how_to_kill_the_leader_and_reports_the_pause() -> Result<()> {
+async fn node_console_explains_a_manual_kill_and_reports_the_outage() -> Result<()> {
     let (mut nodes, ports) = cluster()?;
     let url = |node: usize| format!("http://127.0.0.1:{}", ports[node - 1]);
     let old_leader = until("a leader", async || Ok(leader(&url(1)).ok())).await?;
@@ -285,7 +287,7 @@ async fn the_page_of_a_node_says_how_to_kill_the_leader_and_reports_the_pause() 
     let ranges = "return [...document.querySelectorAll('button')].filter(b => b.innerText === 'Ranges').length";
     ensure!(
         browser.script(ranges).await? == 1,
-        "one button leads to the ranges"
+        "expected exactly one Ranges button"
     );
     browser
         .wait_for_text("#drill-result", "process yourself")

@@ -120,6 +120,7 @@ async fn live(viewport: Viewport) -> Result<()> {
     let (_play, url, mut visitor) = arrive_live(viewport).await?;
     visitor.press("Write").await?;
     visitor.press("Unlock and continue").await?;
+    // `_rw` is the key that the Write and Read buttons use in a live cluster.
     visitor.inject_faults_and_read("read _rw: 1").await?;
     ensure!(crate::history::cli(&url, &["get", "_rw"])? == "1");
     // The next visitor writes a different value, or reading it back would prove nothing.
@@ -186,6 +187,7 @@ async fn a_swipe_partitions_and_a_tap_on_the_cut_heals() -> Result<()> {
     browser
         .drag((x - 380.0, y + 30.0), (x + 380.0, y + 30.0))
         .await?;
+    // The swipe passes just below the center, which cuts off S3 and S4.
     browser.find("[data-group='34']").await?;
     visitor.wait_for_stage_text("pre-vote").await?;
     browser.find(".stage:not(.sliding)").await?;
@@ -199,6 +201,7 @@ async fn panels_open_for_a_released_link_and_stay_open_on_request() -> Result<()
     let visitor = Visitor::arrive(&server.url(), Viewport::DESKTOP, "Playground").await?;
     let browser = &visitor.browser;
     let playground = server.url() + "?mode=playground";
+    // This run was shared by a released version. It must still replay to the state hash below.
     let run = "2BQcAAQACZJSTIhYBAQABeAExhwHZpCcAAQChAQABoQHlyiu-6KH6CQAAcv_Qzw";
     browser
         .goto(&format!("{playground}&select=S1#run={run}"))
@@ -227,7 +230,7 @@ async fn figure_2_opens_beside_the_stage_and_is_remembered() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_feed_tells_a_write_and_back_and_step_move_by_one_event() -> Result<()> {
+async fn feed_describes_a_write_and_steps_one_event_at_a_time() -> Result<()> {
     let server = FileServer::start(&dist())?;
     let visitor = Visitor::arrive(&server.url(), Viewport::DESKTOP, "Playground").await?;
     let browser = &visitor.browser;

@@ -32,6 +32,7 @@ async fn keyboard_and_mouse_events_arrive() -> Result<()> {
     browser.wait_for_text("#log", "keydown:ArrowLeft").await?;
     browser.press("Control+z").await?;
     browser.wait_for_text("#log", "keydown:^z").await?;
+    // The page logs each pointer event with its pointer type and its pressed buttons (1 or 0).
     browser.drag((90.0, 90.0), (300.0, 200.0)).await?;
     browser
         .wait_for_text("#log", "pointerdown:mouse1 pointermove:mouse1")

@@ -41,7 +41,7 @@ pub async fn inject_fault(browser: &Browser, kind: &str, node: u64) -> Result<()
     );
     ensure!(
         browser.script(&script).await?.as_bool() == Some(true),
-        "{kind}"
+        "the server rejected the fault {kind}"
     );
     Ok(())
 }
@@ -69,7 +69,7 @@ pub async fn drop_file(browser: &Browser, file: &Path) -> Result<()> {
 }
 
 #[tokio::test]
-async fn what_was_before_the_page_is_there_and_can_be_taken_away() -> Result<()> {
+async fn history_before_page_load_is_shown_and_can_be_saved() -> Result<()> {
     let (play, url) = cluster()?;
     cli(&url, &["put", "city", "Basel"])?;
     let old_leader = leader(&url)?;

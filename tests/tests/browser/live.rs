@@ -120,7 +120,7 @@ async fn a_live_cluster_survives_the_crash_of_its_leader_and_a_full_stop() -> Re
 }
 
 #[tokio::test]
-async fn faults_by_clicks_and_two_leaders_of_different_terms() -> Result<()> {
+async fn frozen_or_isolated_leader_is_replaced() -> Result<()> {
     let live = Live::start()?;
     live.put_with_retry("city", "Basel").await?;
     let mut browser = without_replays(Viewport::DESKTOP).await?;
@@ -171,7 +171,7 @@ async fn faults_by_clicks_and_two_leaders_of_different_terms() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_last_minutes_can_be_looked_at() -> Result<()> {
+async fn timeline_seeks_into_history_and_survives_reconnects() -> Result<()> {
     let mut live = Live::start()?;
     live.put_with_retry("city", "Basel").await?;
     let browser = without_replays(Viewport::DESKTOP).await?;
@@ -218,7 +218,11 @@ async fn the_last_minutes_can_be_looked_at() -> Result<()> {
     let (x, y) = browser.center("#timeline").await?;
     let right = "const r = document.querySelector('#timeline').getBoundingClientRect(); \
                  return r.right";
-    let right = browser.script(right).await?.as_f64().context("a number")?;
+    let right = browser
+        .script(right)
+        .await?
+        .as_f64()
+        .context("expected a number")?;
     browser.drag((right - 40.0, y), (right - 8.0, y)).await?;
     browser.find("#live-moment[data-live='false']").await?;
     browser.drag((x, y), (right + 6.0, y)).await?;
@@ -346,6 +350,7 @@ async fn keys_do_what_buttons_do_and_nothing_while_locked() -> Result<()> {
     browser.press("x").await?;
     wait_for_condition(&browser, first, "up").await?;
     browser.press("i").await?;
+    // The node has four peers, and each link is cut in both directions.
     let cut = "return document.querySelectorAll('.link.cut').length === 8";
     browser.wait_for(cut).await?;
     browser.press("h").await?;

@@ -46,7 +46,7 @@ async fn wait_until_current(browser: &Browser, url: &str) -> Result<()> {
     let commit = nodes
         .filter_map(|node| node["status"]["commit"].as_u64())
         .max();
-    let commit = commit.context("a commit index")?;
+    let commit = commit.context("found no commit index")?;
     let script = format!(
         "return +document.querySelector('[data-role=leader][data-node]')?.dataset.commit >= {commit}"
     );
@@ -55,7 +55,7 @@ async fn wait_until_current(browser: &Browser, url: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn under_load_the_page_gets_what_it_asks_for_and_stays_calm() -> Result<()> {
+async fn stream_is_flow_controlled_and_sampled_under_load() -> Result<()> {
     let (_play, url) = cluster()?;
     cli(&url, &["put", "city", "Basel"])?;
     let mut browser = open(&url, SPY).await?;
@@ -84,7 +84,7 @@ async fn under_load_the_page_gets_what_it_asks_for_and_stays_calm() -> Result<()
 }
 
 #[tokio::test]
-async fn a_page_that_stood_still_skips_to_the_present_and_misses_no_fault() -> Result<()> {
+async fn blocked_page_catches_up_and_misses_no_fault() -> Result<()> {
     let (_play, url) = cluster()?;
     cli(&url, &["put", "city", "Basel"])?;
     let browser = open(&url, SPY).await?;
@@ -117,7 +117,7 @@ async fn a_page_that_stood_still_skips_to_the_present_and_misses_no_fault() -> R
 }
 
 #[tokio::test]
-async fn an_old_picture_says_how_old_it_is() -> Result<()> {
+async fn stale_view_shows_its_age() -> Result<()> {
     let (mut play, url) = cluster()?;
     cli(&url, &["put", "city", "Basel"])?;
     let browser = open(&url, SIMULATE_OLDER_SERVER).await?;
@@ -141,7 +141,7 @@ async fn an_old_picture_says_how_old_it_is() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_crash_that_is_looked_up_later_is_the_first_line_of_its_moment() -> Result<()> {
+async fn seeking_to_an_earlier_crash_shows_the_feed_and_logs_of_that_time() -> Result<()> {
     let (_play, url) = cluster()?;
     cli(&url, &["put", "city", "Basel"])?;
     cli(&url, &["bench", "--clients", "16", "--requests", "200"])?;

@@ -54,7 +54,7 @@ async fn one_node_shows_and_injects_faults_into_all() -> Result<()> {
         .sort((a, b) => b.dataset.term - a.dataset.term);";
     let leader_id = format!("{leader} return +l[0].dataset.node");
     let first = browser.script(&leader_id).await?;
-    let first = first.as_u64().context("a number")?;
+    let first = first.as_u64().context("expected a number")?;
     browser.click("#arm").await?;
     browser
         .click(&format!("[data-role][data-node='{first}']"))
@@ -204,7 +204,7 @@ async fn live_range_shows_writes_and_labels_replicas_by_node() -> Result<()> {
         .await?;
     browser.find("[data-row='main'] .is-leader").await?;
     browser.click("#ranges-arm").await?;
-    // Drain S1, so that the new range's replicas 1 and 2 land on nodes 2 and 3.
+    // Drain S1, so that the new range's replica IDs (1 and 2) differ from its node IDs (2 and 3).
     browser.click("#drain-1").await?;
     browser.click("#confirm").await?;
     browser
@@ -222,6 +222,7 @@ async fn live_range_shows_writes_and_labels_replicas_by_node() -> Result<()> {
         .await?;
     browser.find(".trip[data-to='users']").await?;
     browser
+        // The row shows the key count and the size, which is a little over 3 kB.
         .wait_for_text("[data-row='users']", "1 key \u{b7} 3.")
         .await?;
     // Record whether any node is ever shown as unknown while the view switches to the range.

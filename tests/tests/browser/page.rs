@@ -29,7 +29,7 @@ async fn starts_on_a_phone_under_a_subpath() -> Result<()> {
     browser.goto(&server.url()).await?;
     browser.find("#app > *:not(#boot)").await?;
     let width = browser.script("return innerWidth").await?;
-    ensure!(width == 390, "the window is {width} wide");
+    ensure!(width == Viewport::PHONE.width, "the window is {width} wide");
     browser.screenshot(&artifact("page-phone.png")).await?;
     browser.ensure_no_console_errors().await
 }

@@ -63,6 +63,8 @@ async fn only_the_majority_side_accepts_writes() -> Result<()> {
     let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
     speed_up(&browser).await?;
     let old = leader(&browser).await?;
+    // P starts a partition with the leader selected, a digit adds its neighbor, and Enter cuts both
+    // off.
     let neighbor = old % 5 + 1;
     let majority: Vec<u64> = (1..=5).filter(|n| *n != old && *n != neighbor).collect();
     for key in ["p", &neighbor.to_string(), "Enter"] {
@@ -138,6 +140,7 @@ async fn stepping_back_and_forward_restores_each_state() -> Result<()> {
     speed_up(&browser).await?;
     leader(&browser).await?;
     browser.press("Space").await?;
+    // The comma key steps one event back, and the period key steps one event forward.
     let at = position(&browser).await?;
     let mut states = vec![(at, hash(&browser).await?)];
     for step in 1..=20 {
@@ -174,7 +177,10 @@ async fn phone_layout_has_no_horizontal_scroll() -> Result<()> {
     let width = browser
         .script("return document.documentElement.scrollWidth")
         .await?;
-    ensure!(width == 390, "the page is {width} px wide");
+    ensure!(
+        width == Viewport::PHONE.width,
+        "the page is {width} px wide"
+    );
     let controls_visible = "return ['play', 'prev', 'next', 'timeline', 'speed-menu'].every(id => { \
         const r = document.getElementById(id).getBoundingClientRect(); \
         return r.width > 0 && r.left >= 0 && r.right <= 390 && r.bottom <= innerHeight; })";

@@ -26,8 +26,8 @@ const PROBE_PERMISSIONS: &str = "const [id, password] = location.hash.slice(1).s
     const tries = [['GET', question], ['PUT', question], ['GET', 'kv/x'], ['PUT', 'kv/x'], ['GET', 'access']];
     return Promise.all(tries.map(status)).then(all => all.join())";
 
-/// A client without a watch, which learns of a key migration only from a rejected request. Its key
-/// does not count as a vote.
+/// Defines `put()`, which writes through a second client that has no watch. That client learns of a
+/// key migration only from a rejected request. Its key does not count as a vote.
 const WRITER: &str = "return import('/poll/poll.js').then(({ Poll }) => {
     const { student, votes } = new Poll(location.hash.slice(1));
     window.put = () => student.transact({ then: [{ do: 'put', key: votes + 'blind', value: '9' }] });
@@ -93,8 +93,8 @@ async fn wait_for_node_state(screen: &Browser, node: usize, state: &str) -> Resu
         .map(drop)
 }
 
-/// The second student keeps voting while the keys migrate to a range, to another, and back to
-/// `main`.
+/// The second student keeps voting while the poll's keys migrate from `main` to the range `low`,
+/// then to `high`, and back to `main`. The counts are the votes for each of the four answers.
 async fn votes_follow_their_keys(screen: &Browser, phone: &Browser, port: u16) -> Result<()> {
     phone.script("return put()").await?;
     // This vote is applied before the split and retried after it.
@@ -152,6 +152,7 @@ async fn poll_survives_a_leader_crash() -> Result<()> {
     // Each of the two votes is sent twice, because its first response is dropped.
     phone.tap(".answer:nth-child(3)").await?;
     phone.tap(".answer:nth-child(2)").await?;
+    // `answers` is the number of responses that `DROP_RESPONSES` has seen.
     phone.wait_for("return answers === 4").await?;
     wait_for_counts(&screen, "1,1,0,0").await?;
     wait_for_counts(&phone, "1,1,0,0").await?;
@@ -173,6 +174,7 @@ async fn poll_survives_a_leader_crash() -> Result<()> {
         .await?;
     screen.screenshot(&artifact("poll-wall-narrow.png")).await?;
     screen.resize(Viewport::DESKTOP).await?;
+    // `ports` is indexed from 0, so this is the node after the killed leader.
     let survivor = ports[leader % 3];
     let revision = &as_root(survivor, "list")?["revision"];
     ensure!(

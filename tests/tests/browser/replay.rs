@@ -94,13 +94,14 @@ async fn a_write_and_a_read_are_replayed_and_the_present_returns() -> Result<()>
     browser
         .wait_for_text("#replay-title", "confirmed a read")
         .await?;
+    // `_rw` is the key that the Write and Read buttons use in a live cluster.
     browser.wait_for_text(".stage", "read _rw: 1").await?;
     browser.find("#live-moment[data-live='true']").await?;
     browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
-async fn an_election_that_nobody_watched_is_replayed_with_its_gap() -> Result<()> {
+async fn election_before_page_load_is_replayed_and_names_the_unrecorded_node() -> Result<()> {
     let (mut nodes, ports) = cluster()?;
     let url = |node: u64| format!("http://127.0.0.1:{}", ports[node as usize - 1]);
     let old = until("a leader", async || Ok(leader(&url(1)).ok())).await?;

@@ -47,7 +47,7 @@ pub fn serve() -> Result<(FileServer, tempfile::TempDir)> {
 }
 
 #[tokio::test]
-async fn an_article_shows_a_lesson_and_reaches_nothing_else() -> Result<()> {
+async fn embedded_lesson_plays_without_third_party_requests() -> Result<()> {
     let (server, directory) = serve()?;
     let mut browser = Browser::open(Viewport::DESKTOP).await?;
 
@@ -101,7 +101,7 @@ async fn an_article_shows_a_lesson_and_reaches_nothing_else() -> Result<()> {
 }
 
 #[tokio::test]
-async fn an_address_that_asks_for_live_gets_no_cluster_in_a_frame() -> Result<()> {
+async fn embedded_view_never_connects_to_a_live_cluster() -> Result<()> {
     let server = FileServer::start(&dist())?;
     let mut browser = Browser::open(Viewport::DESKTOP).await?;
     let count_sockets = json!({"source": "window.sockets = 0; const W = WebSocket; \

@@ -55,6 +55,7 @@ impl Checkout {
         Pid::from_raw(line.await?.trim().parse()?).context("invalid process ID")
     }
 
+    /// Makes the fake `cargo` script exit with this status.
     fn end_build(&self, status: u8) -> Result<()> {
         Ok(fs::write(self.0.path().join("status"), status.to_string())?)
     }
@@ -148,7 +149,8 @@ async fn interrupted_and_failed_builds_are_reported() -> Result<()> {
     let health = "return fetch('healthz').then(answer => answer.status)";
     ensure!(browser.script(health).await? == 503);
 
-    // Ctrl-C signals the whole group. SIGINT itself is ignored if a script runs this in the background.
+    // Ctrl-C signals the whole process group, so do the same. Send SIGTERM, because SIGINT is
+    // ignored when a script runs this test in the background.
     let build = checkout.build().await?;
     let group = Pid::from_raw(play.id().try_into()?).context("invalid process ID")?;
     ensure!(
@@ -161,8 +163,9 @@ async fn interrupted_and_failed_builds_are_reported() -> Result<()> {
         .wait_for_text("#nodes-news", "The command exited")
         .await?;
 
+    // Make the next build fail, with the exit status that Cargo uses for a compile error.
     checkout.end_build(101)?;
-    let (_, port) = url.rsplit_once(':').context("a port")?;
+    let (_, port) = url.rsplit_once(':').context("found no port")?;
     let mut play = checkout.play(port)?;
     wait_for_output(&mut play, "could not be built").await?;
     browser

@@ -241,6 +241,7 @@ async fn play_opens_the_story_and_a_node_opens_live() -> Result<()> {
 async fn phone_lesson_shows_logs_and_links_to_its_rule() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::PHONE, "?lesson=one-write").await?;
     browser.wait_for_text("#lesson-do", "Write x = 1").await?;
+    // The instruction appears exactly once.
     let once = "return lesson.innerText.split('Write x = 1').length === 2";
     assert_script(&browser, once).await?;
     let in_sight = "return ['.stage', '[data-row=\"5\"]', '#lesson .said', '#lesson-do']\
@@ -337,7 +338,7 @@ async fn a_chapter_steps_back_and_ends_in_free_play() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_cover_survives_a_tap_on_its_leader() -> Result<()> {
+async fn cover_cluster_recovers_after_a_tap_crashes_its_leader() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::PHONE, "").await?;
     browser.tap("#cover .node.leader .body").await?;
     browser.find("#cover .node.crashed").await?;

@@ -38,6 +38,7 @@ async fn trunk_serves_the_playground_and_proxies_live() -> Result<()> {
         .wait_for_text("#live-notice", "No cluster at")
         .await?;
 
+    // Once a cluster runs on the proxied port, the open page connects to it.
     let args = ["play", "--no-open", "--nodes", "3", "--port", &cluster];
     let _play = Raftwerk::start(&[&args[..], &["--data", "{dir}/data"]].concat())?;
     let put =

@@ -18,7 +18,7 @@ use raftwerk_wire::recording::{EventPriority, priority};
 use raftwerk_wire::view::{ClusterView, EventView, NodeCard, NodeCondition};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// The number of events of each priority that the panels get.
+/// How many recent events of each priority the UI's panels list.
 const SHOWN_EVENTS: usize = 80;
 /// The maximum number of event IDs remembered for resolving causes.
 const MAX_EVENT_IDS: usize = 20_000;
@@ -26,8 +26,9 @@ const MAX_EVENT_IDS: usize = 20_000;
 const MAX_NODES: usize = 32;
 /// A message that is reported later than this is not animated (microseconds).
 const MAX_MESSAGE_DELAY: u64 = 2_000_000;
-/// An item that is more than this much older than the previous one keeps its own time. It came over
-/// another socket or was read late (microseconds).
+/// Stream items normally get increasing timestamps. An item that precedes the previous item by more
+/// than this many microseconds keeps its own timestamp, because it came over another socket or was
+/// read late.
 const MAX_REORDERING: u64 = 5_000;
 
 /// Everything received so far.
@@ -44,6 +45,7 @@ pub struct Aggregator {
     event_ids: BTreeMap<(u64, u64, u64), u64>,
     /// The keys of `event_ids` in insertion order, for eviction.
     event_keys_in_order: VecDeque<(u64, u64, u64)>,
+    /// The last UI-wide event ID that was assigned.
     next_event: u64,
     /// The time of the newest item.
     last: u64,
@@ -51,7 +53,10 @@ pub struct Aggregator {
     arrived: u64,
     /// Whether the server sampled the last batch, so that missing report numbers are not gaps.
     is_sample: bool,
+    /// Whether the stream comes from a supervisor, the process that runs all nodes of a local
+    /// cluster.
     supervisor: bool,
+    /// Whether the server accepts fault injection requests.
     chaos: bool,
     /// The serving node's warning if it runs without TLS or authentication.
     pub security_warning: String,
@@ -131,7 +136,8 @@ impl Aggregator {
         let id = report.node;
         let event = backfill::event(&report);
         self.apply_report(at, created_at, alive_until, report);
-        // The oldest events may have outlived every state before them.
+        // The stored history may start with events whose preceding state reports were evicted.
+        // Derive the node's first state from such an event.
         if let Some(event) = event.filter(|_| !self.has_state(id)) {
             self.apply_event(at, id, &event);
         }
@@ -160,7 +166,8 @@ impl Aggregator {
     pub fn backfill(&mut self, stored: Aggregator, from: u64, to: u64) {
         self.history
             .backfill(stored.history, Gap { from, to }, self.next_event);
-        // A stream that opens later replays some of these events.
+        // A stream that opens later sends some of these events again. Remember their IDs, so that
+        // the duplicates are recognized.
         let retained_ids = self
             .history
             .nodes()
@@ -252,7 +259,8 @@ impl Aggregator {
         let mut offset = node
             .offset
             .map_or(observed_offset, |known| known.min(observed_offset));
-        // States are never replayed, so a late one means that the clocks drifted or one was suspended.
+        // A node resends old events on a new stream, but never an old state. A state that seems
+        // late therefore means that a clock drifted or was suspended, so reset the offset.
         if matches!(report.kind, ReportKind::View(_))
             && observed_offset - offset > signed(MAX_MESSAGE_DELAY / 4)
         {
@@ -261,6 +269,7 @@ impl Aggregator {
         node.offset = Some(offset);
         // Animate a message from its arrival in the browser, or only the end of its flight would be visible.
         let animated_at = at.max(self.arrived);
+        // How long after its creation the report reached the browser, beyond the fastest report.
         let delay = observed_offset - offset + signed(animated_at - at);
         let is_recent = delay < signed(MAX_MESSAGE_DELAY);
         let link = |from, boot, to| Link { from, boot, to };
@@ -318,6 +327,7 @@ impl Aggregator {
     fn detect_gap(&mut self, at: u64, previously_seen: Option<u64>, report: &Report) {
         let missing = match &report.kind {
             ReportKind::Gap { .. } => true,
+            // Number 0 marks an unnumbered report, and a sampled batch skips numbers on purpose.
             _ if report.number == 0 || self.is_sample => false,
             _ => {
                 // Numbering restarts with each boot, and the first report seen never implies a gap.
@@ -385,7 +395,8 @@ impl Aggregator {
         self.supervisor
     }
 
-    /// Adds the members in a node's reported configuration, including those that joined after its hello.
+    /// Adds the members in a node's reported configuration, including those that joined after the
+    /// `Hello` report that opened its stream.
     pub fn discover_members(&mut self, id: u64) {
         let Some(state) = self.nodes.get(&id).and_then(Node::reported_state) else {
             return;
@@ -447,7 +458,7 @@ impl Aggregator {
         let nodes: Vec<NodeCard> = known().map(card).collect();
         let cuts: Vec<(u64, u64)> = known()
             .filter_map(|(from, node)| Some((from, node?)))
-            // Cuts end with their process.
+            // Injected link cuts exist only in a node's memory, so a crashed node has none.
             .filter(|(_, node)| node.process != Some(NodeCondition::Crashed))
             .flat_map(|(from, node)| node.cuts.iter().map(move |to| (from, *to)))
             .collect();
@@ -500,7 +511,7 @@ impl Aggregator {
             self.chaos = chaos;
         }
         for (id, _) in members {
-            // Known from now on, even if it never reports itself.
+            // Create the member's entry, so that it is shown even if it never reports.
             let _ = self.node(*id);
         }
     }
@@ -528,7 +539,8 @@ impl Aggregator {
     }
 }
 
-/// Identifies an event. Releases up to 0.4.0 report their start twice, under different IDs.
+/// Identifies an event as (node, boot ID, event ID). Releases up to 0.4.0 report their `Booted`
+/// event twice under different IDs, so that event always gets ID 0.
 fn event_key(node: u64, boot: u64, view: &EventView) -> (u64, u64, u64) {
     match view.event.kind {
         Kind::Booted { .. } => (node, boot, 0),

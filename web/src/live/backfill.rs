@@ -20,7 +20,8 @@ const START_TOLERANCE: u64 = 1_000_000;
 pub fn rebuild(recording: ClusterRecording, captured_at: u64) -> Aggregator {
     let mut aggregator = Aggregator::default();
     let time_of = |age: u64| captured_at.saturating_sub(age);
-    // A node counts as running between two reports of the same incarnation.
+    // A node counts as running from each report until the next report of the same incarnation, up
+    // to a limit. Walk backward to find that time for each item.
     let mut next_report = BTreeMap::new();
     let mut running_until = vec![0; recording.items.len()];
     for (index, item) in recording.items.iter().enumerate().rev() {

@@ -163,6 +163,7 @@ impl Operation {
         Some(snapshot)
     }
 
+    /// The request message, or `None` if it had already arrived at `time`.
     fn request(
         &self,
         client: u64,
@@ -211,7 +212,8 @@ impl Operation {
             ..MessageView::default()
         };
         InFlightClientMessage {
-            // Node IDs start at 1, so sender 0 cannot collide with a node's messages.
+            // Node IDs start at 1, so sender 0 cannot collide with a node's messages. The serial
+            // number is even for the request and odd for its response.
             id: flight_id(0, client, 2 * self.view.started + u64::from(reply)),
             client,
             node: self.view.node,
@@ -228,6 +230,10 @@ impl Operation {
 mod tests {
     use super::*;
 
+    const CLIENT: u64 = 1;
+    const OTHER_CLIENT: u64 = 2;
+    const NODE: u64 = 3;
+
     fn op() -> Op {
         Op::Delete { key: "x".into() }
     }
@@ -235,17 +241,19 @@ mod tests {
     #[test]
     fn late_response_is_ignored() {
         let mut clients = ClientTable::default();
-        let first = clients.start(0, 1, 2, &op()).unwrap();
+        let first = clients.start(0, CLIENT, NODE, &op()).unwrap();
         assert!(
-            clients.start(1, 1, 2, &op()).is_err(),
+            clients.start(1, CLIENT, NODE, &op()).is_err(),
             "one operation at a time"
         );
-        assert!(clients.start(1, 9, 2, &op()).is_err());
-        clients.complete(6, 1, first, "no response".into(), "unknown");
-        let second = clients.start(7, 1, 2, &op()).unwrap();
-        clients.complete(8, 1, first, "done".into(), "ok");
+        let unknown_client = 9;
+        assert!(clients.start(1, unknown_client, NODE, &op()).is_err());
+        // The first request times out, and its response arrives while the second is pending.
+        clients.complete(6, CLIENT, first, "no response".into(), "unknown");
+        let second = clients.start(7, CLIENT, NODE, &op()).unwrap();
+        clients.complete(8, CLIENT, first, "done".into(), "ok");
         assert!(clients.view(8)[0].current.is_some());
-        clients.complete(9, 1, second, "done".into(), "ok");
+        clients.complete(9, CLIENT, second, "done".into(), "ok");
         let outcomes: Vec<_> = clients.view(9)[0]
             .done
             .iter()
@@ -257,8 +265,8 @@ mod tests {
     #[test]
     fn past_views_show_the_state_at_that_time() {
         let mut clients = ClientTable::default();
-        let request_id = clients.start(10, 1, 2, &op()).unwrap();
-        clients.complete(20, 1, request_id, "done".into(), "ok");
+        let request_id = clients.start(10, CLIENT, NODE, &op()).unwrap();
+        clients.complete(20, CLIENT, request_id, "done".into(), "ok");
         let state_at = |time| {
             let client = clients.view(time).remove(0);
             let pending = client.current.map(|op| (op.started, op.answer));
@@ -270,15 +278,18 @@ mod tests {
     }
 
     #[test]
-    // The arguments of `start` are the time, the client and the node.
     fn request_is_in_flight_until_its_response() {
         let mut clients = ClientTable::default();
-        let request_id = clients.start(1_000, 2, 3, &op()).unwrap();
+        let request_id = clients.start(1_000, OTHER_CLIENT, NODE, &op()).unwrap();
         let waiting = clients.flights(500_000);
-        assert_eq!((waiting[0].client, waiting[0].node), (2, 3));
+        assert_eq!((waiting[0].client, waiting[0].node), (OTHER_CLIENT, NODE));
         assert_eq!((waiting.len(), waiting[0].due), (1, None));
-        clients.complete(600_000, 2, request_id, "done".into(), "ok");
-        assert_eq!(clients.flights(500_000)[0].due, None, "unconfirmed then");
+        clients.complete(600_000, OTHER_CLIENT, request_id, "done".into(), "ok");
+        assert_eq!(
+            clients.flights(500_000)[0].due,
+            None,
+            "no response had arrived at that time"
+        );
         let responses = clients.flights(600_001);
         assert_eq!(
             (responses.len(), responses[0].content.accepted),
@@ -286,8 +297,14 @@ mod tests {
         );
         assert_ne!(responses[0].id, waiting[0].id);
         assert!(clients.flights(600_001 + TRAVEL_TIME).is_empty());
-        let request_id = clients.start(2_000_000, 2, 3, &op()).unwrap();
-        clients.complete(3_000_000, 2, request_id, "no response".into(), "unknown");
+        let request_id = clients.start(2_000_000, OTHER_CLIENT, NODE, &op()).unwrap();
+        clients.complete(
+            3_000_000,
+            OTHER_CLIENT,
+            request_id,
+            "no response".into(),
+            "unknown",
+        );
         assert!(
             clients.flights(3_000_001).is_empty(),
             "no response is shown"
@@ -298,8 +315,8 @@ mod tests {
     fn finished_operations_are_bounded() {
         let mut clients = ClientTable::default();
         for now in 0..100 {
-            let request_id = clients.start(now, 2, 1, &op()).unwrap();
-            clients.complete(now, 2, request_id, "done".into(), "ok");
+            let request_id = clients.start(now, OTHER_CLIENT, NODE, &op()).unwrap();
+            clients.complete(now, OTHER_CLIENT, request_id, "done".into(), "ok");
         }
         assert_eq!(clients.view(100)[1].done.len(), MAX_COMPLETED);
     }

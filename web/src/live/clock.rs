@@ -29,13 +29,15 @@ impl Live {
             return Some(unix_time);
         }
         let moment = self.0.cursor.get().0?;
+        // The timeline clock counts microseconds, and reads `PAGE_LOAD_TIME` when the page loads.
+        // `page_loaded_at` is the Unix time of the page load.
         let unix_time = moment.saturating_add(self.0.page_loaded_at.get());
         // Rounded up: a link to an event must not lead to the moment before it.
         Some(unix_time.saturating_sub(PAGE_LOAD_TIME).div_ceil(1_000))
     }
 
-    /// Seeks to a link's time in Unix milliseconds. The seek is deferred until the backfill
-    /// finishes.
+    /// Seeks to the time in a shared URL, in Unix milliseconds. The seek is deferred until the
+    /// nodes' history has been fetched.
     #[must_use]
     pub fn seek_wall_clock(&self, unix_time: u64) -> SeekOutcome {
         if !self.0.is_backfilled.get() {
@@ -46,7 +48,8 @@ impl Live {
             .saturating_mul(1_000)
             .saturating_add(PAGE_LOAD_TIME);
         let moment = moment.saturating_sub(self.0.page_loaded_at.get());
-        // Links have millisecond precision, so allow for 1 ms of rounding.
+        // `from` is 0 while the history is empty. URLs have millisecond precision, so allow for 1
+        // ms of rounding.
         let from = self.0.aggregator.borrow().history().complete_from();
         let is_in_history = from > 0 && moment + 1_000 > from;
         if !is_in_history || moment > browser_now() {

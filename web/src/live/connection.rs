@@ -27,6 +27,7 @@ impl Live {
         notice: Callback<String>,
     ) -> Live {
         let inner = Rc::new(Inner {
+            // Nodes record history only for `main`, so another range has nothing to backfill.
             is_backfilled: Cell::new(range.is_some()),
             range,
             ..Inner::new(Aggregator::new(browser_now()), on_change, notice)
@@ -36,7 +37,8 @@ impl Live {
         *inner.ticker.borrow_mut() = Some(Interval::new(TICK_MS, move || {
             let Some(inner) = weak.upgrade() else { return };
             idle_ticks.set(idle_ticks.get() + 1);
-            // New reports do not change a view of the past. Only its age needs redrawing.
+            // The cursor is set while the user views an earlier time. New reports do not change
+            // that view, so it is only redrawn occasionally, to update the label with its age.
             let paused = inner.cursor.get().0.is_some();
             if (inner.dirty.replace(false) && !paused) || idle_ticks.get() >= MAX_IDLE_TICKS {
                 idle_ticks.set(0);
@@ -93,7 +95,8 @@ fn on_socket_event(inner: &Rc<Inner>, event: SocketEvent) {
         }
         SocketEvent::Interrupted => {
             inner.peers.clear();
-            schedule_reconnect(inner, 0);
+            let delay_ms = 0;
+            schedule_reconnect(inner, delay_ms);
         }
         SocketEvent::Failed => {
             inner.open.set(false);
@@ -124,12 +127,14 @@ fn start_backfill(inner: &Rc<Inner>, since: u64) {
     let weak = Rc::downgrade(inner);
     let reconnected_at = browser_now();
     wasm_bindgen_futures::spawn_local(async move {
-        // The nodes capture their history on receipt, but the download takes a while.
+        // Ages in the response count from when the nodes received the request, so use the time
+        // before the download.
         let requested_at = browser_now();
         let recording = http::fetch_history(None).await;
         let Some(inner) = weak.upgrade() else { return };
         if let Some(mut recording) = recording {
-            // The first response aligns the timeline clock with the cluster's wall clock.
+            // The first backfill (`since` is 0) corrects the page load time to the cluster's wall
+            // clock. `taken` is in Unix milliseconds.
             if since == 0 {
                 let unix_time = recording.taken.saturating_mul(1_000);
                 inner

@@ -45,7 +45,8 @@ pub struct ConsoleProps {
     pub dispatch: Callback<Action>,
 }
 
-/// [`Console::changed`] decides whether to draw.
+/// Props never compare equal, so that Yew always calls [`Console::changed`], which throttles
+/// redraws.
 impl PartialEq for ConsoleProps {
     fn eq(&self, _: &ConsoleProps) -> bool {
         false

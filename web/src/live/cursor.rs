@@ -28,19 +28,21 @@ impl Cursor {
     pub fn seek(&mut self, action: &Action, aggregator: &Aggregator, now: u64) -> SeekOutcome {
         let current = self.0.unwrap_or(now);
         let history = aggregator.history();
+        let backward = true;
+        let forward = false;
         let target = match action {
             Action::TogglePlay if self.0.is_some() => return self.follow(),
             Action::Play(true) | Action::End => return self.follow(),
             Action::TogglePlay | Action::Play(false) => Some(current),
-            Action::Back => history.adjacent_event_time(current, true),
-            Action::Forward => history.adjacent_event_time(current, false),
-            Action::PreviousNotableEvent => nearest_mark(history, current, true),
-            Action::NextNotableEvent => nearest_mark(history, current, false),
+            Action::Back => history.adjacent_event_time(current, backward),
+            Action::Forward => history.adjacent_event_time(current, forward),
+            Action::PreviousNotableEvent => nearest_mark(history, current, backward),
+            Action::NextNotableEvent => nearest_mark(history, current, forward),
             Action::BackTime => Some(current.saturating_sub(TIME_STEP)),
             Action::ForwardTime => Some(current.saturating_add(TIME_STEP)),
             // There is no start until the first report has arrived.
             Action::Start => Some(history.complete_from()).filter(|start| *start > 0),
-            // In Live, the position of an event or fault is its time.
+            // `Seek` takes a timeline position. In a live cluster, positions are times.
             Action::Seek(step) => Some(*step).filter(|step| *step >= history.complete_from()),
             Action::SeekTime(moment) => Some(*moment),
             _ => return SeekOutcome::NotHandled,

@@ -27,6 +27,8 @@ use yew::prelude::*;
 
 /// The delay between a keystroke in the search field and the query.
 const SEARCH_DEBOUNCE_MS: f64 = 150.0;
+/// Starts a query immediately.
+const NO_DELAY: f64 = 0.0;
 
 /// The Data tab's URL state. Bytes that are not printable are escaped as `\xff`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -157,15 +159,16 @@ impl Component for Data {
 
     fn create(ctx: &Context<Data>) -> Data {
         let mut data = Data::default();
-        data.load_first_page(ctx, 0.0);
+        data.load_first_page(ctx, NO_DELAY);
         data
     }
 
     fn changed(&mut self, ctx: &Context<Data>, old: &DataProps) -> bool {
         let location = &ctx.props().location;
         if location.prefix != old.location.prefix {
-            self.load_first_page(ctx, 0.0);
+            self.load_first_page(ctx, NO_DELAY);
         }
+        // After a key is closed, return the focus to its row in the list.
         if location.key.is_none() && *location != old.location {
             let key = old.location.key.as_deref().unwrap_or_default();
             self.focus = Some(format!("#data-keys [href$='&key={}']", encode(key)));
@@ -180,15 +183,15 @@ impl Component for Data {
                 self.load_first_page(ctx, SEARCH_DEBOUNCE_MS);
             }
             Msg::ToggleValues => {
-                self.query.values ^= true;
-                self.load_first_page(ctx, 0.0);
+                self.query.values = !self.query.values;
+                self.load_first_page(ctx, NO_DELAY);
             }
             Msg::SetMode(mode) => {
                 self.query.mode = mode;
                 if mode == ListMode::Folders {
                     self.query.search.clear();
                 }
-                self.load_first_page(ctx, 0.0);
+                self.load_first_page(ctx, NO_DELAY);
             }
             Msg::ChangePage(forward) => {
                 let Some(listed) = self.listed.as_ref().filter(|_| !self.is_pending()) else {
@@ -198,9 +201,10 @@ impl Component for Data {
                     Some(start) => self.query.page_starts.push(start),
                     None => drop(self.query.page_starts.pop()),
                 }
-                self.start_polling(ctx, 0.0);
+                self.start_polling(ctx, NO_DELAY);
             }
             Msg::Response(Ok(page)) => {
+                // The previous response to the same query. Skip the render if nothing has changed.
                 let before = self.listed.as_ref().filter(|_| !self.is_pending());
                 let before = before.map(|listed| listed.page.clone());
                 if self.failure.take().is_none() && before.as_ref() == Some(&page) {

@@ -81,6 +81,7 @@ impl Flights {
         {
             return;
         }
+        // A reply's animation starts once the animation of its request has ended.
         let sent = if content.reply {
             now + TRAVEL_TIME
         } else {
@@ -206,6 +207,7 @@ mod tests {
         to: 2,
     };
 
+    /// An AppendEntries request. With no entries, it is a heartbeat.
     fn append(term: u64, entries: usize) -> MessageView {
         MessageView {
             kind: "Append".into(),
@@ -221,9 +223,11 @@ mod tests {
     fn message_is_shown_for_the_minimum_time() {
         let mut flights = Flights::default();
         flights.sent(1_000, LINK, 7, append(1, 0));
+        // Message 7 is not confirmed by an earlier message, or by one from another incarnation.
         flights.received(1_200, LINK, 6);
         flights.received(1_200, Link { boot: 6, ..LINK }, 7);
         assert_eq!(flights.list(1_200)[0].due, None, "not confirmed yet");
+        // The arrival of the later message 9 confirms it.
         flights.received(1_500, LINK, 9);
         assert_eq!(flights.list(1_500)[0].due, Some(1_000 + TRAVEL_TIME));
         assert!(flights.list(999).is_empty(), "not sent yet");
@@ -259,6 +263,7 @@ mod tests {
         flights.sent(10_001, LINK, 10_001, append(1, 9));
         let shown = flights.list(10_001);
         let entries: Vec<usize> = shown.iter().map(|record| record.content.entries).collect();
+        // One heartbeat and the first write represent all of these messages.
         assert_eq!(entries, [0, 1]);
     }
 
@@ -274,7 +279,7 @@ mod tests {
         assert!(flights.arrived.len() <= MAX_LINKS);
         assert!(
             flights.complete_from() > MAX_MESSAGES as u64 * SAMPLE_INTERVAL,
-            "eviction moves the start"
+            "the history is incomplete where messages were evicted"
         );
         flights.evict_before(count * SAMPLE_INTERVAL);
         assert!(flights.list.is_empty() && flights.bytes == 0);

@@ -56,7 +56,9 @@ pub struct NodeHistory {
     states: VecDeque<State>,
     /// The number of oldest states that each tier of [`MERGE_INTERVALS`] has processed.
     merged: [usize; 2],
+    /// The estimated memory use of `states`.
     state_bytes: usize,
+    /// The time before which states have been evicted, or 0 if none have.
     states_from: u64,
     events: EventLog,
     gaps: VecDeque<Gap>,
@@ -98,7 +100,8 @@ impl LiveHistory {
             .get_mut(&id)
             .and_then(|history| history.states.back_mut());
         match newest {
-            // Update in place only after a short interval, so that a silent period stays visible.
+            // Overwrite the newest state only if the last contact was recent. Otherwise append a
+            // state, so that the history shows that the node was silent in between.
             Some(last)
                 if at.saturating_sub(last.node.last_seen.unwrap_or(0)) < ROUTINE_INTERVAL =>
             {
@@ -115,8 +118,9 @@ impl LiveHistory {
         history.evict(at);
     }
 
-    /// Merges the nodes' stored history for a missed period, and adds `id_offset` to its event IDs. The period
-    /// before the web UI was opened starts at 0.
+    /// Merges the history that the nodes stored during a period that the browser missed.
+    /// `id_offset` is added to the stored event IDs. For the initial backfill, which covers
+    /// everything before the UI was opened, `missed.from` is 0.
     pub fn backfill(&mut self, stored: LiveHistory, missed: Gap, id_offset: u64) {
         let is_initial = missed.from == 0;
         for (id, stored_node) in stored.nodes {
@@ -145,6 +149,8 @@ impl LiveHistory {
                 let index = history
                     .states
                     .partition_point(|existing| existing.at <= state.at);
+                // `merged` holds the positions up to which states were thinned. Shift those that
+                // lie behind the inserted state.
                 history.merged = history.merged.map(|done| done + usize::from(index <= done));
                 history.state_bytes += state.node.estimated_size();
                 history.states.insert(index, state);
@@ -220,7 +226,8 @@ impl LiveHistory {
             last.sort_by_key(|record| record.at);
             all.extend(&last[last.len().saturating_sub(limit)..]);
         }
-        // A new stream replays old events. They belong where they happened, not where they arrived.
+        // A node resends old events on a new stream. Place them on the timeline (`step`) at the
+        // time when they happened instead of the time when they arrived.
         let at_original_time = |record: &&EventRecord| {
             let mut view = EventView::clone(&record.event);
             if record.at.saturating_sub(view.event.at.0) > super::STALE_AFTER {
@@ -251,7 +258,8 @@ impl LiveHistory {
         )
     }
 
-    /// The earliest complete moment: every node had reported, and nothing since was dropped.
+    /// The time from which the history is complete: every node had reported, and no later state has
+    /// been evicted.
     #[must_use]
     pub fn complete_from(&self) -> u64 {
         let dropped = self.nodes.values().map(|history| history.states_from).max();
@@ -311,7 +319,8 @@ impl NodeHistory {
         &self.gaps
     }
 
-    /// Thins old states by removing each one that resembles its predecessor and has close neighbors.
+    /// Thins old states. A state is removed if it resembles its predecessor, and if that
+    /// predecessor and its successor are less than the tier's interval apart.
     fn merge_states(&mut self, now: u64) {
         for (tier, (age, interval)) in MERGE_INTERVALS.into_iter().enumerate() {
             let cutoff = now.saturating_sub(age);
@@ -328,7 +337,8 @@ impl NodeHistory {
                 if let Some(removed) = self.states.remove(index) {
                     self.state_bytes -= removed.node.estimated_size();
                 }
-                // Keep the other tier's position valid after the removal.
+                // Each tier of thinning remembers how far it has processed `states`. Shift the
+                // positions behind the removed state.
                 for count in self.merged.iter_mut().filter(|count| **count >= index) {
                     *count -= 1;
                 }
@@ -339,7 +349,8 @@ impl NodeHistory {
     /// Drops the states, events and gaps that exceed the retention limits.
     fn evict(&mut self, now: u64) {
         let oldest = now.saturating_sub(RETENTION);
-        // A state holds until the next one: the last before the limit is still needed.
+        // A state holds until the next one, so the oldest state expires only once its successor is
+        // also older than the retention period.
         while self.states.len() > 1
             && (self.states.len() > MAX_STATES
                 || self.state_bytes > MAX_STATE_BYTES

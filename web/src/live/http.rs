@@ -87,6 +87,7 @@ pub async fn value(key: String, node: u64) -> String {
 /// Fetches the nodes' recent history. Returns `None` if the request fails or the server lacks the
 /// route.
 pub async fn fetch_history(window: Option<Window>) -> Option<ClusterRecording> {
+    // The ages in `Window` are microseconds.
     let query = window.map_or(String::new(), |Window { max_age, min_age }| {
         format!(
             "?max_age_ms={}&min_age_ms={}",
@@ -111,7 +112,8 @@ pub async fn fault(fault: &Chaos) -> Result<(), String> {
     let body = serde_json::to_string(fault).map_err(|error| error.to_string())?;
     let request = Request {
         method: "POST",
-        // With `everywhere`, a node forwards the fault to its peers, as a supervisor always does.
+        // This path sets `everywhere=true`, which makes the receiving node forward the fault to its
+        // peers.
         path: CHAOS.to_string(),
         body: Some(body),
     };
@@ -230,7 +232,8 @@ async fn fetch(
         range: header(HEADER_RANGE),
         age: header(HEADER_AGE),
     };
-    // `text()` would drop a byte order mark, and a comparison would then hold for another value.
+    // Decode the bytes here, because `text()` drops a leading byte order mark. A compare-and-set
+    // would then treat two different values as equal.
     let body = JsFuture::from(response.array_buffer()?).await?;
     let body = js_sys::Uint8Array::new(&body).to_vec();
     reply.body = String::from_utf8_lossy(&body).into_owned();

@@ -25,13 +25,12 @@ pub const PARTITION_MERGE_WINDOW: u64 = 300_000;
 /// The timeline's lanes and marks. Times are microseconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Overview {
-    /// The moment at its left edge.
+    /// The time at the timeline's left edge.
     pub from: u64,
-    /// The moment at its right edge.
+    /// The time at the timeline's right edge.
     pub to: u64,
-    /// The earliest moment that can be looked at.
+    /// The earliest time to which the user can seek.
     pub oldest: u64,
-    /// One per node, in order of id.
     /// One row per node, in order of ID.
     pub lanes: Vec<Lane>,
     pub marks: Vec<Mark>,
@@ -134,7 +133,8 @@ pub fn overview(history: &LiveHistory, now: u64) -> Overview {
     }
 }
 
-/// Sorts the marks, and gives each partition or heal a single one. Nodes report them link by link.
+/// Sorts the marks. Nodes report a partition or a heal link by link, so those marks are merged into
+/// one.
 fn merge_link_changes(mut marks: Vec<Mark>) -> Vec<Mark> {
     marks.sort_by_key(|mark| mark.at);
     marks.dedup_by(|next, first| {
@@ -203,7 +203,8 @@ fn inferred_leader_failures(history: &LiveHistory) -> Vec<Mark> {
             (Kind::StartedPreVote { .. }, Cause::Link(leader)) => *leader,
             _ => continue,
         };
-        // A failure that the supervisor or a closed stream revealed already has a mark.
+        // Skip a failure that already has a mark: the supervisor reports the leader's process
+        // state, or the leader's report stream has closed.
         let leader_state = history.state_at(leader.0, at);
         let is_reported =
             leader_state.is_some_and(|node| node.process.is_some() || node.is_unreachable);

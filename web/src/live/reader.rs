@@ -102,6 +102,7 @@ fn parse(text: &str) -> Option<Item> {
 mod tests {
     use super::*;
 
+    /// A minimal report in JSON, made when the node's clock read `clock`.
     fn cuts(clock: u64) -> String {
         format!(r#"{{"node":1,"boot":7,"number":0,"clock":{clock},"told":{{"cuts":{{"to":[]}}}}}}"#)
     }
@@ -116,6 +117,7 @@ mod tests {
             requested_at: 1_000,
             ..Reader::default()
         };
+        // Each line starts with its offset from `requested_at`. The third line is not a known item.
         let batch = reader.read(&format!("-300 {0}\n200 {0}\n7 {{}}\n", cuts(5)), 9_000_000);
         assert_eq!(timestamps(&batch), [700, 1_200]);
         assert!(batch.is_batch && batch.has_unknown_items);
@@ -124,6 +126,8 @@ mod tests {
     #[test]
     fn single_reports_are_timed_by_the_node_clock() {
         let mut reader = Reader::default();
+        // The first report sets the clock offset to 1,000, which also dates the delayed second
+        // report.
         assert_eq!(timestamps(&reader.read(&cuts(50), 1_050)), [1_050]);
         assert_eq!(timestamps(&reader.read(&cuts(60), 9_000_000)), [1_060]);
     }

@@ -54,12 +54,14 @@ impl Playback {
 pub fn read(bytes: &[u8]) -> Option<Result<Box<ClusterRecording>, String>> {
     let text = decode(bytes)?;
     let text = strip_code_fence(&text);
-    // Only a recording has this field. Inside a JSON string, the quotes would be escaped.
+    // Only a recording has a field named `past`, which holds its format version. Text inside a JSON
+    // string cannot match, because its quotes would be escaped.
     let mut after_name = text.split("\"past\"").skip(1);
     if !after_name.any(|rest| rest.trim_start().starts_with(':')) {
         return None;
     }
-    // Use `from_str` like the event stream does, since `from_slice` would instantiate every type again.
+    // Use `from_str`, as the event stream does. `from_slice` would add a second copy of every
+    // deserializer to the Wasm binary.
     Some(match serde_json::from_str::<ClusterRecording>(text) {
         // The field `past` holds the format version.
         Ok(recording) if recording.version > VERSION => Err(t!("recording.newer").to_string()),
@@ -119,7 +121,8 @@ impl Live {
             .map(|recorded| recorded.recorded_at)
     }
 
-    /// Whether this is a saved replay, which contains nothing else to return to.
+    /// Whether the file is a saved replay. It holds only the replayed excerpt, so there is no
+    /// longer history to return to.
     #[must_use]
     pub fn is_saved_replay(&self) -> bool {
         let recorded = self.0.recorded.as_ref();
@@ -199,6 +202,7 @@ mod tests {
 
     #[test]
     fn reformatted_recording_opens() {
+        // `past` is the format version, and `taken` is the time of the recording.
         let text = r#"{
             "cluster" : "c",
             "items" : [{"age": 1, "item": {"stream": {"node": 1, "connected": true}}}],
@@ -218,7 +222,7 @@ mod tests {
     fn invalid_files_get_specific_errors() {
         assert!(
             read(b"{\"version\":2}").is_none(),
-            "a run of the playground"
+            "a saved simulator run is not a cluster recording"
         );
         let error = |text: &str| read(text.as_bytes()).unwrap().unwrap_err();
         let rest = "\"cluster\":\"c\",\"taken\":1,\"items\":[]}";

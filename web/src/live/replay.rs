@@ -76,16 +76,17 @@ pub struct Replay {
     recorded_data: RecordedData,
     /// The cluster before the first step.
     initial: ClusterState,
-    /// The steps to show, and the position of each.
+    /// The recorded steps to show. `positions` holds the slow-motion playback time of each.
     steps: Vec<RecordedStep>,
     positions: Vec<u64>,
-    /// The trace events. Each `step` is a position, and each `at` the time since the start.
+    /// The trace events. An event's `step` field is its playback position, and its `at` field is
+    /// the measured time since the start of the replay.
     events: Vec<EventView>,
     flights: Vec<InFlightMessage>,
 }
 
 impl Replay {
-    /// Prepares the part that `recording.replay` names.
+    /// Prepares the election, fault or request that `recording.replay` selects.
     pub fn new(recording: ClusterRecording) -> Result<Replay, ReplayError> {
         let target = recording.replay.ok_or(ReplayError::NotRecorded)?;
         let mut steps = order::causal_order(&recording.items)?;
@@ -171,7 +172,8 @@ impl Replay {
     fn link_events(&self, arrivals: &BTreeMap<usize, usize>) -> Vec<EventView> {
         let mut events = Vec::new();
         let mut ids = BTreeMap::new();
-        // For each node, its last event, and the event that sent the last message it received.
+        // Both maps are keyed by node. They hold the ID of its last event, and the ID of the remote
+        // event that caused the last message that it received.
         let mut last_event = BTreeMap::new();
         let mut last_sender = BTreeMap::new();
         // The event that sent a message, by the index of its arrival.
@@ -228,7 +230,8 @@ impl Replay {
             let sent = self.positions[index];
             let arrival = arrivals.get(&index);
             let lost = arrival.is_none() && state.is_cut(step.node, *to);
-            // The stage stops a message at a crashed node by itself.
+            // A message to a crashed node needs a due time, but is not marked as lost, because the
+            // cluster diagram already stops it at that node.
             let is_undeliverable = lost || state.condition(*to) == NodeCondition::Crashed;
             let due = arrival.map(|arrival| self.positions[*arrival]);
             let mut content = content.clone();
@@ -261,8 +264,9 @@ impl Replay {
         flights
     }
 
-    /// Fills in the result of the AppendEntries response that is sent at the step `sent`. Recordings omit
-    /// it, so it comes from the sender's last decision. It stays unknown if that was not recorded.
+    /// Fills in the result of the AppendEntries response at step index `sent`. Recordings omit the
+    /// result, so it is taken from the follower's last accept or reject event, if that was
+    /// recorded. `durable` is the last log index on the follower's disk.
     fn restore_append_result(&self, content: &mut MessageView, sent: usize, durable: Option<u64>) {
         let process = self.steps[sent].process();
         let earlier = self.steps[..sent].iter().rev();

@@ -204,13 +204,13 @@ pub struct Reply {
     pub status: u16,
     /// Body as text.
     pub body: String,
-    /// `raftwerk-revision`.
+    /// The value of the `raftwerk-revision` header.
     pub revision: Option<String>,
-    /// `raftwerk-node`.
+    /// The value of the `raftwerk-node` header.
     pub node: Option<String>,
-    /// `raftwerk-age-ms`.
+    /// The value of the `raftwerk-age-ms` header.
     pub age: Option<String>,
-    /// `raftwerk-range`.
+    /// The value of the `raftwerk-range` header.
     pub range: Option<String>,
 }
 
@@ -241,6 +241,7 @@ pub fn parse_outcome(op: &Op, reply: &Reply) -> Outcome {
         (Op::Get { .. }, 404) => (t!("outcome.absent").to_string(), "ok"),
         (Op::Delete { .. }, 404) => (t!("outcome.was_absent", from), "ok"),
         (_, 200..=299) => (t!("outcome.done", from, revision), "ok"),
+        // The condition of a compare-and-set failed.
         (_, 412) => {
             let text = match problem(reply).revision {
                 Some(revision) => t!("outcome.unexpected_revision", revision),
@@ -400,6 +401,7 @@ mod tests {
             let key = "x".into();
             Op::Get { key, mode }
         };
+        // The `reply` helper sets revision 7.
         let known = Reply {
             age: Some("40".into()),
             ..reply(200, "1")
@@ -430,6 +432,7 @@ mod tests {
     fn matching_value_yields_its_revision() {
         assert_eq!(
             check_expected_value("1", &reply(200, "1")),
+            // The `reply` helper sets this revision.
             Ok("7".to_string())
         );
         assert_eq!(

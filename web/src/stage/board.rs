@@ -81,10 +81,12 @@ impl Stage {
     ) -> Option<Html> {
         let id = slot.id;
         let card = props.view.nodes.iter().find(|card| card.id == id)?;
+        // The view of a real cluster is built from its nodes' reports.
         let is_live = props.caps.reported;
         let mut model = NodeModel::of(card, is_live, &props.display);
         model.is_non_member = non_members.contains(&id);
-        // A new learner has not received the configuration that adds it yet.
+        // A new learner has not received the configuration that adds it yet, so take its role from
+        // the cluster's configuration instead of its own.
         let is_new = card
             .view
             .as_ref()

@@ -23,6 +23,7 @@ pub fn visible(view: &ClusterView, is_lesson: bool) -> Vec<(u64, Option<u64>)> {
         return Vec::from_iter(view.clients.first().map(|client| (client.id, None)));
     };
     operations()
+        // Outside lessons, hide a client whose operation ended before the newest operation started.
         .filter(|(_, op)| is_lesson || op.ended.is_none_or(|ended| ended >= latest))
         .map(|(id, op)| (id, Some(op.node)))
         .collect()

@@ -30,7 +30,8 @@ impl Stage {
             // Without the inspector, a node offers only its basic actions: those with a shortcut.
             if !props.display.details {
                 content.items.retain(|item| item.key.is_some());
-                // Otherwise the Crash button would keep aiming at this node.
+                // Each item also deselects the node. Otherwise the action bar's Crash button would
+                // keep targeting this node instead of the leader.
                 content
                     .items
                     .iter_mut()

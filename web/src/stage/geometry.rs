@@ -368,6 +368,7 @@ mod tests {
 
     #[test]
     fn entries_in_flight_stay_clear_of_labels() {
+        // The size of the smallest drawn AppendEntries message, in pixels.
         let entry_at = |center: Point| Rect::centered(center, 46.0, 26.0);
         for size in [(790.0, 590.0), (760.0, 370.0)] {
             for nodes in [3, 5, 7] {
@@ -392,6 +393,7 @@ mod tests {
 
     #[test]
     fn small_stage_hides_labels() {
+        // `contents(5, 2)` is a cluster of five nodes, in which S1 and S2 are cut off.
         let labels = |size| Geometry::new(size, &contents(5, 2), &Layout::default()).labels;
         assert_eq!(labels((820.0, 560.0)), LabelSize::Full);
         assert_eq!(labels((358.0, 220.0)), LabelSize::Hidden);
@@ -399,6 +401,7 @@ mod tests {
 
     #[test]
     fn only_messages_between_islands_cross_the_cut() {
+        // S1 and S2 are on one side of the partition, and S3 to S5 are on the other.
         let geometry = Geometry::new((820.0, 560.0), &contents(5, 2), &Layout::default());
         let crossing =
             |from, to| geometry.crossing(geometry.segment(Endpoints::Link(from, to)).unwrap());

@@ -214,8 +214,8 @@ fn rejection_label(message: &Message) -> String {
     }
 }
 
-/// Whether a response reports new entries that are not on disk yet. A second response follows the
-/// fsync, and takes over the label.
+/// Whether an AppendEntries response reports new entries that are not on disk yet. The follower
+/// responds again after the fsync, and this returns false once that second response is in flight.
 fn is_unsynced_ack(message: &Message, view: &ClusterView, follower: u64, leader: u64) -> bool {
     let received = message.content.received_index;
     let mut flights = view.flights.iter();
@@ -225,8 +225,8 @@ fn is_unsynced_ack(message: &Message, view: &ClusterView, follower: u64, leader:
     !is_superseded && received.is_some_and(|index| is_unacknowledged(view, follower, leader, index))
 }
 
-/// Whether a leader still waits for a follower to acknowledge `index`. The stage's view of a simulated
-/// node has no peers, so its commitIndex stands in for matchIndex.
+/// Whether a leader still waits for a follower to acknowledge `index`. For a simulated leader, this
+/// view omits the per-follower state, so the leader's commitIndex stands in for matchIndex.
 fn is_unacknowledged(view: &ClusterView, follower: u64, leader: u64, index: u64) -> bool {
     let card = view.nodes.iter().find(|card| card.id == leader);
     card.and_then(|card| card.view.as_ref())
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn responses_say_what_they_report() {
+    fn responses_are_labeled_with_their_result() {
         let mut history = History::new(Setup::playground(3, 1).with_paper_rules());
         let mut run = |commands: &[&str]| {
             for command in commands {
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn a_label_stays_text() {
+    fn markup_escapes_the_label() {
         let glyph = Glyph {
             shape: Shape::Entry,
             label: "x=<img>".to_string(),

@@ -25,7 +25,8 @@ pub enum Suggestion {
     Heal,
 }
 
-/// What the user has tried, or cannot try.
+/// The faults that the headline no longer suggests, because the user has tried them or they are not
+/// allowed.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Tried {
     pub crash: bool,
@@ -155,7 +156,8 @@ impl<'a> Situation<'a> {
         self.writes(node).rfind(|entry| entry.index > node.commit)
     }
 
-    /// The client writes in a node's log. None for a real cluster, where they change too fast to name.
+    /// The client writes in a node's log. Yields nothing for a real cluster, whose entries change
+    /// too fast to name in a headline.
     fn writes(self, node: &'a NodeView) -> impl DoubleEndedIterator<Item = &'a EntryView> {
         let entries = node.log.entries.iter();
         entries.filter(move |entry| !self.is_live && entry::is_write(entry))
@@ -431,8 +433,11 @@ mod tests {
     /// Isolates the leader, writes to it and heals the network, and checks the title at each stage.
     #[test]
     fn the_headline_follows_a_partition() {
-        let mut setup = Setup::playground(5, 1);
-        setup.switches = crate::app::settings::preset(setup.switches, false);
+        let nodes = 5;
+        let seed = 1;
+        let mut setup = Setup::playground(nodes, seed);
+        let production = false;
+        setup.switches = crate::app::settings::preset(setup.switches, production);
         let mut history = History::new(setup);
         let headline = |history: &History| {
             let repair = Repair::of(&history.recent_events(400), &history.recent_faults(1));

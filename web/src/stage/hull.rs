@@ -42,8 +42,7 @@ fn half_hull<'a>(points: impl Iterator<Item = &'a Point>) -> Vec<Point> {
 #[must_use]
 pub fn outline(corners: &[Point], margin: f64) -> String {
     let mut path_data = String::new();
-    // Writing to a String cannot fail.
-    // A single point gets a circle, drawn as two arcs.
+    // A single point gets a circle, drawn as two arcs. Writing to a `String` cannot fail.
     if let [only] = corners {
         let _ = write!(
             path_data,
@@ -107,7 +106,8 @@ mod tests {
         let found = corners(&points);
         assert_eq!(found.len(), 4);
         assert!(square.iter().all(|corner| found.contains(corner)));
-        // Clockwise where y points down, so that the margin lies outside.
+        // The signed area (shoelace formula) is positive if the corners run clockwise on screen,
+        // which `outline` relies on.
         let area: f64 = (0..4)
             .map(|i| (found[i], found[(i + 1) % 4]))
             .map(|(a, b)| a.x * b.y - b.x * a.y)

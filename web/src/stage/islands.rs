@@ -58,7 +58,8 @@ pub struct IslandsProps {
     pub lang: &'static str,
 }
 
-/// Each island with its heading, and the cuts between them. Tapping a cut heals the network.
+/// Draws each side of a partition (an island) with its heading, and the dividing lines (cuts)
+/// between them. Tapping a cut heals the network.
 #[function_component]
 pub fn Islands(props: &IslandsProps) -> Html {
     let geometry = &props.geometry;
@@ -103,6 +104,7 @@ fn px(value: f64) -> String {
 
 /// The longest heading that fits, such as "2 of 5, needs 3".
 fn heading(group: &PartitionView, width: f64, is_compact: bool) -> String {
+    // The running voters on this side, and the voters of the whole cluster.
     let count = group.voters;
     let all = group.of;
     let size = if count < group.nodes.len() {

@@ -20,9 +20,10 @@ use web_sys::Element;
 const MAX_SPRITES: usize = 600;
 /// The number of unused sprites that are kept for reuse.
 const MAX_POOLED: usize = 256;
-/// Smaller changes of a timer are not written.
+/// A timer's ring is redrawn only after it has changed by at least this fraction.
 const MIN_TIMER_STEP: f64 = 0.003;
-/// A real node's timer is drawn only beyond this fraction, which regular heartbeats prevent.
+/// A real node's election timer is drawn as elapsing only beyond this fraction of its timeout.
+/// Regular heartbeats keep it below that.
 const OVERDUE_FRACTION: f64 = 0.5;
 /// With smaller nodes than this, messages are smaller and have short labels.
 const COMPACT_RADIUS: f64 = 30.0;
@@ -76,12 +77,14 @@ impl Layer {
         let mut queues =
             BTreeMap::from_iter(view.clogs.iter().map(|clog| ((clog.from, clog.to), 0)));
         let mut messages = Vec::from_iter(message::all(view).take(MAX_SPRITES));
-        // An unknown outcome acknowledges nothing. The client's box reports it.
+        // Do not draw a client response whose outcome is unknown, because no real response arrived.
+        // The client's status box reports that outcome.
         messages.retain(|message| {
             !matches!(message.endpoints, Endpoints::Response(..))
                 || message.content.accepted.is_some()
         });
-        // Of the messages that a node sends into a cut at once, draw only the slowest.
+        // Messages that a node sends across a partition at the same time share one path, so draw
+        // only the slowest of them.
         messages.sort_by_key(|message| Reverse(message.due));
         let mut dropped = Vec::new();
         messages.retain(|message| {
@@ -256,7 +259,8 @@ impl Timer {
         ((clock - self.started) / (self.deadline - self.started).max(1.0)).clamp(0.0, 1.0)
     }
 
-    /// Searches only this layer's stage, because the story has several.
+    /// Finds a node's timer ring. Searches only this layer's stage, because the introductory page
+    /// has several.
     fn find(layer: &Element, node: u64) -> Option<Timer> {
         let selector = format!("[data-ring='{node}']");
         Some(Timer {

@@ -48,7 +48,8 @@ pub fn used(view: &ClusterView, non_members: &[u64]) -> Vec<(u64, u64)> {
         .filter(|node| node.role != Role::Follower)
         .flat_map(|node| members().map(|card| (node.id, card.id)))
         .collect();
-    // These are from a node that has stepped down, or are responses that will be dropped.
+    // Add the links of any remaining messages, which come from a node that has stepped down or are
+    // responses that will be dropped.
     for flight in &view.flights {
         let from = flight.from;
         let to = flight.to;

@@ -7,6 +7,9 @@ use yew::prelude::*;
 /// Maximum width of a menu in CSS pixels.
 const WIDTH: f64 = 236.0;
 
+/// The height of a menu's button, in CSS pixels.
+const BUTTON_HEIGHT: f64 = 33.0;
+
 /// A menu item.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Item {
@@ -87,8 +90,8 @@ pub fn Menu(props: &MenuProps) -> Html {
     } else {
         space_left - menu_width
     };
-    // Move the menu up if it would extend below the stage. Each button is 33 pixels high.
-    let needed = estimated_height(&props.content) + 33.0 * props.requests.len() as f64;
+    // Move the menu up if it would extend below the stage.
+    let needed = estimated_height(&props.content) + BUTTON_HEIGHT * props.requests.len() as f64;
     let top = (y - 30.0).min(height - needed).max(0.0);
     let style = format!("left:{left:.0}px;top:{top:.0}px;width:{menu_width:.0}px");
     let onkeydown = {
@@ -152,8 +155,14 @@ pub fn Menu(props: &MenuProps) -> Html {
 fn estimated_height(content: &Content) -> f64 {
     let rows = content.rows.len() as f64;
     let title = if content.note.is_empty() { 38.0 } else { 64.0 };
+    let fields = if content.rows.is_empty() {
+        0.0
+    } else {
+        24.0 * rows + 16.0
+    };
+    let buttons = BUTTON_HEIGHT * content.items.len() as f64;
     let locked = if content.locked.is_some() { 44.0 } else { 0.0 };
-    title + 24.0 * rows + 16.0 * rows.min(1.0) + 33.0 * content.items.len() as f64 + locked
+    title + fields + buttons + locked
 }
 
 /// Moves the focus between the buttons of the menu.

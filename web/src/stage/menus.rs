@@ -98,6 +98,7 @@ pub fn toggle_link(view: &ClusterView, from: u64, to: u64) -> Vec<Action> {
     let restore = is_cut(view, from, to) && is_cut(view, to, from);
     [(from, to), (to, from)]
         .into_iter()
+        // Skip a direction that is already in the desired state.
         .filter(|(from, to)| is_cut(view, *from, *to) == restore)
         .map(|(from, to)| {
             if restore {
@@ -425,6 +426,7 @@ fn stage_menu(view: &ClusterView, caps: Capabilities) -> Content {
             membership::add_node(view),
         ));
     }
+    // The IDs of the crashed nodes if `crashed` is set, and of all other nodes otherwise.
     let nodes = |crashed: bool| {
         let wanted = move |card: &&NodeCard| (card.condition == NodeCondition::Crashed) == crashed;
         view.nodes.iter().filter(wanted).map(|card| card.id)

@@ -55,7 +55,8 @@ pub struct NodeModel {
 }
 
 impl NodeModel {
-    /// Builds the model from a node's state. `is_live` is true for a live node.
+    /// Builds the model from a node's state. `is_live` is true for a real node, and false for a
+    /// simulated one.
     #[must_use]
     pub fn of(card: &NodeCard, is_live: bool, display: &DisplayOptions) -> NodeModel {
         let mut model = NodeModel {
@@ -77,7 +78,8 @@ impl NodeModel {
             return model;
         }
         let leads = view.role == Role::Leader;
-        // An introductory lesson asks how many votes are needed, so do not give the answer away.
+        // A lesson that has not introduced terms yet asks the reader how many votes are needed.
+        // Show the number of voters there, so as not to give the answer away.
         let needed = if display.terms {
             view.votes_needed
         } else {
@@ -140,7 +142,7 @@ impl NodeModel {
         (self.shows_term && is_known).then(|| t!("node.term", term = self.term))
     }
 
-    /// The longest label that fits, and whether it includes the term.
+    /// The most informative label that fits, and whether it includes the term.
     fn label(&self, size: LabelSize) -> (String, bool) {
         let status = self.status();
         // The dots inside a candidate already count its votes.
@@ -192,7 +194,8 @@ impl NodeModel {
     }
 }
 
-/// A note on the node's most important state. Short-lived states are optional, because they flicker.
+/// A note on the node's most important state. Short-lived states, such as a disk write, make the
+/// label flicker, so they are only included with `includes_transient`.
 fn note(view: &NodeView, includes_transient: bool) -> Option<String> {
     let reads: usize = view.reads.iter().map(|read| read.count).sum();
     let note = if view.fenced.is_some() {
@@ -378,7 +381,8 @@ fn contents(model: &NodeModel, radius: f64) -> Html {
     let crown = |middle, size| crown(middle, size, radius);
     let large = (0.46 * radius).max(14.0).min(0.75 * radius);
     let small = (0.3 * radius).max(10.0);
-    // The numbers below are vertical offsets, and for the crown also its relative size.
+    // The first argument of `name`, `value` and `crown` is a vertical offset from the center, as a
+    // fraction of the radius. The second argument of `crown` is its relative size.
     match (&model.value, model.votes) {
         _ if model.condition == NodeCondition::Crashed => html! { <>
             { name(-0.3, large) }
@@ -459,6 +463,7 @@ fn votes(count: usize, needed: usize, radius: f64) -> Html {
 /// The term, for a node whose label does not include it.
 fn term_badge(term: u64, radius: f64) -> Html {
     let text = t!("common.term_short", term);
+    // Estimate the width from 6 pixels per character. The badge sits at the node's lower right.
     let width = 6.0 * text.len() as f64 + 7.0;
     let scale = (radius / INNER_TERM_RADIUS).clamp(0.75, 1.0);
     let x = 0.62 * radius + 7.0 * scale;

@@ -46,6 +46,7 @@ mod tests {
     #[test]
     fn a_second_cut_keeps_the_first() {
         let mut history = History::new(Setup::playground(5, 1));
+        // A side with none or all of the five nodes separates nothing.
         assert_eq!(cut_off(&history.view(0), &[]), None);
         assert_eq!(cut_off(&history.view(0), &[1, 2, 3, 4, 5]), None);
         let first = cut_off(&history.view(0), &[1, 2]).unwrap();

@@ -41,7 +41,8 @@ impl Stage {
         if moves_node && matches!(target, Target::Node(_)) {
             self.gesture.grab_node(&self.geometry);
         }
-        // On a busy phone, even a quick tap can outlast the timer, and must still press the button.
+        // A long press opens the menu, except on the Restart button. On a busy phone, even a quick
+        // tap can outlast the timer, and it must still restart the node.
         if event.pointer_type() == "touch" && !matches!(target, Target::Restart(_)) {
             let link = ctx.link().clone();
             self.long_press = Some(Timeout::new(LONG_PRESS_MS, move || {
@@ -94,6 +95,7 @@ impl Stage {
         let dispatch = &ctx.props().dispatch;
         match self.gesture.end(at, &self.geometry) {
             Outcome::Nothing | Outcome::Moved => false,
+            // `picked` is set while the user is choosing the nodes for one side of a partition.
             Outcome::Click(Target::Restart(id)) if props.picked.is_none() => {
                 super::press(props, vec![Action::Intervene(SimAction::Restart(id))]);
                 false

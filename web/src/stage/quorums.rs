@@ -25,6 +25,7 @@ pub fn Quorums(props: &QuorumsProps) -> Html {
             .collect();
         // In joint consensus, nest the second outline inside the first and label it on the right.
         let margin = geometry.radius + 7.0 - 4.0 * index as f64;
+        // The legend is in a top corner of the stage, underlined by an SVG path of 56 pixels.
         let (x, legend_line, anchor) = match index {
             0 => (2.0, "M0 16H56", "start"),
             _ => (geometry.width - 2.0, "M0 16H-56", "end"),

@@ -106,9 +106,10 @@ impl Sprite {
             .set_attribute("data-flight", &message.id.to_string());
         self.endpoints = message.endpoints;
         self.is_dropped = false;
+        // A message that is already held when it first appears waits halfway along its path.
         self.held = message.held.then_some(0.5);
-        // The class above lacks `unconfirmed`, so make `update` treat the message as confirmed so
-        // far.
+        // `update` toggles the `unconfirmed` class only when `due` changes between `Some` and
+        // `None`. That class was just cleared, so start from an arbitrary `Some`.
         self.due = Some(0.0);
     }
 
@@ -213,6 +214,8 @@ impl Sprite {
             (Some(t), _) => t,
             (None, Some(due)) => (elapsed / (due - self.sent).max(1.0)).min(1.0),
             (None, None) => {
+                // No arrival has been reported yet, so the message slows down and never reaches the
+                // receiver.
                 UNCONFIRMED_REACH * (1.0 - f64::exp(-elapsed / UNCONFIRMED_TIME_CONSTANT))
             }
         }

@@ -7,7 +7,7 @@ use crate::history::cli;
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
 
-/// Clicks a button as soon as it is enabled.
+/// Clicks the button `#data-{id}` as soon as it is enabled.
 async fn press(browser: &Browser, id: &str) -> Result<()> {
     browser.click(&format!("#data-{id}:enabled")).await
 }
@@ -21,6 +21,8 @@ async fn edits_detect_concurrent_writes() -> Result<()> {
     open_row(&browser, "city").await?;
     browser.find("#data-arm").await?;
     wait_for_texts(&browser, "#data-edit, #data-delete", &[]).await?;
+    // `arm` unlocks changes. After a conflict, `mine` overwrites the other write and `theirs`
+    // adopts it.
     press(&browser, "arm").await?;
     press(&browser, "edit").await?;
     fill(&browser, "data-value", "Biel").await?;
@@ -82,6 +84,7 @@ async fn versions_can_be_compared_and_restored() -> Result<()> {
     )
     .await?;
     browser.screenshot(&artifact("data-versions.png")).await?;
+    // Unlock changes, and restore version 2.
     press(&browser, "arm-back").await?;
     press(&browser, "put-back").await?;
     browser.wait_for_text("#data-facts", "Version 4").await?;
@@ -117,6 +120,8 @@ async fn versions_can_be_compared_and_restored() -> Result<()> {
 
 #[tokio::test]
 async fn saving_preserves_line_endings_and_lease() -> Result<()> {
+    const LEASED: bool = true;
+    const NOT_LEASED: bool = false;
     let (_play, url, browser) = open_single_node().await?;
     cli(&url, &["range", "add", "users", "u..v"])?;
     let users = |args: &[&str]| cli(&url, &[args, &["--range", "users"]].concat());
@@ -156,26 +161,27 @@ async fn saving_preserves_line_endings_and_lease() -> Result<()> {
     };
     append("x").await?;
     save("save").await?;
-    assert_stored("\u{feff}one\r\ntwo\rthree\nx", true)?;
+    assert_stored("\u{feff}one\r\ntwo\rthree\nx", LEASED)?;
 
     // After accepting the other writer's value, its line endings are the ones preserved.
     put("a\rb\r\n")?;
     press(&browser, "save").await?;
     browser.find("#data-conflict").await?;
     browser.screenshot(&artifact("data-lease.png")).await?;
+    // Adopt the other writer's value and edit it. Then overwrite a second conflicting write.
     press(&browser, "theirs").await?;
     append("y").await?;
     put("overwritten")?;
     press(&browser, "save").await?;
     save("mine").await?;
-    assert_stored("a\rb\r\ny", true)?;
+    assert_stored("a\rb\r\ny", LEASED)?;
 
     // Saving after a concurrent delete recreates the key with its lease.
     users(&["del", key])?;
     press(&browser, "save").await?;
     browser.wait_for_text("#data-conflict", "deleted").await?;
     save("mine").await?;
-    assert_stored("a\rb\r\ny", true)?;
+    assert_stored("a\rb\r\ny", LEASED)?;
 
     // Once the lease is revoked, the key is saved without one.
     users(&["lease", "revoke", &lease])?;
@@ -184,5 +190,5 @@ async fn saving_preserves_line_endings_and_lease() -> Result<()> {
         .wait_for_text("#data-conflict", "was revoked")
         .await?;
     save("mine").await?;
-    assert_stored("a\rb\r\ny", false)
+    assert_stored("a\rb\r\ny", NOT_LEASED)
 }

@@ -19,6 +19,7 @@ async fn set_autopilot(browser: &Browser, wanted: &str) -> Result<()> {
 
 #[tokio::test]
 async fn spare_replaces_a_dead_voter() -> Result<()> {
+    // The autopilot keeps three voters, so S4 and S5 start as spares.
     let (mut browser, _server) = open_playground_with(Viewport::DESKTOP, "&autopilot=3").await?;
     browser.wait_for(SPARES).await?;
     speed_up(&browser).await?;

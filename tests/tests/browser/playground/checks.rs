@@ -34,6 +34,7 @@ async fn power_cut(browser: &Browser) -> Result<()> {
 
 #[tokio::test]
 async fn banner_names_the_violation_and_seeks_to_it() -> Result<()> {
+    // `lies=2` makes the disks acknowledge fsyncs that a power cut can still undo.
     let (mut browser, _server) = open_playground_with(Viewport::DESKTOP, "&lies=2").await?;
     let has_no_banner = "return document.getElementById('banner-violation') === null";
     ensure!(

@@ -94,6 +94,7 @@ async fn client_shows_cached_leader() -> Result<()> {
     let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
     speed_up(&browser).await?;
     let leader = leader(&browser).await?;
+    // Lists each client's cached leader as `client-node`, taken from its tooltip.
     let cached_leaders = "return [...document.querySelectorAll('.client')] \
         .flatMap(client => client.title.match(/Client (\\d) .* S(\\d) /)?.slice(1).join('-') ?? [])";
     ensure!(

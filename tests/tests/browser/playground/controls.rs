@@ -22,7 +22,7 @@ async fn point_on_link(browser: &Browser, link: &str) -> Result<(f64, f64)> {
          return [m.a * q.x + m.c * q.y + m.e, m.b * q.x + m.d * q.y + m.f]"
     );
     let point = browser.script(&script).await?;
-    serde_json::from_value(point).context("a point")
+    serde_json::from_value(point).context("expected a point")
 }
 
 #[tokio::test]

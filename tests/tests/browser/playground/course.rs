@@ -51,6 +51,7 @@ async fn a_challenge_reacts_to_a_commit_without_a_majority() -> Result<()> {
 #[tokio::test]
 async fn the_story_figures_respond_to_their_sliders() -> Result<()> {
     let (mut browser, _server) = open_url(Viewport::DESKTOP, "?story").await?;
+    // The text gives the majority of the cluster size, and then the number of failures tolerated.
     browser.wait_for_text("#sizes", "of 5 is 3, so 2").await?;
     browser
         .script("document.querySelector('#sizes input').focus()")
@@ -60,6 +61,7 @@ async fn the_story_figures_respond_to_their_sliders() -> Result<()> {
     browser
         .script("document.querySelector('#timeouts input').focus()")
         .await?;
+    // With no spread between the timeouts, all 100 elections split. With the widest spread, few do.
     browser.press("Home").await?;
     browser.wait_for_text("#timeouts", "100 of 100").await?;
     browser.press("End").await?;

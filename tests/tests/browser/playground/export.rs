@@ -100,7 +100,7 @@ async fn events_export_as_text_json_and_shiviz() -> Result<()> {
     ensure!(text.contains("leader"), "{text}");
     let data = download(&browser, directory.path(), "#export-json", "raftwerk.json").await?;
     let data: Value = serde_json::from_slice(&data)?;
-    let data = data.as_array().context("a list")?;
+    let data = data.as_array().context("expected a list")?;
     ensure!(data.len() == text.lines().count());
     let log = download(
         &browser,

@@ -48,6 +48,7 @@ async fn the_panels_of_every_lesson_are_german() -> Result<()> {
         == true
     {
         browser.find("#lesson[data-standing='going']").await?;
+        // Select S1 and S2 alternately, so that the inspector shows different roles.
         browser.press(["1", "2"][lessons % 2]).await?;
         browser
             .wait_for(&format!("{COLLECT_ENGLISH} {ADVANCE_LESSON}"))
@@ -72,6 +73,7 @@ async fn dialogs_are_german_but_values_are_untranslated() -> Result<()> {
         ("p", ".action-bar", "abtrennen"),
         ("h", ".toast", "Neuer Zweig"),
     ] {
+        // Step back first, so that healing starts a new branch and shows its toast.
         if key == "h" {
             browser.press(",").await?;
         }

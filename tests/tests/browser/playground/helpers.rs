@@ -77,7 +77,7 @@ pub async fn leader(browser: &Browser) -> Result<u64> {
         .sort((a, b) => b.dataset.term - a.dataset.term);\
         return all.length ? +all[0].dataset.node : 0";
     let found = browser.wait_for(script).await?;
-    found.as_u64().context("a leader has a number")
+    found.as_u64().context("the leader's ID is not a number")
 }
 
 /// Waits for a leader other than `old`.

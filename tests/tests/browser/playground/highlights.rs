@@ -99,6 +99,7 @@ async fn the_playground_shows_values_with_terms_and_no_fractions() -> Result<()>
     let leader = leader(&browser).await?;
     put(&browser, 1, leader, "x", "<i>7").await?;
     wait_for_outcome(&browser, "put x", "ok").await?;
+    // The leader has four peers, and each link is drawn as two halves.
     let visible = map_elements(&browser, ".link .line", "getComputedStyle(e).visibility").await?;
     ensure!(
         visible.to_string().matches("visible").count() == 8,

@@ -47,7 +47,9 @@ async fn failing_run_opens_at_its_violation() -> Result<()> {
 async fn mutant_run_replays_with_its_mutant() -> Result<()> {
     let mutant = raftwerk_lab::mutation::Mutant::named("e4-pre-vote").context("no such mutant")?;
     let check = mutant.check;
-    let run = (0..20).find_map(|seed| mutant.shrunk_run(seed, 20_000, 100));
+    let max_steps = 20_000;
+    let shrink_attempts = 100;
+    let run = (0..20).find_map(|seed| mutant.shrunk_run(seed, max_steps, shrink_attempts));
     let run = run.context("the mutant was not caught")?;
     let claim = run.claim.as_ref().context("the run records no violation")?;
     let (mut browser, _server) = open_token(&run.to_token()).await?;
@@ -66,7 +68,9 @@ async fn mutant_run_replays_with_its_mutant() -> Result<()> {
 /// A violation found by a whole-run check gets the usual banner, but only from its event onward.
 #[tokio::test]
 async fn end_of_run_violation_shows_at_its_event() -> Result<()> {
-    let mut world = World::recorded(&Setup::playground(3, 1), false);
+    // Attach an invented violation to the last event of a correct three-node run.
+    let traced = false;
+    let mut world = World::recorded(&Setup::playground(3, 1), traced);
     while world.events() < 200 && world.step() {}
     let mut run = Run::of(&world);
     let found = "Linearizable history";

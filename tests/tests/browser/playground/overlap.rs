@@ -161,16 +161,16 @@ async fn nothing_overlaps(nodes: u64) -> Result<()> {
 }
 
 #[tokio::test]
-async fn three_nodes() -> Result<()> {
+async fn nothing_overlaps_with_three_nodes() -> Result<()> {
     nothing_overlaps(3).await
 }
 
 #[tokio::test]
-async fn five_nodes() -> Result<()> {
+async fn nothing_overlaps_with_five_nodes() -> Result<()> {
     nothing_overlaps(5).await
 }
 
 #[tokio::test]
-async fn seven_nodes() -> Result<()> {
+async fn nothing_overlaps_with_seven_nodes() -> Result<()> {
     nothing_overlaps(7).await
 }

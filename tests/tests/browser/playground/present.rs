@@ -25,7 +25,8 @@ const MEASURE_ROWS: &str = "const all = [...document.querySelectorAll('.log-row'
 
 /// Presses Page Down until the lesson's caption contains `text`.
 pub async fn page_to_caption(browser: &Browser, text: &str) -> Result<()> {
-    // Rendering can lag behind a playing lesson, so PageDown might pass the text unseen. The skip button cannot.
+    // Prefer the Skip button while it is shown. Rendering can lag behind a playing lesson, so Page
+    // Down could move past the caption before it appears.
     let script = format!(
         "if (document.querySelector('#lesson .said')?.textContent.includes('{text}')) return true; \
          const skip = document.querySelector('#lesson-skip'); \
@@ -106,6 +107,7 @@ async fn remote_steps_and_blanks_the_screen() -> Result<()> {
         .wait_for("return document.querySelector('#told p') !== null")
         .await?;
     let before = browser.script(position).await?;
+    // In a presentation, the period key blanks the screen, as it does on a presenter's remote.
     browser.press(".").await?;
     browser.find("#dark").await?;
     ensure!(

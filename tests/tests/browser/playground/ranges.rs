@@ -133,11 +133,13 @@ async fn a_saved_run_opens_from_another_view() -> Result<()> {
 
 #[tokio::test]
 async fn version_1_link_warns_once_and_then_replays_exactly() -> Result<()> {
+    // A link in the first format version, whose run splits the range `carts`.
     let token = "MQkJMAkxNTMJMTUzCTIzMzYxMzY5MzcKNzkJcAljYXJ0cwkJY2FydHMtMj_KRHk";
     let (mut browser, _server) =
         open_ranges(&format!("mode=playground&ranges#ranges={token}")).await?;
     browser.wait_for_text(".toast", "timing may differ").await?;
     browser.find("[data-row=carts-2]").await?;
+    // Once the URL has been rewritten in format version 2, a reload shows no warning.
     let split = hash(&browser).await?;
     browser.press("Home").await?;
     browser
@@ -212,6 +214,7 @@ async fn write_is_routed_to_its_range_leader() -> Result<()> {
     browser.click("#back").await?;
     browser.click("#speed-menu summary").await?;
     ensure!(position(&browser).await? == before - 1);
+    // The classes `t1` to `t8` are the colors of Raft terms.
     let terms = "return document.querySelectorAll('#ranges .owner:is(.t1, .t2, .t3, .t4, .t5, .t6, .t7, .t8), .owner :is(.t1, .t2, .t3, .t4, .t5, .t6, .t7, .t8)').length";
     ensure!(
         browser.script(terms).await? == 0,
@@ -293,6 +296,7 @@ async fn range_group_is_labeled_with_node_ids() -> Result<()> {
         .map(cell => cell.dataset.on).join()";
     let replica_nodes = script_text(&browser, replica_nodes).await?;
     ensure!(
+        // Three node IDs and two commas.
         replica_nodes.len() == 5 && !replica_nodes.contains('1'),
         "{replica_nodes}"
     );

@@ -23,6 +23,7 @@ const WINDOWS: [(u32, u32); 7] = [
 
 /// Whether an element is inside the window and not covered by another.
 async fn is_visible(browser: &Browser, css: &str) -> Result<bool> {
+    // Probe a point near the element's top left, since a large element may extend below the window.
     let script = format!(
         "const e = document.querySelector('{css}'), r = e.getBoundingClientRect(), \
          x = r.left + Math.min(r.width, 200) / 2, y = r.top + Math.min(r.height / 2, 9), \
@@ -228,9 +229,9 @@ async fn inspector_and_diagram_fit() -> Result<()> {
     open_tab(&browser, "node").await?;
     // Step forward until the inspector shows the withheld response. Its long text must not
     // overflow.
-    let writes = "if (document.querySelector('[data-field=\"held back\"]')) return true; \
+    let step_until_withheld = "if (document.querySelector('[data-field=\"held back\"]')) return true; \
         document.getElementById('forward').click()";
-    browser.wait_for(writes).await?;
+    browser.wait_for(step_until_withheld).await?;
     let overflowing = "const card = document.querySelector('.two-columns').getBoundingClientRect(); \
         return [...document.querySelectorAll('.two-columns dd')].filter(dd => \
             dd.getBoundingClientRect().left + dd.scrollWidth > card.right).map(dd => dd.textContent)";

@@ -84,6 +84,7 @@ async fn every_card_ends_in_violation() -> Result<()> {
             .wait_for_text("#verdict[data-holds='false'] q", ".")
             .await?;
         let page_text = script_text(&browser, PAGE_TEXT).await?;
+        // Each broken rule is implemented by a mutant, which the URL names.
         let name = query.trim_start_matches("?break=");
         ensure!(
             !page_text.contains(name),
@@ -130,6 +131,7 @@ async fn each_side_uses_its_own_configuration() -> Result<()> {
     let focused = "return document.activeElement.matches('#lesson h2')";
     browser.wait_for(focused).await?;
     finish_lesson(&browser).await?;
+    // S1 and S2 use a configuration of two voters, while S3 to S5 use one of five.
     for (group, sum) in [("12", "2 of 2"), ("345", "3 of 5")] {
         let outline = format!("[data-group='{group}'][data-quorum='true']");
         browser.wait_for_text(&outline, sum).await?;

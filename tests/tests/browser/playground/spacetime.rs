@@ -114,7 +114,10 @@ async fn diagram_fits_a_phone_in_both_themes() -> Result<()> {
     let width = browser
         .script("return document.documentElement.scrollWidth")
         .await?;
-    ensure!(width == 390, "the page is {width} px wide");
+    ensure!(
+        width == Viewport::PHONE.width,
+        "the page is {width} px wide"
+    );
     browser.ensure_no_console_errors().await
 }
 

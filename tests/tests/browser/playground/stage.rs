@@ -127,6 +127,7 @@ async fn alt_drag_and_arrow_keys_move_node() -> Result<()> {
 
 #[tokio::test]
 async fn url_restores_node_positions() -> Result<()> {
+    // `at=1.250.500` puts S1 at 25% of the stage's width and 50% of its height.
     let (mut browser, _server) = open_playground_with(Viewport::DESKTOP, "&at=1.250.500").await?;
     let board = "const r = document.querySelector('.board').getBoundingClientRect(); \
         return [r.left + 0.25 * r.width, r.top + 0.5 * r.height]";
@@ -163,7 +164,7 @@ async fn a_slow_tap_on_restart_restarts_the_node() -> Result<()> {
     let (mut browser, _server) = open_playground(Viewport::PHONE).await?;
     browser.tap("[data-action=crash]:enabled").await?;
     browser.find(".node.crashed .restart").await?;
-    // The second timer fires after the one that detects a long press.
+    // Hold the press for 600 ms, which is longer than the UI's long-press delay.
     let tap = "const button = document.querySelector('.restart'), \
         send = type => button.dispatchEvent(new PointerEvent(type, {bubbles: true, pointerType: 'touch'})); \
         send('pointerdown'); \

@@ -5,6 +5,13 @@ use raftwerk_core::trace::{Cause, Event, Kind, Role};
 use raftwerk_core::{NodeId, Span, Term, Time};
 use raftwerk_wire::view::{MessageView, NodeView, TimerView};
 
+/// The boot IDs of a node before and after a restart.
+const BOOT: u64 = 7;
+const NEXT_BOOT: u64 = 8;
+/// Whether a cluster view includes logs and keys.
+const WITH_DETAILS: bool = true;
+const WITHOUT_DETAILS: bool = false;
+
 /// A report from `node` in incarnation `boot`, sent when its own clock read `clock`.
 fn report(node: u64, boot: u64, clock: u64, kind: ReportKind) -> Report {
     Report {
@@ -34,6 +41,7 @@ fn state_report(node: u64, term: u64, role: Role) -> ReportKind {
     }))
 }
 
+/// A supervisor's report of the process states of S1, S2 and S3.
 fn processes(conditions: [NodeCondition; 3]) -> SupervisorEvent {
     let nodes = (1..).zip(conditions).map(|(node, condition)| ProcessView {
         node,
@@ -47,6 +55,7 @@ fn processes(conditions: [NodeCondition; 3]) -> SupervisorEvent {
     }
 }
 
+/// An election timeout on S1, at 900 µs on its clock. `cause` is the ID of an earlier event.
 fn event(id: u64, cause: Option<u64>) -> ReportKind {
     let kind = Kind::ElectionTimedOut {
         waited: Span(5),
@@ -70,7 +79,7 @@ fn event(id: u64, cause: Option<u64>) -> ReportKind {
 #[test]
 fn members_are_discovered_from_a_state_report() {
     let mut aggregator = Aggregator::default();
-    aggregator.on_report(10, report(1, 7, 1_000, state_report(1, 2, Role::Leader)));
+    aggregator.on_report(10, report(1, BOOT, 1_000, state_report(1, 2, Role::Leader)));
     aggregator.discover_members(1);
     assert_eq!(aggregator.members(), [1, 2, 3]);
 }
@@ -78,9 +87,10 @@ fn members_are_discovered_from_a_state_report() {
 #[test]
 fn leaders_of_different_terms_are_both_shown() {
     let mut aggregator = Aggregator::default();
-    aggregator.on_report(10, report(1, 7, 1_000, state_report(1, 2, Role::Leader)));
-    aggregator.on_report(20, report(3, 7, 1_000, state_report(3, 3, Role::Leader)));
-    let view = aggregator.view(30, true);
+    aggregator.on_report(10, report(1, BOOT, 1_000, state_report(1, 2, Role::Leader)));
+    // S1 has reported that it leads term 2. Now S3 reports that it leads term 3.
+    aggregator.on_report(20, report(3, BOOT, 1_000, state_report(3, 3, Role::Leader)));
+    let view = aggregator.view(30, WITH_DETAILS);
     let leaders: Vec<(u64, u64)> = view
         .nodes
         .iter()
@@ -103,17 +113,20 @@ fn silent_node_is_unknown_and_reports_show_their_age() {
         chaos: true,
         insecure_warning: String::new(),
     };
-    aggregator.on_report(1_000, report(1, 7, 50, hello));
-    aggregator.on_report(1_000, report(1, 7, 50, state_report(1, 1, Role::Follower)));
+    aggregator.on_report(1_000, report(1, BOOT, 50, hello));
+    aggregator.on_report(
+        1_000,
+        report(1, BOOT, 50, state_report(1, 1, Role::Follower)),
+    );
     // Each report gets a unique timestamp, so the second one counts as a microsecond later.
-    let view = aggregator.view(201_001, true);
+    let view = aggregator.view(201_001, WITH_DETAILS);
     assert_eq!(view.nodes[0].condition, NodeCondition::Up);
     assert_eq!(view.nodes[0].age, 200_000);
     assert_eq!(view.nodes[1].condition, NodeCondition::Unknown);
     assert!(view.nodes[1].view.is_none());
     assert!(aggregator.chaos() && !aggregator.supervisor());
     aggregator.on_disconnect(201_000);
-    let view = aggregator.view(301_000, true);
+    let view = aggregator.view(301_000, WITH_DETAILS);
     assert_eq!(view.nodes[0].condition, NodeCondition::Unknown);
     assert!(view.nodes[0].view.is_some(), "the last report is kept");
 }
@@ -123,7 +136,7 @@ fn supervisor_reports_crashed_and_frozen_nodes() {
     let mut aggregator = Aggregator::default();
     use NodeCondition::{Crashed, Frozen, Up};
     aggregator.on_item(0, processes([Crashed, Frozen, Up]));
-    let view = aggregator.view(10, true);
+    let view = aggregator.view(10, WITH_DETAILS);
     assert_eq!(view.nodes[0].condition, Crashed);
     assert_eq!(view.nodes[1].condition, Frozen);
     assert_eq!(
@@ -133,12 +146,13 @@ fn supervisor_reports_crashed_and_frozen_nodes() {
     );
     let relayed = SupervisorEvent::Node(Box::new(report(
         3,
-        7,
+        BOOT,
         0,
         state_report(3, 1, Role::Follower),
     )));
     aggregator.on_item(20, relayed);
-    assert_eq!(aggregator.view(30, true).nodes[2].condition, Up);
+    assert_eq!(aggregator.view(30, WITH_DETAILS).nodes[2].condition, Up);
+    // `connected` returns the number of reporting nodes and the number of known nodes.
     assert_eq!(aggregator.connected(30), (1, 3));
     assert_eq!(aggregator.connected(60_000_000), (0, 3), "open, but silent");
     aggregator.on_item(
@@ -149,7 +163,7 @@ fn supervisor_reports_crashed_and_frozen_nodes() {
         },
     );
     assert_eq!(
-        aggregator.view(50, true).nodes[2].condition,
+        aggregator.view(50, WITH_DETAILS).nodes[2].condition,
         NodeCondition::Unknown
     );
 }
@@ -159,7 +173,7 @@ fn cached_report_keeps_its_age() {
     let mut aggregator = Aggregator::default();
     use NodeCondition::{Crashed, Up};
     aggregator.on_item(0, processes([Crashed, Up, Up]));
-    let report = Box::new(report(1, 7, 0, state_report(1, 4, Role::Leader)));
+    let report = Box::new(report(1, BOOT, 0, state_report(1, 4, Role::Leader)));
     aggregator.on_item(
         60_000_000,
         SupervisorEvent::Cached {
@@ -167,7 +181,7 @@ fn cached_report_keeps_its_age() {
             report,
         },
     );
-    let card = &aggregator.view(61_000_000, true).nodes[0];
+    let card = &aggregator.view(61_000_000, WITH_DETAILS).nodes[0];
     assert_eq!((card.condition, card.age), (Crashed, 41_000_000));
     assert_eq!(card.view.as_ref().unwrap().term, 4);
     assert_eq!(
@@ -182,9 +196,11 @@ fn timers_are_converted_to_the_browser_clock() {
     let mut aggregator = Aggregator::default();
     aggregator.on_report(
         101_000,
-        report(1, 7, 1_000, state_report(1, 1, Role::Follower)),
+        report(1, BOOT, 1_000, state_report(1, 1, Role::Follower)),
     );
-    let timer = aggregator.view(101_000, true).nodes[0]
+    // The browser's clock is 100,000 µs ahead of the node's, on which the timer runs from 500 to
+    // 1,500.
+    let timer = aggregator.view(101_000, WITH_DETAILS).nodes[0]
         .view
         .as_ref()
         .unwrap()
@@ -196,16 +212,21 @@ fn timers_are_converted_to_the_browser_clock() {
 #[test]
 fn causes_resolve_within_one_incarnation() {
     let mut aggregator = Aggregator::default();
-    aggregator.on_report(5_000, report(1, 7, 1_000, event(1, None)));
-    aggregator.on_report(5_001, report(1, 7, 1_001, event(2, Some(1))));
-    aggregator.on_report(5_002, report(1, 7, 1_001, event(2, Some(1))));
-    aggregator.on_report(6_000, report(1, 8, 10, event(2, Some(1))));
+    aggregator.on_report(5_000, report(1, BOOT, 1_000, event(1, None)));
+    aggregator.on_report(5_001, report(1, BOOT, 1_001, event(2, Some(1))));
+    // Event 2 is reported again, and then a new incarnation reports its own event 2.
+    aggregator.on_report(5_002, report(1, BOOT, 1_001, event(2, Some(1))));
+    aggregator.on_report(6_000, report(1, NEXT_BOOT, 10, event(2, Some(1))));
     let events = aggregator.events(u64::MAX);
     assert_eq!(events.len(), 3, "duplicate events are dropped");
     assert_eq!(events[1].cause, Some(events[0].id));
     assert_eq!(events[2].cause, None, "the new incarnation has no event 1");
     assert_eq!(events[0].event.at, Time(4_900), "in browser time");
-    assert!(aggregator.view(7_000, true).nodes[0].last_event.is_some());
+    assert!(
+        aggregator.view(7_000, WITH_DETAILS).nodes[0]
+            .last_event
+            .is_some()
+    );
 }
 
 #[test]
@@ -223,7 +244,7 @@ fn receive_report_confirms_a_sent_message() {
         100,
         report(
             1,
-            7,
+            BOOT,
             0,
             ReportKind::Sent {
                 serial: 1,
@@ -232,7 +253,7 @@ fn receive_report_confirms_a_sent_message() {
             },
         ),
     );
-    assert_eq!(aggregator.view(100, true).flights[0].due, None);
+    assert_eq!(aggregator.view(100, WITH_DETAILS).flights[0].due, None);
     aggregator.on_report(
         150,
         report(
@@ -242,24 +263,25 @@ fn receive_report_confirms_a_sent_message() {
             ReportKind::Received {
                 serial: 1,
                 from: 1,
-                boot: 7,
+                boot: BOOT,
             },
         ),
     );
-    assert!(aggregator.view(150, true).flights[0].due.is_some());
+    assert!(aggregator.view(150, WITH_DETAILS).flights[0].due.is_some());
 }
 
 #[test]
 fn cut_links_form_partitions() {
     let mut aggregator = Aggregator::default();
+    // Each node reports the peers that it cannot send to. S3 is cut off in both directions.
     for (node, to) in [(1, vec![3]), (2, vec![3]), (3, vec![1, 2])] {
         aggregator.on_report(
             10,
-            report(node, 7, 0, state_report(node, 1, Role::Follower)),
+            report(node, BOOT, 0, state_report(node, 1, Role::Follower)),
         );
-        aggregator.on_report(10, report(node, 7, 0, ReportKind::Cuts { to }));
+        aggregator.on_report(10, report(node, BOOT, 0, ReportKind::Cuts { to }));
     }
-    let view = aggregator.view(20, true);
+    let view = aggregator.view(20, WITH_DETAILS);
     assert_eq!(view.cuts.len(), 4);
     assert_eq!(view.groups.len(), 2);
     assert!(view.groups[0].quorum && !view.groups[1].quorum);
@@ -267,14 +289,19 @@ fn cut_links_form_partitions() {
 
 #[test]
 fn stream_items_round_trip_through_json() {
-    let item = SupervisorEvent::Node(Box::new(report(1, 7, 3, state_report(1, 1, Role::Leader))));
+    let item = SupervisorEvent::Node(Box::new(report(
+        1,
+        BOOT,
+        3,
+        state_report(1, 1, Role::Leader),
+    )));
     let text = serde_json::to_string(&item).unwrap();
     assert_eq!(
         serde_json::from_str::<SupervisorEvent>(&text).unwrap(),
         item
     );
     let bare_report =
-        serde_json::to_string(&report(1, 7, 3, state_report(1, 1, Role::Leader))).unwrap();
+        serde_json::to_string(&report(1, BOOT, 3, state_report(1, 1, Role::Leader))).unwrap();
     assert!(serde_json::from_str::<SupervisorEvent>(&bare_report).is_err());
     assert!(serde_json::from_str::<Report>(&bare_report).is_ok());
 }
@@ -283,10 +310,15 @@ fn stream_items_round_trip_through_json() {
 fn every_buffer_is_bounded() {
     let mut aggregator = Aggregator::default();
     for number in 0..2 * MAX_EVENT_IDS as u64 {
-        aggregator.on_report(number, report(1, 7, number, event(number, None)));
+        aggregator.on_report(number, report(1, BOOT, number, event(number, None)));
         aggregator.on_report(
             number,
-            report(100 + number, 7, number, state_report(1, 1, Role::Follower)),
+            report(
+                100 + number,
+                BOOT,
+                number,
+                state_report(1, 1, Role::Follower),
+            ),
         );
     }
     assert_eq!(aggregator.events(u64::MAX).len(), SHOWN_EVENTS);
@@ -298,7 +330,7 @@ fn every_buffer_is_bounded() {
 fn numbered(number: u64, kind: ReportKind) -> Report {
     Report {
         number,
-        ..report(1, 7, number, kind)
+        ..report(1, BOOT, number, kind)
     }
 }
 
@@ -308,18 +340,18 @@ fn past_view_shows_the_state_at_that_time() {
     let second = 1_000_000;
     aggregator.on_report(
         second,
-        report(1, 7, second, state_report(1, 1, Role::Follower)),
+        report(1, BOOT, second, state_report(1, 1, Role::Follower)),
     );
     aggregator.on_report(2 * second, numbered(1, event(1, None)));
     aggregator.on_report(
         3 * second,
-        report(1, 7, 3 * second, state_report(1, 2, Role::Leader)),
+        report(1, BOOT, 3 * second, state_report(1, 2, Role::Leader)),
     );
     aggregator.on_report(
         3 * second,
-        report(1, 7, 3 * second, ReportKind::Cuts { to: vec![2] }),
+        report(1, BOOT, 3 * second, ReportKind::Cuts { to: vec![2] }),
     );
-    let then = aggregator.view(2 * second + 1, true);
+    let then = aggregator.view(2 * second + 1, WITH_DETAILS);
     let view = then.nodes[0].view.as_ref().unwrap();
     assert_eq!((view.term, view.role), (1, Role::Follower));
     assert_eq!(then.nodes[0].age, second + 1, "as old as its state");
@@ -330,10 +362,10 @@ fn past_view_shows_the_state_at_that_time() {
         "the event had not been reported yet"
     );
     assert_eq!(aggregator.events(2 * second).len(), 1);
-    let now = aggregator.view(4 * second, true);
+    let now = aggregator.view(4 * second, WITH_DETAILS);
     assert_eq!(now.nodes[0].view.as_ref().unwrap().term, 2);
     assert_eq!(now.cuts, [(1, 2)]);
-    let before = &aggregator.view(second - 1, true).nodes[0];
+    let before = &aggregator.view(second - 1, WITH_DETAILS).nodes[0];
     assert!(before.condition == NodeCondition::Unknown && before.view.is_none());
 }
 
@@ -342,9 +374,12 @@ fn node_is_unknown_during_a_report_gap() {
     let mut aggregator = Aggregator::default();
     let second = 1_000_000;
     let up = |aggregator: &Aggregator, at| {
-        aggregator.view(at, true).nodes[0].condition == NodeCondition::Up
+        aggregator.view(at, WITH_DETAILS).nodes[0].condition == NodeCondition::Up
     };
-    aggregator.on_report(second, report(1, 7, 0, state_report(1, 1, Role::Follower)));
+    aggregator.on_report(
+        second,
+        report(1, BOOT, 0, state_report(1, 1, Role::Follower)),
+    );
     aggregator.on_report(second, numbered(1, event(1, None)));
     aggregator.on_report(2 * second, numbered(2, event(2, None)));
     assert!(up(&aggregator, second + 500_000), "nothing is missing");
@@ -356,7 +391,7 @@ fn node_is_unknown_during_a_report_gap() {
     assert!(up(&aggregator, 3 * second + 1));
     aggregator.on_report(
         4 * second,
-        report(1, 7, 4, ReportKind::Gap { from: 10, to: 20 }),
+        report(1, BOOT, 4, ReportKind::Gap { from: 10, to: 20 }),
     );
     aggregator.on_report(4 * second, numbered(21, event(21, None)));
     assert!(
@@ -365,14 +400,14 @@ fn node_is_unknown_during_a_report_gap() {
     );
     // A restart resets the sequence numbers, which is not a gap.
     let mut restarted = numbered(5, event(1, None));
-    restarted.boot = 8;
+    restarted.boot = NEXT_BOOT;
     aggregator.on_report(5 * second, restarted);
     assert!(up(&aggregator, 4 * second + 500_000));
     // The browser disconnects and reconnects.
     aggregator.on_disconnect(6 * second);
     aggregator.on_report(
         8 * second,
-        report(1, 8, 8, state_report(1, 1, Role::Follower)),
+        report(1, NEXT_BOOT, 8, state_report(1, 1, Role::Follower)),
     );
     assert!(!up(&aggregator, 7 * second) && up(&aggregator, 8 * second));
 }
@@ -385,7 +420,10 @@ fn late_boot_event_keeps_its_original_time() {
     let mut aggregator = Aggregator::new(opened_at);
     let now = opened_at + 5_000_000;
     let uptime = minute + 5_000_000;
-    aggregator.on_report(now, report(1, 7, uptime, state_report(1, 9, Role::Leader)));
+    aggregator.on_report(
+        now,
+        report(1, BOOT, uptime, state_report(1, 9, Role::Leader)),
+    );
     let kind = Kind::Booted {
         term: Term(3),
         vote: None,
@@ -409,7 +447,7 @@ fn late_boot_event_keeps_its_original_time() {
     let at = events[0].event.at.0;
     assert_eq!(now - at, uptime - 1_000, "the event keeps its age");
     assert_eq!(events[0].event.term, Term(3), "and its term");
-    let card = &aggregator.view(now + 20, true).nodes[0];
+    let card = &aggregator.view(now + 20, WITH_DETAILS).nodes[0];
     assert_eq!(
         card.view.as_ref().unwrap().term,
         9,
@@ -423,7 +461,7 @@ fn only_direct_streams_resume_from_the_last_report() {
     let node = numbered(4, event(1, None)).node;
     assert_eq!(aggregator.resume_position(node), None);
     aggregator.on_report(1, numbered(4, event(1, None)));
-    assert_eq!(aggregator.resume_position(node), Some((7, 4)));
+    assert_eq!(aggregator.resume_position(node), Some((BOOT, 4)));
     assert_eq!(
         aggregator.resume_position(node + 1),
         None,
@@ -449,13 +487,15 @@ fn relayed_stream_does_not_enable_faults_and_can_close() {
             },
         )
     };
+    // S1 serves the UI and forbids fault injection. S2 allows it, but its report is only relayed.
     aggregator.on_report(1, hello(1, false));
     aggregator.on_relayed(2, hello(2, true));
     assert_eq!(
         (aggregator.connected(2), aggregator.chaos()),
         ((2, 2), false)
     );
-    aggregator.on_stream_closed(3, 2);
+    let relayed_node = 2;
+    aggregator.on_stream_closed(3, relayed_node);
     assert_eq!(aggregator.connected(3), (1, 2));
 }
 
@@ -471,7 +511,12 @@ fn became_leader_event_updates_the_role() {
     won.event.term = Term(5);
     aggregator.on_report(20, report(1, 1, 1_010, ReportKind::Event(won)));
     let at = |moment| {
-        let view = aggregator.view(moment, false).nodes.remove(0).view.unwrap();
+        let view = aggregator
+            .view(moment, WITHOUT_DETAILS)
+            .nodes
+            .remove(0)
+            .view
+            .unwrap();
         (view.role, view.term)
     };
     assert_eq!((at(19), at(20)), ((Role::Candidate, 4), (Role::Leader, 5)));
@@ -481,10 +526,12 @@ fn became_leader_event_updates_the_role() {
 fn delayed_processing_does_not_mark_a_node_silent() {
     let mut aggregator = Aggregator::default();
     let second = 1_000_000;
-    aggregator.on_batch(20 * second, false);
+    // Reports from seconds 1 and 2 reach the browser together, at second 20.
+    let is_sample = false;
+    aggregator.on_batch(20 * second, is_sample);
     aggregator.on_report(second, numbered(1, state_report(1, 1, Role::Leader)));
     aggregator.on_report(2 * second, numbered(9, event(1, None)));
-    let card = &aggregator.view(20 * second, false).nodes[0];
+    let card = &aggregator.view(20 * second, WITHOUT_DETAILS).nodes[0];
     assert_eq!((card.condition, card.age), (NodeCondition::Up, 19 * second));
     let (_, history) = aggregator.history().nodes().next().unwrap();
     assert!(history.gaps().iter().all(|gap| gap.from <= gap.to));
@@ -498,14 +545,14 @@ fn replayed_events_are_deduplicated_and_ordered() {
         50 * SECOND,
         50 * SECOND,
         50 * SECOND,
-        report(1, 7, 900, event(1, None)),
+        report(1, BOOT, 900, event(1, None)),
     );
     let mut aggregator = Aggregator::default();
     aggregator.backfill(stored, 0, 60 * SECOND);
     for (node, uptime) in [(1, 10), (2, 40)] {
         let state = state_report(node, 1, Role::Follower);
-        aggregator.on_report(60 * SECOND, report(node, 7, uptime * SECOND, state));
-        aggregator.on_report(60 * SECOND, report(node, 7, 900, event(1, None)));
+        aggregator.on_report(60 * SECOND, report(node, BOOT, uptime * SECOND, state));
+        aggregator.on_report(60 * SECOND, report(node, BOOT, 900, event(1, None)));
     }
     let events = aggregator.history().events(61 * SECOND, 10);
     let seconds = Vec::from_iter(events.iter().map(|view| view.event.at.0 / SECOND));

@@ -12,6 +12,10 @@ const SECOND: u64 = 1_000_000;
 /// The time at which the UI is opened and the nodes' history is captured.
 const NOW: u64 = 1_000 * SECOND;
 
+/// The boot IDs of a node before and after a restart.
+const BOOT: u64 = 7;
+const NEXT_BOOT: u64 = 8;
+
 fn recording(items: Vec<RecordingItem>) -> ClusterRecording {
     ClusterRecording {
         version: 1,
@@ -28,6 +32,7 @@ fn report_item(age: u64, node: u64, boot: u64, kind: ReportKind) -> RecordingIte
     let report = Report {
         node,
         boot,
+        // Report numbers increase with time and skip values, as in a node's stored history.
         number: 9_000 - 2 * age,
         clock: 5_000 * SECOND - age * SECOND,
         kind,
@@ -47,7 +52,7 @@ fn state_item(age: u64, node: u64, role: Role, term: u64, leader: Option<u64>) -
         clock: 5_000 * SECOND - age * SECOND,
         ..NodeView::default()
     };
-    report_item(age, node, 7, ReportKind::View(Box::new(view)))
+    report_item(age, node, BOOT, ReportKind::View(Box::new(view)))
 }
 
 fn event_item(age: u64, node: u64, term: u64, kind: Kind) -> RecordingItem {
@@ -74,7 +79,7 @@ fn event_item_with_cause(
         cause: None,
         event,
     };
-    report_item(age, node, 7, ReportKind::Event(Box::new(event)))
+    report_item(age, node, BOOT, ReportKind::Event(Box::new(event)))
 }
 
 fn became_leader() -> Kind {
@@ -105,6 +110,7 @@ fn late_ui_shows_earlier_leaders_and_events() {
         reason: FollowerReason::VoteLost,
     };
     let leader = NodeId(2);
+    // S1 follows in term 1 until it wins term 2, 250 s before `NOW`.
     let mut items: Vec<RecordingItem> = states(255..=300, Role::Follower, 1).collect();
     items.push(event_item(250, 1, 2, became_leader()));
     items.extend(states(205..=245, Role::Leader, 2));
@@ -127,7 +133,7 @@ fn late_ui_shows_earlier_leaders_and_events() {
     };
     let report = |number, kind| Report {
         node: 1,
-        boot: 7,
+        boot: BOOT,
         number,
         clock: 5_000 * SECOND,
         kind,
@@ -154,12 +160,13 @@ fn peers_reveal_leadership_before_a_restart() {
     let recorded = recording(vec![
         state_item(300, 2, Role::Follower, 5, Some(1)),
         state_item(100, 2, Role::Leader, 6, Some(2)),
-        report_item(50, 1, 8, ReportKind::View(Box::default())),
+        report_item(50, 1, NEXT_BOOT, ReportKind::View(Box::default())),
         state_item(0, 2, Role::Leader, 6, Some(2)),
-        report_item(0, 1, 8, ReportKind::View(Box::default())),
+        report_item(0, 1, NEXT_BOOT, ReportKind::View(Box::default())),
     ]);
     let aggregator = rebuild(recorded, NOW);
     let timeline = overview(aggregator.history(), NOW);
+    // S1 led term 5 from 300 s ago until 100 s ago.
     assert_eq!(leader_spans(&timeline.lanes[0]), [(5, 300, 100)]);
     let gap = timeline.lanes[0].gaps[0];
     assert_eq!((NOW - gap.0) / SECOND, 300);
@@ -182,11 +189,13 @@ fn supervisor_process_states_are_backfilled() {
     };
     let aggregator = rebuild(
         recording(vec![
+            // The first argument is the age in seconds. S1 crashed 199 s ago and restarted 100 s
+            // ago.
             process(9_000, NodeCondition::Up),
             state_item(200, 1, Role::Leader, 5, Some(1)),
             process(199, NodeCondition::Crashed),
             process(100, NodeCondition::Up),
-            report_item(99, 1, 8, ReportKind::View(Box::default())),
+            report_item(99, 1, NEXT_BOOT, ReportKind::View(Box::default())),
         ]),
         NOW,
     );
@@ -203,6 +212,8 @@ fn supervisor_process_states_are_backfilled() {
 #[test]
 fn old_items_keep_their_timestamps() {
     let items = vec![
+        // Items take their age in seconds and then the node. S1 won term 1 900 s ago, and reported
+        // its state 100 s and 90 s ago.
         event_item(900, 1, 1, became_leader()),
         state_item(100, 1, Role::Leader, 1, Some(1)),
         state_item(90, 1, Role::Leader, 1, Some(1)),
@@ -227,6 +238,7 @@ fn election_during_disconnect_is_backfilled() {
     };
     let items = vec![
         before(),
+        // S1 timed out in term 1 31 s ago, and won term 2 a second later.
         event_item(31, 1, 1, timeout),
         event_item(30, 1, 2, became_leader()),
     ];
@@ -243,6 +255,7 @@ fn a_failover_without_a_timeout_marks_the_lost_leader() {
         proposed: Term(2),
         last: raftwerk_core::LogId::default(),
     };
+    // 31 s ago, S1 started a pre-vote because its connection to the leader, S2, closed.
     let early = event_item_with_cause(31, 1, 1, Cause::Link(NodeId(2)), pre_vote);
     let aggregator = rebuild(
         recording(vec![state_item(50, 1, Role::Follower, 1, Some(2)), early]),

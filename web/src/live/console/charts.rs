@@ -84,7 +84,7 @@ pub fn line(class: &'static str, points: &mut dyn Iterator<Item = Option<(f64, f
             let x = (x * VIEW_BOX_SIZE) as i32;
             let y = ((1.0 - y) * VIEW_BOX_SIZE) as i32;
             if !is_open {
-                // With round ends, this is a dot if no other point follows.
+                // Start a new segment. The line has round caps, so a lone point is drawn as a dot.
                 let _ = write!(line, "M{x} {y}");
                 let _ = write!(area, "M{x} 1000");
             }
@@ -228,7 +228,7 @@ impl<'a> Plot<'a> {
         let cached = &props.stats;
         let mut overview = props.live_timeline.overview.clone();
         if let Some(span) = console.span {
-            // In the past, the span is centered on the moment shown.
+            // While an earlier time is being viewed, center the charts on that time.
             let centered = props.live_timeline.cursor.map(|at| at + span / 2);
             overview.to = overview.to.min(centered.unwrap_or(u64::MAX));
             overview.from = overview.to.saturating_sub(span);
@@ -282,6 +282,7 @@ impl<'a> Plot<'a> {
             .iter()
             .flat_map(|series| self.seconds.iter().map(series.value));
         let min = values.clone().filter(|value| *value > 0).min();
+        // Only latency scales use the minimum. Without data, they start at 100 µs.
         let scale = (chart.scale)(min.unwrap_or(100), values.max().unwrap_or(0));
         let (bottom, top) = scale.bounds();
         // The legend lists failures only if there are any.
@@ -352,7 +353,9 @@ impl<'a> Plot<'a> {
                 MarkKind::Fault => ("fault", Action::SeekTime(mark.at)),
                 MarkKind::Recovery => ("recovery", Action::SeekTime(mark.at)),
             };
-            if row.try_place(class, self.x(mark.at), false) {
+            // Skip a mark only if it would overlap the previous mark of the same class.
+            let yields_to_other_classes = false;
+            if row.try_place(class, self.x(mark.at), yields_to_other_classes) {
                 let open = self.props.dispatch.reform(move |_| action.clone());
                 marks.push(lanes::mark(
                     mark.at,

@@ -94,8 +94,10 @@ impl Component for FailoverTest {
             let is_writing = run.phase == Phase::Writing;
             let is_ready = is_writing && run.leader.is_some() && run.killed.is_none() && run.outage.is_none();
             let may_kill = is_ready && props.has_spare && !props.past;
-            let may_load = is_writing || run.phase != Phase::Checking && !props.past && !props.signed_out;
+            let may_load = is_writing || (run.phase != Phase::Checking && !props.past && !props.signed_out);
             let (result, hint) = status_text(run, props);
+            // `kept` means that every acknowledged write was read back, and `open` that there is no
+            // result yet.
             let state = match &run.phase {
                 Phase::Checked(missing, _) if missing.is_empty() => "kept",
                 Phase::Checked(..) => "lost",
@@ -144,6 +146,7 @@ pub fn stop_load() {
 /// The range that owns the test keys, or `None` for `main`.
 fn range_of_load() -> Option<String> {
     let cached = stats::cached_stats();
+    // Skip the first range, `main`, which owns all keys outside the other ranges.
     let mut ranges = cached.stats.as_ref()?.ranges.iter().skip(1);
     let found = ranges.find(|range| {
         let (from, to) = &range.interval;
@@ -233,7 +236,8 @@ fn acknowledged_by(acknowledged: &[f64], moment: f64) -> f64 {
 /// Charts acknowledged writes per second, in buckets that are small enough to show an election.
 fn throughput_chart(run: &LoadRun) -> Html {
     let step = f64::from(BUCKET_MS);
-    // Align buckets to multiples of `step`, so that they do not shift as the chart scrolls.
+    // Align buckets to multiples of `step`, so that they do not shift as the chart scrolls. The
+    // chart ends at least half a bucket before the present.
     let to = (run.ended.unwrap_or_else(real_now) / step - 0.5).floor() * step;
     let from = run
         .outage
@@ -289,6 +293,8 @@ mod tests {
 
     #[test]
     fn rate_dips_while_a_write_waits() {
+        // Writes are acknowledged every 20 ms, except for a pause of 400 ms. A quarter of that
+        // pause counts as a quarter of a write.
         let acknowledged = [0.0, 20.0, 40.0, 440.0, 460.0];
         let rate =
             |from, to| acknowledged_by(&acknowledged, to) - acknowledged_by(&acknowledged, from);

@@ -56,7 +56,8 @@ impl Health {
     }
 }
 
-/// A problem as a sentence. The server writes it in English.
+/// Formats a problem as a sentence. The server's message is in English and may call the node "it"
+/// or "its", which is replaced with the node's name.
 #[must_use]
 pub fn sentence(problem: &HealthProblem) -> String {
     let message = problem.message.trim_end_matches('.');
@@ -68,7 +69,8 @@ pub fn sentence(problem: &HealthProblem) -> String {
     }
 }
 
-/// The most severe problem and its remedy. `undoable` is the cluster, if the user can undo faults in it.
+/// Renders the most severe problem and its remedy. Pass the cluster view as `undoable` to offer a
+/// button that undoes the injected fault behind the problem.
 pub fn summary(
     cached: &CachedStats,
     undoable: Option<&ClusterView>,

@@ -57,6 +57,7 @@ impl Summary {
         }
     }
 
+    /// The cluster's short name: the first significant digits of its ID.
     fn name(&self) -> Option<String> {
         let digits = self.cluster.as_ref()?.trim_start_matches('0').chars();
         Some(digits.take(NAME_DIGITS).collect())
@@ -99,6 +100,7 @@ pub fn Identity(props: &IdentityProps) -> Html {
             }
         }
     });
+    // The number of nodes that are reporting, and of all known nodes.
     let (count, all) = props.connected;
     let can_sign_out =
         Host::is_node() && (summary.user.is_some() || summary.health == Health::SignedIn);

@@ -38,7 +38,7 @@ pub enum Access {
     Root,
     /// The user is valid, but lacks the root role.
     KeysOnly,
-    /// The server no longer accepts them.
+    /// The server no longer accepts the credentials.
     Expired,
 }
 
@@ -50,7 +50,7 @@ pub struct CachedStats {
     /// Why the last request failed.
     pub error: Option<String>,
     pub access: Access,
-    /// When that response arrived, on the timeline's clock.
+    /// When the last successful response arrived, on the timeline's clock.
     arrived: u64,
     /// The timeline's clock minus the cluster's clock (microseconds).
     offset: i64,
@@ -90,6 +90,7 @@ impl CachedStats {
 
     /// Returns the cache updated with a new response.
     fn with(&self, mut new: ClusterMetrics, arrived: u64) -> CachedStats {
+        // The browser's clock minus the cluster's, in microseconds. `taken` is in milliseconds.
         let mut offset = (arrived as i64).wrapping_sub(new.taken.wrapping_mul(1_000) as i64);
         if let Some(old) = &self.stats {
             // The fastest response gives the best clock offset, unless a clock was stepped.
@@ -140,7 +141,8 @@ pub fn cached_stats() -> Rc<CachedStats> {
 /// Returns the latest statistics, and requests new ones if it is time.
 #[must_use]
 pub fn poll(live: &Live) -> Rc<CachedStats> {
-    // A node may reject the event stream because of the login, and only this request reveals that.
+    // Poll a node even if its event stream is down. The node may have rejected the stream for lack
+    // of permission, which only this request reveals.
     if NEXT_POLL.get() <= real_now() && (Host::is_node() || live.status().connected_nodes > 0) {
         NEXT_POLL.set(f64::INFINITY);
         wasm_bindgen_futures::spawn_local(fetch(cached_stats()));
@@ -199,7 +201,8 @@ async fn fetch(cached: Rc<CachedStats>) {
 pub fn sign_in(dispatch: &Callback<Action>) -> Html {
     let dispatch = dispatch.clone();
     let onclick = Callback::from(move |_| {
-        // Without the usual time limit, which would close the browser's dialog.
+        // Call `fetch` directly, because the usual request timeout would close the browser's
+        // password dialog.
         let request = web_sys::window().map(|window| window.fetch_with_str("v1/access"));
         let (Some(request), dispatch) = (request, dispatch.clone()) else {
             return;
@@ -228,6 +231,8 @@ mod tests {
             };
             Vec::from_iter(all.iter().map(second))
         };
+        // Samples are (second, requests). At second 704, second 1 is too old and second 9,000 is in
+        // the future.
         let old = seconds(&[(1, 5), (700, 9), (702, 1), (9_000, 1)]);
         let new = seconds(&[(700, 2), (701, 3), (702, 4), (703, 5)]);
         let expected = seconds(&[(700, 9), (701, 3), (702, 4), (703, 5)]);

@@ -253,6 +253,7 @@ fn lease(lease: &LeaseMetrics, props: &ConsoleProps) -> (Html, String) {
 fn ranges(props: &ConsoleProps, ranges: &[RangeMetrics]) -> Html {
     let range_row = |range: &RangeMetrics| {
         let cells = [
+            // Leader 0 means that the range has no known leader.
             crate::panels::panel::node_or_dash(Some(range.leader).filter(|leader| *leader > 0)),
             grouped(range.keys),
             format_size(range.bytes),

@@ -44,9 +44,11 @@ impl Change {
     fn request(&self) -> Request {
         let key = encode_bytes(&self.key);
         let revision = self.revision;
+        // Revision 0 means that the key must not exist yet.
         let (method, lease) = match (&self.value, self.lease) {
             (None, _) => ("DELETE", String::new()),
-            // Even if no lease is known, because older servers do not report it.
+            // The key exists, so keep its lease. Do so even if no lease is known, because older
+            // servers do not report leases.
             _ if revision > 0 => ("PUT", "&lease=keep".to_string()),
             (_, Some(lease)) => ("PUT", format!("&lease={lease}")),
             (_, None) => ("PUT", String::new()),
@@ -70,6 +72,7 @@ impl Change {
         };
         match reply.status {
             200..=299 => Outcome::Done(reply.revision.unwrap_or_default()),
+            // The key's revision has changed. Revision 0 reads its latest version.
             412 => match Query::full_value(&self.key, 0).fetch_first().await {
                 Ok(Some(current)) => Outcome::Conflict(Conflict::Changed(current)),
                 Ok(None) => {
@@ -78,7 +81,8 @@ impl Change {
                 }
                 Err(err) => Outcome::Failed(t!("data.concurrent", why = err)),
             },
-            // The lease may have ended while the page offered to create the key again.
+            // Creating a key (revision 0) fails with 409 if its lease ended while the UI was
+            // offering to recreate the key.
             409 if self.revision == 0 => match self.ended_lease(self.range.clone()).await {
                 Some(ended) => Outcome::Conflict(ended),
                 None => Outcome::Failed(describe_problem(&reply)),

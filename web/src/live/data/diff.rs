@@ -87,6 +87,7 @@ fn lines(old: &str, new: &str) -> Vec<Line> {
             let before = context(has_changed);
             let hidden = (old_next - context_start).saturating_sub(after + before);
             for (index, text) in old[context_start..old_next].iter().enumerate() {
+                // A note takes a line itself, so a single line is never hidden.
                 if hidden < 2 || index < after || index >= after + hidden {
                     shown.push(line(' ', text, None));
                 } else if index == after {
@@ -162,6 +163,7 @@ pub fn view(old: &[u8], new: &[u8]) -> Html {
 mod tests {
     use super::*;
 
+    /// The diff with `|` between its lines and brackets around the changed part of a line.
     fn diff_text(old: &str, new: &str) -> String {
         let line_text = |line: &Line| match &line.parts {
             [head, change, _] if change.is_empty() && line.sign == ' ' => head.clone(),

@@ -72,6 +72,7 @@ struct PolledLease {
 pub struct KeyDetails {
     /// Empty for a new key.
     key: Vec<u8>,
+    /// The key's versions, newest first.
     history: Option<Rc<Page>>,
     failure: Option<Rc<QueryResult>>,
     /// How many times the user has requested earlier versions.
@@ -80,6 +81,7 @@ pub struct KeyDetails {
     /// The newest version, if the key exists.
     current: Option<Rc<Entry>>,
     format: Option<ValueFormat>,
+    /// Whether long values are shown in full.
     shows_all: bool,
     /// The key's lease, while it is being polled.
     lease: Option<PolledLease>,
@@ -168,7 +170,7 @@ impl Component for KeyDetails {
                 self.focus = Some("#data-value");
             }
             Msg::Name(name) => {
-                // Any conflict applied to the previous name.
+                // A conflict for the previous name does not apply to the new name.
                 self.failed_change = None;
                 self.draft
                     .iter_mut()
@@ -228,6 +230,7 @@ impl Component for KeyDetails {
             .failure
             .as_deref()
             .and_then(|result| result.as_ref().err());
+        let at_version = false;
         let lease = self.lease.as_ref();
         let lease =
             lease.map(|lease| lease::view(props, lease.id, &self.key, lease.result.as_deref()));
@@ -247,7 +250,7 @@ impl Component for KeyDetails {
                         { self.rendered_values.0.clone() }
                         { self.buttons(ctx) }
                     }
-                    { self.failure_notice(ctx, false) }
+                    { self.failure_notice(ctx, at_version) }
                 </div>
                 { for lease }
                 { self.versions(ctx) }
@@ -304,6 +307,7 @@ impl KeyDetails {
                         }))),
                     });
                 });
+                // A change is not finished until its new value has loaded.
                 self.busy = was_busy;
             }
             Some(_) => {}
@@ -313,7 +317,8 @@ impl KeyDetails {
                 self.pending_delete = None;
                 self.rendered_values = Default::default();
                 // For a deleted key, open the last version before the deletion.
-                self.select_version(ctx, 1);
+                let before_deletion = 1;
+                self.select_version(ctx, before_deletion);
             }
             None => {}
         }
@@ -342,7 +347,9 @@ impl KeyDetails {
             });
         }
         // Polling is stopped while a change is in flight, and `busy` must then stay set.
-        self.busy &= self.poll_handle.is_none();
+        if self.poll_handle.is_some() {
+            self.busy = false;
+        }
         self.current = Some(entry);
     }
 
@@ -368,8 +375,8 @@ impl KeyDetails {
             }
         };
         let mut lease = base.and_then(|base| base.lease);
-        // When recreating a key after a conflict, drop its expired lease, or use its last known
-        // range.
+        // When recreating a deleted key (revision 0) after a conflict, omit a lease that has ended,
+        // or address the range that reported the deletion.
         match self.failed_change.as_ref().map(|(_, outcome)| &**outcome) {
             Some(Outcome::Conflict(Conflict::LeaseEnded(_))) if revision == 0 => lease = None,
             Some(Outcome::Conflict(Conflict::Deleted(known))) => range.clone_from(known),

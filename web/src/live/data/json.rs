@@ -36,7 +36,8 @@ pub fn indented(json: &str) -> String {
         let closes = matches!(ch, '}' | ']');
         let was_opened = matches!(previous, '{' | '[');
         depth = (depth + usize::from(was_opened)).saturating_sub(usize::from(closes));
-        // An empty `{}` or `[]` stays on one line.
+        // Break the line after an opening bracket, before a closing bracket and after a comma. An
+        // empty `{}` or `[]` stays on one line.
         if closes != was_opened || previous == ',' {
             out.push('\n');
             (0..depth.min(MAX_INDENT_DEPTH)).for_each(|_| out += "  ");

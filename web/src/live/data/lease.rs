@@ -36,6 +36,7 @@ pub fn view(props: &DataProps, id: i64, key: &[u8], result: Option<&QueryResult>
         Some(Ok(lease)) => {
             others.extend(lease.entries.iter().filter(|entry| entry.name != key));
             more = lease.more;
+            // The remaining TTL, and the TTL that was granted.
             let left = format_ttl(lease.seconds);
             let all = format_ttl(lease.granted_seconds);
             let expiry = t!("data.lease_expires", left, all);

@@ -148,6 +148,7 @@ impl ListResult {
     fn span(&self) -> (u64, u64) {
         let start = self.query.page_starts.last();
         let before = start.map_or(0, |start| start.keys_before);
+        // A folder counts with all of its keys. For a plain key, `keys` is 0.
         let counts = self.page.entries.iter().map(|entry| entry.keys.max(1));
         (before, before + counts.sum::<u64>())
     }
@@ -293,6 +294,7 @@ mod tests {
     fn shortening_keeps_both_ends() {
         assert_eq!(shortened("a/short/key"), "a/short/key");
         let shown = shortened(&format!("start{}end", "\u{e4}".repeat(5_000)));
+        // Forty characters from each end, and the ellipsis.
         assert_eq!(shown.chars().count(), 81);
         assert!(shown.starts_with("start") && shown.ends_with("end"));
     }

@@ -84,7 +84,9 @@ pub struct Page {
     pub keys: u64,
     pub more: bool,
     pub next: Option<String>,
+    /// Whether the result is limited to the keys that the user may read.
     pub restricted: bool,
+    /// The revision up to which the history has been compacted, or 0.
     pub compacted: u64,
     /// A lease's remaining TTL.
     pub seconds: u64,
@@ -127,7 +129,7 @@ pub struct Query {
     key: Option<Vec<u8>>,
     cursor: Option<String>,
     range: Option<String>,
-    /// Dangles once the [`PollHandle`] is dropped.
+    /// Polling stops when this can no longer be upgraded, because the [`PollHandle`] was dropped.
     poll_handle: Weak<()>,
 }
 
@@ -147,7 +149,8 @@ impl Query {
     /// The last versions of a key.
     #[must_use]
     pub fn versions(key: &[u8], limit: usize) -> Query {
-        Query::for_key(key, 0, &format!("limit={limit}"))
+        let latest_revision = 0;
+        Query::for_key(key, latest_revision, &format!("limit={limit}"))
     }
 
     /// Reads a key's full value at a revision, or at the latest revision for 0.
@@ -216,11 +219,13 @@ impl Query {
             let is_busy = || problem(&reply).kind == ErrorKind::Overloaded.name();
             match (reply.status, &self.fallback_path) {
                 (200, _) => break reply,
+                // An older server does not support this query, so retry with its legacy route.
                 (404 | 409, Some(fallback)) if !is_legacy => {
                     path = fallback;
                     is_legacy = true;
                 }
-                // Overload does not mean that the quorum is lost.
+                // Without a quorum, retry as a stale read. An overloaded server may still have its
+                // quorum, so that error is returned instead.
                 (503 | 504, Some(_)) if !is_stale && !is_busy() => is_stale = true,
                 (status, _) => {
                     let message = describe_problem(&reply);

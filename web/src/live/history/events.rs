@@ -33,7 +33,8 @@ pub struct EventRecord {
     pub event: Rc<EventView>,
 }
 
-/// The events of one node.
+/// The events of one node. Each priority has its own ring buffer, so that routine events cannot
+/// evict important ones.
 #[derive(Default)]
 pub struct EventLog {
     rings: [Ring; LEVELS],
@@ -98,6 +99,8 @@ impl EventLog {
                 ring.records.insert(index, record);
             }
         }
+        // This is the initial backfill. Routine events are complete only from the start of the
+        // stream.
         if missed.from == 0 {
             let routine = &mut self.rings[ROUTINE];
             routine.from = routine.from.max(missed.to);

@@ -12,6 +12,7 @@ use raftwerk_wire::view::{EntryView, NodeCondition, NodeView};
 
 const SECOND: u64 = 1_000_000;
 
+/// A report from S1. Number 0 marks an unnumbered report, which never implies a gap.
 fn report(number: u64, clock: u64, mut kind: ReportKind) -> Report {
     if let ReportKind::Event(view) = &mut kind {
         view.event.at = Time(clock);
@@ -157,6 +158,7 @@ fn timeline_shows_roles_faults_and_gaps() {
             relayed(second, now, state_report(1, Role::Follower, 1)),
         );
     }
+    // S1 wins at second 4, crashes at second 6, restarts at 8, and reports for the last time at 9.
     aggregator.on_item(4 * SECOND, relayed(4, 0, event(1, became_leader())));
     aggregator.on_item(
         4 * SECOND,
@@ -199,12 +201,14 @@ fn timeline_shows_roles_faults_and_gaps() {
 fn cursor_seeks_by_event_and_time() {
     let mut aggregator = Aggregator::default();
     aggregator.on_report(SECOND, report(0, 0, state_report(1, Role::Follower, 1)));
+    // Events happen at seconds 2 to 5. Only the election at second 3 is notable.
     for (number, kind) in (1..).zip([routine(), became_leader(), routine(), routine()]) {
         let now = (number + 1) * SECOND;
         aggregator.on_report(now, report(number, now, event(number, kind)));
     }
     let now = 10 * SECOND;
     let mut cursor = Cursor::default();
+    // Returns the outcome and the time shown afterward, which is `None` for the present.
     let mut navigate = |action: Action| (cursor.seek(&action, &aggregator, now), cursor.0);
     assert_eq!(
         navigate(Action::TogglePlay),
@@ -250,6 +254,7 @@ fn timeline_keeps_every_recent_leadership() {
     let mut aggregator = Aggregator::default();
     for tick in 0..20 * 3_600 {
         let now = tick * 50_000;
+        // A tick is 50 ms, so a period is one term of 20 s. S1 leads in every third period.
         let period = tick / 400;
         let role = match period % 3 {
             1 => Role::Leader,
@@ -272,6 +277,7 @@ fn timeline_keeps_every_recent_leadership() {
     let leaderships = timeline.lanes[0].spans.iter();
     let leaderships = leaderships.filter(|span| span.state == SpanState::Leader);
     let terms: Vec<u64> = leaderships.map(|span| span.term).collect();
+    // Of the 20 s periods in the last ten minutes, S1 led in every third.
     let periods = (3_000 / 20..3_600 / 20).filter(|period| period % 3 == 1);
     assert_eq!(
         terms,

@@ -54,6 +54,7 @@ impl Live {
         })
     }
 
+    /// The failure that `raftwerk check` recorded, and the caption of the step being viewed.
     fn check_step(&self) -> Option<(&FailedCheck, &Caption)> {
         let check = self.0.recorded.as_ref()?.check.as_ref()?;
         Some((
@@ -89,7 +90,8 @@ fn caption_time(caption: &Caption) -> u64 {
     END.saturating_sub(caption.age)
 }
 
-/// The index of the last step that has begun.
+/// The index of the last caption whose step has begun. A step begins `LEAD_TIME` before its
+/// caption's time.
 fn position(captions: &[Caption], now: u64) -> usize {
     captions
         .iter()

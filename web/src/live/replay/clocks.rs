@@ -46,7 +46,8 @@ pub fn offsets(estimates: &BTreeMap<Process, i64>, transits: &Transits) -> BTree
 /// How far one clock is ahead of another, given an estimate and the bounds that messages imply.
 fn clock_skew(estimate: i64, at_least: Option<i64>, at_most: Option<i64>) -> i64 {
     match (at_least, at_most) {
-        // Processes on one host share a clock, which is more exact than any estimate.
+        // The bounds allow a skew of 0. Assume that the processes run on one host and share its
+        // clock.
         (Some(..=0), Some(0..)) => 0,
         (Some(low), Some(high)) => low.midpoint(high),
         _ => {
@@ -67,10 +68,14 @@ mod tests {
 
     #[test]
     fn messages_bound_the_estimate() {
+        // The arguments are the estimate, the lower bound and the upper bound. Two bounds give
+        // their midpoint, or 0 if they allow a shared clock.
         assert_eq!(clock_skew(9_000, Some(4_970), Some(5_030)), 5_000);
         assert_eq!(clock_skew(9_000, Some(-10), Some(500)), 0);
+        // A single bound clamps the estimate.
         assert_eq!(clock_skew(900_000, None, Some(800_000)), 800_000);
         assert_eq!(clock_skew(900_000, None, None), 900_000);
+        // A small estimate means that both processes run on one host.
         assert_eq!(clock_skew(2_000, None, None), 0);
     }
 }

@@ -19,7 +19,8 @@ pub enum Contents {
 impl Replay {
     pub fn to_recording(&self, contents: Contents) -> ClusterRecording {
         let mut recording = self.recording.clone();
-        // The start can be a last heartbeat, which precedes the first step.
+        // The replay can start at the last heartbeat before an election timeout, which precedes its
+        // first step. A step's age plus its elapsed time gives the age of that start.
         let ages = self.steps.iter();
         let start_age = ages
             .clone()

@@ -45,7 +45,8 @@ pub fn find(steps: &[RecordedStep], scope: &Scope, initial: &ClusterState) -> Ve
                 step.received()
                     .is_some_and(|id @ ((sender, _), _)| sender == node && !sent.contains(&id))
             });
-            // A complete recording continues to the winner's first commit, past the election phase.
+            // A complete recording continues to the winner's first commit. If the last phase is the
+            // election, the winner's recording therefore ends early.
             let last_phase = scope
                 .phases
                 .last()

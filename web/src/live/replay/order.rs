@@ -168,6 +168,7 @@ fn local_steps(mut reports: Vec<(u64, &Report)>) -> VecDeque<RecordedStep> {
     let mut cuts = &Vec::new();
     let steps = reports.into_iter().filter_map(|(age, report)| {
         let kind = match &report.kind {
+            // Keep a report of cut links only if it differs from the previous report.
             ReportKind::Cuts { to } if std::mem::replace(&mut cuts, to) != to => {
                 StepKind::Cuts(to.clone())
             }
@@ -200,6 +201,7 @@ fn conditions(items: &[RecordingItem]) -> VecDeque<RecordedStep> {
             let before = known.insert(process.node, process.condition);
             if before.unwrap_or_default() != process.condition {
                 steps.push_back(RecordedStep {
+                    // The recording ends at time 0, so an item's time is its negated age.
                     time: -signed(item.age),
                     age: item.age,
                     node: process.node,

@@ -18,13 +18,14 @@ const MAX_PAUSE: u64 = 1_200_000;
 /// A busy cluster's replay is sped up to fit this length.
 const MAX_LENGTH: u64 = 30_000_000;
 
-/// The position of each step. They never decrease.
+/// Computes the slow-motion playback time (position) of each step. Positions never decrease.
+/// `arrivals` maps the step that sends a message to the step that receives it.
 pub fn positions(
     steps: &[RecordedStep],
     arrivals: &BTreeMap<usize, usize>,
     scope: &Scope,
 ) -> Vec<u64> {
-    // Heartbeats are what confirms a read.
+    // Heartbeats are normally not worth waiting for, but a read is confirmed by a round of them.
     let is_read = matches!(scope.subject, ReplaySubject::Read { .. });
     let animated = arrivals
         .iter()
@@ -49,6 +50,7 @@ pub fn positions(
         time = step.time;
         positions.push(position);
     }
+    // Compress the replay if it is longer than `MAX_LENGTH`.
     let length = position.max(MAX_LENGTH);
     let fit = |position: u64| LEAD_IN + position.saturating_mul(MAX_LENGTH) / length;
     positions.into_iter().map(fit).collect()
@@ -64,7 +66,8 @@ fn has_effect(steps: &[RecordedStep], sent: usize, arrival: usize) -> bool {
         || order::effects(steps, arrival).any(|event| !is_heartbeat(&event.kind))
 }
 
-/// Events of one input share a position, so that the narration can give them one sentence.
+/// Whether one input to the Raft core caused both events. Such events share a position, so that the
+/// event feed can describe them in one sentence.
 fn is_same_input(a: &RecordedStep, b: &RecordedStep) -> bool {
     let input = |step: &RecordedStep| {
         step.event()

@@ -100,8 +100,9 @@ impl Player {
 
     /// The positions at which Back and Step stop: one for each narrated event or fault.
     ///
-    /// A real node sends its messages some time after the event, and they have arrived by the next one.
-    /// Each stop is therefore delayed to the last departure before the next event, so that it shows them.
+    /// A real node sends its messages some time after the event that causes them, and they have
+    /// arrived by the next event. Each stop is therefore moved to the last send before the next
+    /// event, so that those messages are visible in flight.
     fn stops(&self) -> impl Iterator<Item = u64> {
         let events = self.replay.events.iter();
         let events = events.filter(|event| self.is_notable(event));
@@ -201,6 +202,8 @@ impl Cluster for Player {
 
     fn navigate(&mut self, action: &Action) -> SeekOutcome {
         let current = self.position;
+        let backward = true;
+        let forward = false;
         let length = self.replay.length();
         let steps = self.replay.positions.iter().copied();
         let starts_playing =
@@ -208,10 +211,10 @@ impl Cluster for Player {
         let position = match action {
             _ if starts_playing && current == length => 0,
             Action::Play(_) | Action::TogglePlay => current,
-            Action::Back => self.nearest(steps, true),
-            Action::Forward => self.nearest(steps, false),
-            Action::PreviousNotableEvent => self.nearest(self.stops(), true),
-            Action::NextNotableEvent => self.nearest(self.stops(), false),
+            Action::Back => self.nearest(steps, backward),
+            Action::Forward => self.nearest(steps, forward),
+            Action::PreviousNotableEvent => self.nearest(self.stops(), backward),
+            Action::NextNotableEvent => self.nearest(self.stops(), forward),
             Action::BackTime => current.saturating_sub(TICK),
             Action::ForwardTime => current + TICK,
             Action::Start => 0,

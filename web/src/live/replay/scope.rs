@@ -37,11 +37,11 @@ pub struct Phase {
 /// The part of a recording that is replayed.
 #[derive(Clone, Debug)]
 pub struct Scope {
-    /// A fault that caused an election has that election as its subject.
+    /// What the replay is about. If the requested fault caused an election, this is that election.
     pub subject: ReplaySubject,
     /// The indexes of its steps. There is at least one.
     pub steps: Range<usize>,
-    /// The time from which labels count.
+    /// The time that the UI displays as zero.
     pub start: i64,
     /// Consecutive phases. One that was not recorded is left out.
     pub phases: Vec<Phase>,
@@ -142,7 +142,8 @@ impl Search<'_> {
         let previous_win =
             (self.first..won).rfind(|index| self.steps[*index].event().is_some_and(is_win));
         let search_start = previous_win.map_or(self.first, |index| index + 1);
-        // A node that is cut off campaigns all the time, and has no part in this election.
+        // Only count campaigns by the nodes that voted for the winner. A node that is cut off
+        // campaigns all the time, and has no part in this election.
         let is_campaign = |event: &Event| match event.kind {
             Kind::ElectionTimedOut { .. }
             | Kind::StartedPreVote { .. }
@@ -196,8 +197,9 @@ impl Search<'_> {
 
     /// The step at which the node that started `campaign` noticed that the leader's connections had closed.
     ///
-    /// The core emits no event for that. It does probe the leader with a ReadIndex request, and sends it
-    /// no other request until the pre-vote.
+    /// The Raft core emits no event for a closed connection. However, the node then sends the
+    /// leader a ReadIndex request as a probe, and no other request until its pre-vote, so the last
+    /// such request marks the time.
     fn leader_probe(&self, search_start: usize, campaign: usize) -> Option<usize> {
         let Cause::Link(leader) = self.steps[campaign].event()?.cause else {
             return None;
@@ -240,7 +242,8 @@ impl Search<'_> {
         })
     }
 
-    /// The first step of the last fault that may have removed the leader.
+    /// Finds the last fault in `within` that stopped the leader or cut one of its links. Returns
+    /// the index of that fault's first step.
     fn leader_fault(&self, within: Range<usize>) -> Option<usize> {
         let leader = self.leader_before(within.end).map(|(node, _)| node);
         let mut faults = within.rev().filter(|index| {
@@ -263,7 +266,8 @@ impl Search<'_> {
         Some(earlier.last().unwrap_or(last))
     }
 
-    /// The commit of the entry at `index`, by the leader that took the step `from`, in the same term.
+    /// Finds the step at which the log entry `index` is committed by quorum. Only the node and term
+    /// of the step at index `from` count.
     fn commit(&self, from: usize, index: u64) -> Option<usize> {
         let leader = self.steps[from].event()?;
         self.event(from, |event| {
@@ -275,16 +279,17 @@ impl Search<'_> {
         })
     }
 
-    /// The last step shortly after `index` in which a follower learns of that commit or of the new
-    /// leader.
+    /// Finds the last step, shortly after the commit or election win at step `index`, in which a
+    /// follower learns of it.
     fn last_catch_up(&self, index: usize) -> usize {
-        let limit = match self.steps[index].event().map(|event| &event.kind) {
+        // The leader's new commitIndex, or 0 if the step is not a commit.
+        let commit_index = match self.steps[index].event().map(|event| &event.kind) {
             Some(Kind::Committed { to, .. }) => to.0,
             _ => 0,
         };
         let catches_up = |event: &Event| match event.kind {
-            Kind::Committed { from, .. } => from.0 < limit,
-            Kind::Applying { from, .. } => from.0 <= limit,
+            Kind::Committed { from, .. } => from.0 < commit_index,
+            Kind::Applying { from, .. } => from.0 <= commit_index,
             Kind::FoundLeader { .. } => true,
             _ => false,
         };

@@ -142,8 +142,10 @@ impl ClusterState {
         };
         if let StepKind::Condition(condition) = step.kind {
             node.process = condition;
-            // Cuts end with their process.
-            node.cuts.retain(|_| condition != NodeCondition::Crashed);
+            // Injected link cuts exist only in a node's memory, so a crash removes them.
+            if condition == NodeCondition::Crashed {
+                node.cuts.clear();
+            }
             return;
         }
         if std::mem::replace(&mut node.boot, step.boot) != step.boot {
@@ -277,8 +279,8 @@ fn apply_replication(view: &mut NodeView, event: &Event, recorded_data: &Recorde
             }
         }
         Kind::Applying { to, .. } => {
-            // If no store was recorded at this index, the old keys are only valid after a single
-            // no-op.
+            // Use the key-value store that was recorded at this applied index. Without one, the
+            // previous keys remain valid only if the single applied entry was a no-op.
             let is_noop = |entry: &EntryView| entry.index == to.0 && entry.kind == "noop";
             let is_unchanged =
                 to.0.saturating_sub(view.applied) <= 1 && view.log.entries.iter().any(is_noop);
@@ -293,7 +295,8 @@ fn apply_replication(view: &mut NodeView, event: &Event, recorded_data: &Recorde
     }
 }
 
-/// Appends entries up to `last`. The log shows only those after the last unknown one.
+/// Extends the log to index `last`. `entry` looks up an entry in the recording. The displayed log
+/// has no holes, so it keeps only the entries after the last failed lookup.
 fn extend_log<'a>(log: &mut LogView, last: u64, entry: impl Fn(u64) -> Option<&'a EntryView>) {
     if last <= log.last {
         return;

@@ -160,7 +160,8 @@ fn votes_follow_their_campaign_even_without_messages() {
     let mut recording = failover();
     remove(&mut recording, is_message);
     for item in &mut recording.items {
-        // By their ages, the voters acted long before the winner.
+        // Put the voters' clocks an hour ahead, and make their reports seem two seconds older than
+        // they are.
         if let SupervisorEvent::Node(report) = &mut item.item
             && report.node != winner
         {

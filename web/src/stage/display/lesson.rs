@@ -67,6 +67,7 @@ mod tests {
 
     #[test]
     fn terms_appear_when_they_are_explained() {
+        // The second argument is the number of captions that have been read.
         let first = options("agreement", usize::MAX);
         assert!(first.values && !first.terms && !first.details);
         assert_eq!(first.key.as_deref(), Some("x"));

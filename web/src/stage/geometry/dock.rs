@@ -20,7 +20,8 @@ impl Geometry {
         }
     }
 
-    /// Puts each client where a straight line reaches its node without crossing a cut or another node.
+    /// Puts each client in the row at the bottom of the stage (the dock), where a straight line
+    /// reaches its node without crossing a partition or another node.
     pub(super) fn place_clients(&mut self, clients: &[(u64, Option<u64>)]) {
         let (height, _) = self.dock_size();
         let preferred = if self.is_compact() {

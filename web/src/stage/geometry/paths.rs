@@ -20,7 +20,8 @@ impl Geometry {
         pairs.map(|pair| (pair[0].1.x + pair[0].1.width).midpoint(pair[1].1.x))
     }
 
-    /// The nearest cuts, or edges of the stage, to the left and right of a node.
+    /// The x coordinates of the nearest cuts to the left and right of a node, or else of the
+    /// stage's edges. A cut is the vertical line between two sides (islands) of a partition.
     pub(super) fn between_cuts(&self, node: u64) -> Option<(f64, f64)> {
         let x = self.node_center(node)?.x;
         let left = self.cuts().filter(|cut| *cut < x).fold(0.0, f64::max);
@@ -122,7 +123,8 @@ impl Geometry {
         });
         let links = links.filter(|link| self.crossing(*link).is_none());
         let link_middles = Vec::from_iter(links.map(|link| link.at(0.5)));
-        // Running through a node or a label is worse, so a link counts for less.
+        // Crossing a link is less confusing than crossing a node or a label, so it counts a tenth
+        // as much.
         let on_links = |point: Point| {
             let depths = link_middles
                 .iter()

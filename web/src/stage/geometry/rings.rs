@@ -23,7 +23,7 @@ struct Style {
     labels: LabelSize,
     /// Whether large rings have their labels to the left and right of the nodes.
     side_labels: bool,
-    /// An index into [`ASPECTS`].
+    /// How much wider than tall the ring may be, as an index into [`ASPECTS`]. 0 is a round ring.
     flatness: usize,
 }
 
@@ -137,6 +137,7 @@ fn ring(area: Rect, nodes: &[u64], style: Style) -> Vec<Slot> {
     let side_labels = style.side_labels && nodes.len() >= SIDE_LABEL_NODES;
     // The first node's angle, clockwise from the top, in radians.
     let start = match nodes.len() {
+        // In a wide area, two nodes are side by side.
         2 if area.width > 1.5 * area.height => -PI / 2.0,
         // Tilted, so that a client can reach the upper node in a straight line.
         2 => -0.25,
@@ -169,6 +170,7 @@ fn ring(area: Rect, nodes: &[u64], style: Style) -> Vec<Slot> {
         radius + PADDING
     };
     // Few nodes on a large stage stay near each other.
+    // This limits the ring's vertical radius, and grows with the number of nodes.
     let limit = radius * (1.0 + 0.75 * nodes.len() as f64);
     // The ellipse's semi-axes `rx` and `ry` are bounded by the area and by the aspect ratio.
     let max_x = (area.width - 2.0 * x_margin).max(0.0) / span_x;

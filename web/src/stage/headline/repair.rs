@@ -22,7 +22,8 @@ impl Repair {
         let events = events.iter().rev().map(|view| &view.event);
         for event in events.take_while(|event| event.at.0 >= since) {
             match event.kind {
-                // A repair before the last request or election is no longer current.
+                // Stop at the last client request or election, because a step-down or truncation
+                // before it is no longer news.
                 Kind::AppendedCommand { .. }
                 | Kind::ReadConfirmed { .. }
                 | Kind::BecameLeader { .. } => break,

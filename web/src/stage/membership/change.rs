@@ -214,6 +214,8 @@ mod tests {
                 menu_item("Replace with S3", reconfigure(&[1, 3], &[])),
             ]
         );
+        // `reconfigure` takes the new voters and the new learners. S3 is a learner, and S4 is not a
+        // member.
         let promote = menu_item("Promote to voter", reconfigure(&[1, 2, 3], &[]));
         assert_eq!(
             changes_for(3),

@@ -142,17 +142,17 @@ impl Load {
         let missing = self.read_back(&prefix, count).await;
         // Revoking the lease deletes the keys. A 404 means that it had expired, so missing keys
         // prove nothing.
-        let deleted = self
+        let revoked = self
             .send("DELETE", format!("leases/{lease}"), None, &[])
             .await;
         let _ = self
             .send("DELETE", format!("sessions/{session}"), None, &[])
             .await;
-        let deleted = deleted.map_or(0, |reply| reply.status);
+        let revoke_status = revoked.ok().map(|reply| reply.status);
         match missing {
             _ if count == 0 => Err(t!("drill.no_writes").to_string()),
-            _ if deleted == 404 => Err(t!("drill.lease_expired").into()),
-            Ok(missing) => Ok(Phase::Checked(missing, deleted == 204)),
+            _ if revoke_status == Some(404) => Err(t!("drill.lease_expired").into()),
+            Ok(missing) => Ok(Phase::Checked(missing, revoke_status == Some(204))),
             Err(err) => Err(t!("drill.not_verified", why = err)),
         }
     }
@@ -171,7 +171,8 @@ impl Load {
                 Ok(reply) if reply.status == 200 => {
                     let leader = reply.node.and_then(|node| node.parse().ok());
                     CURRENT_RUN.with_borrow_mut(|run| run.acknowledge(sent, real_now(), leader));
-                    // On a busy page, even a timer without delay takes a frame.
+                    // Only sleep if there is time left. On a busy page, even a timer with no delay
+                    // takes a whole frame.
                     if real_now() < sent + WRITE_INTERVAL_MS {
                         sleep(sent + WRITE_INTERVAL_MS - real_now()).await;
                     }
@@ -286,12 +287,14 @@ mod tests {
             phase: Phase::Writing,
             ..LoadRun::default()
         };
+        // The arguments are the send time, the acknowledgment time and the acknowledging leader.
         run.acknowledge(0.0, 900.0, Some(3));
         assert_eq!(run.outage, None, "a slow write is not a leader change");
         run.acknowledge(920.0, 1_300.0, Some(1));
         run.acknowledge(1_320.0, 1_330.0, Some(2));
         let outage = run.outage.unwrap();
         assert_eq!((outage.leaders, outage.to - outage.from), ((3, 1), 380.0));
+        // The outage ended at 1,300 ms, and the workload continues for four more seconds.
         assert!(run.should_continue(0.0, 5_000.0) && !run.should_continue(0.0, 5_400.0));
     }
 }

@@ -125,6 +125,8 @@ impl KeyDetails {
     pub(super) fn buttons(&self, ctx: &Context<KeyDetails>) -> Html {
         let edit = self.change_handler(ctx, Msg::Edit(self.current.clone()));
         let history = self.history.as_ref();
+        // The key is absent if it has no versions, or if the newest is a deletion (`deleted` is
+        // then its revision).
         let is_absent =
             history.is_some_and(|page| page.entries.first().is_none_or(|last| last.deleted > 0));
         let buttons = match (&self.current, self.pending_delete) {
@@ -220,6 +222,8 @@ impl KeyDetails {
             }
         };
         let revision = current.map_or(0, |current| current.mod_revision);
+        // An empty label means that no retry is offered. A key that is already gone cannot be
+        // deleted again.
         let can_repeat =
             !retry_label.is_empty() && (current.is_some() || *kind != EditKind::Delete);
         let editable_current =

@@ -23,7 +23,9 @@ pub struct SelectedVersion {
 /// What the open version is compared with.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Compare {
+    /// The preceding version.
     Before,
+    /// The key's current version.
     Now,
     Nothing,
 }
@@ -62,6 +64,8 @@ impl KeyDetails {
         VERSION_LIMITS[self.expansions.min(VERSION_LIMITS.len() - 1)]
     }
 
+    /// The listed versions. The list is frozen while a version is open, so that its index stays
+    /// valid.
     fn shown_history(&self) -> Option<&Rc<Page>> {
         let frozen = self.selected.as_ref().map(|selected| &selected.history);
         frozen.or(self.history.as_ref())
