@@ -147,7 +147,8 @@ impl Component for App {
             lock: Lock::default(),
             overlays: Overlays::default(),
         };
-        // Without a cluster, `cargo xtask play` is still building one or has failed. Say which.
+        // If `cargo xtask play` serves the page but has no cluster, show a notice with the reason,
+        // such as a build that is still running or has failed.
         app.overlays.host_notice = !host.has_live() && host != Host::StaticSite;
         app.subscribe(ctx);
         app.open_url_state(ctx, UrlState::read(), url_state::was_playing());

@@ -40,7 +40,8 @@ fn alternatives(list: &str) -> impl Iterator<Item = &str> {
 
 /// Whether a selector can only match within one of the roots.
 fn requires_root(selector: &str, roots: &[&str]) -> bool {
-    let continues = |next: char| next.is_alphanumeric() || matches!(next, '-' | '_');
+    // A root must match as a whole name: `.story` does not match `.story-x`.
+    let is_name_char = |next: char| next.is_alphanumeric() || matches!(next, '-' | '_');
     groups(selector, '(', ')')
         .into_iter()
         .any(|(outer, inner)| {
@@ -48,7 +49,7 @@ fn requires_root(selector: &str, roots: &[&str]) -> bool {
                 outer
                     .split(root)
                     .skip(1)
-                    .any(|rest| !rest.starts_with(continues))
+                    .any(|rest| !rest.starts_with(is_name_char))
             };
             // A selector is scoped if it names a root, or if every alternative in its `:is()` or
             // `:where()` does.

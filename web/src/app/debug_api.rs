@@ -97,7 +97,8 @@ fn stats(shared: &Shared) -> JsValue {
 fn stress_setup(nodes: u64, messages: u64) -> Setup {
     let mut setup = Setup::playground(nodes, 1);
     setup.network.duplicate_per_million = 1_000_000;
-    // Each round has two copies of an append per peer, and two copies of each response.
+    // Per peer, a heartbeat round has six messages: two copies of the AppendEntries, and two copies
+    // of the response to each.
     let per_round = 6 * setup.nodes.saturating_sub(1).max(1);
     let mean_delay = (setup.network.delay_min + setup.network.delay_max) / 2;
     setup.timing.heartbeat = Span((mean_delay * per_round / messages.max(1)).max(1_000));

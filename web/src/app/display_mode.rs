@@ -40,7 +40,7 @@ impl DisplayMode {
         }
     }
 
-    /// The mode's CSS classes.
+    /// The mode's CSS classes. `show` selects the layout that presentations and embeds share.
     #[must_use]
     pub fn class(self) -> &'static str {
         match self {

@@ -18,9 +18,9 @@ use yew::AttrValue;
 const SNAPSHOT_INTERVAL: f64 = 160.0;
 /// The time between snapshots while the logs or the headline would contradict the stage.
 const FAST_SNAPSHOT_INTERVAL: f64 = 40.0;
-/// The time between snapshots of a live cluster: every second batch. Under load, each replaces
-/// every log cell.
-const REPORT_INTERVAL: f64 = 340.0;
+/// The time between snapshots of a live cluster. It is longer because under load, each snapshot
+/// replaces every cell of the Logs panel.
+const LIVE_SNAPSHOT_INTERVAL: f64 = 340.0;
 const TIMELINE_INTERVAL: f64 = 500.0;
 const ANNOUNCE_INTERVAL: f64 = 1_000.0;
 const LISTED_ACTIONS: usize = 60;
@@ -47,8 +47,8 @@ pub struct Feed {
     /// The phases of the replay that is shown.
     pub periods: Option<Rc<Vec<timeline::Period>>>,
     pub live_timeline: Rc<LiveTimeline>,
-    /// The simulation's state hash, in hexadecimal.
     pub branches: Rc<Vec<BranchInfo>>,
+    /// The simulation's state hash, in hexadecimal.
     pub hash: AttrValue,
     /// The numbers of the current and the last event.
     pub position: (u64, u64),
@@ -75,16 +75,18 @@ impl Feed {
         self.view = replicas.view(cluster.stage_view());
         let roles_changed = !same_roles(&self.view, &self.snapshot.view);
         let is_live = cluster.capabilities().is_live();
-        // The minimum time between snapshots. A paused view and a slow-motion replay are never stale.
-        let interval = match is_live {
-            _ if !cluster.is_running() || shared.replay.is_some() => 0.0,
-            true if roles_changed => 0.0,
-            true => REPORT_INTERVAL,
-            false if roles_changed || !same_progress(&self.view, &self.snapshot.view) => {
+        // The minimum time between snapshots. A paused view, a slow-motion replay and a role change
+        // in a live cluster get a snapshot at once.
+        let interval =
+            if !cluster.is_running() || shared.replay.is_some() || (is_live && roles_changed) {
+                0.0
+            } else if is_live {
+                LIVE_SNAPSHOT_INTERVAL
+            } else if roles_changed || !same_progress(&self.view, &self.snapshot.view) {
                 FAST_SNAPSHOT_INTERVAL
-            }
-            false => SNAPSHOT_INTERVAL,
-        };
+            } else {
+                SNAPSHOT_INTERVAL
+            };
         if now - self.snapshot_at >= interval {
             let is_timeline_due =
                 interval == 0.0 || roles_changed || now - self.timeline_at >= TIMELINE_INTERVAL;
@@ -183,7 +185,8 @@ impl Feed {
     }
 }
 
-/// A lesson's script drops and holds single messages only to set the scene.
+/// Removes the actions that drop, hold or release one message during a lesson. A lesson's script
+/// uses them to reach a state, and they would distract the reader.
 fn hide_scripted_messages(shared: &Shared, actions: &mut Vec<TimelineMarker>) {
     use raftwerk_sim::Action::{Drop, Hold, Release};
     if shared.driver.lesson().is_some() {

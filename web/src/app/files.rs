@@ -57,8 +57,9 @@ pub fn accept(done: &Callback<OpenResult>) {
         }
         // Otherwise the browser would navigate to the file.
         event.prevent_default();
-        let files = data.files().filter(|_| event.type_() == "drop");
-        if let Some(file) = files.and_then(|files| files.get(0)) {
+        if event.type_() == "drop"
+            && let Some(file) = data.files().and_then(|files| files.get(0))
+        {
             open(&file, done.clone());
         }
     });
@@ -144,12 +145,15 @@ mod tests {
     fn an_invalid_ranges_file_is_rejected_with_the_reason() {
         // Each case replaces `old` with `new` in the valid file.
         for (old, new, reason) in [
+            // A newer file version.
             (": 2,", ": 3,", "cannot play"),
             ("scaling", "other", "unknown lesson"),
             (r#""event": 1,"#, "", "event number"),
             (r#""event": 4,"#, "", "event number"),
             (r#""j""#, r#""q""#, "unknown action"),
+            // The branch ends after the tick limit.
             (": 9,", ": 99999,", "too many events"),
+            // Truncated JSON.
             ("}}", "", "line 4"),
         ] {
             let error = parse(RANGES.replace(old, new).as_bytes()).err().unwrap();

@@ -29,6 +29,8 @@ const LATE_FRAME_MS: f64 = 45.0;
 const THROTTLE_DURATION_MS: f64 = 2_000.0;
 /// The time between draws while the frame rate is reduced.
 const THROTTLED_FRAME_MS: f64 = 80.0;
+/// A time that no cluster has, so that the next frame draws.
+const NOT_DRAWN: f64 = -1.0;
 /// The number of frame times that [`Stats`] keeps.
 const MAX_SAMPLES: usize = 2_048;
 
@@ -98,7 +100,7 @@ pub struct Shared {
     pub live: Option<Live>,
     /// A replay of `live`, which is shown in its place.
     pub replay: Option<Player>,
-    /// The simulated cluster with ranges, created on first use.
+    /// The simulation of the sharded cluster, created on first use.
     sharded: OnceCell<Driver<Sharded>>,
     /// The ranges of the live cluster.
     pub remote: Remote,
@@ -114,19 +116,21 @@ pub struct Shared {
     pub pending_seek: Option<u64>,
     /// The time at the left edge of the timeline.
     pub origin: u64,
-    /// The time from there to the right edge.
+    /// The duration from the left to the right edge of the timeline.
     pub horizon: u64,
-    /// The live source reported since the last frame.
+    /// Whether the live cluster has sent an update since the last frame.
     pub live_changed: bool,
     /// When to refresh the panels even if no event happens, on the clock of `real_now`.
     pub refresh_at: f64,
     /// Whether the page shows no cluster. The loop then idles instead of keeping the browser awake.
     pub is_hidden: bool,
-    /// The cluster time that was last drawn, or -1 to force a redraw.
+    /// The cluster time that was last drawn, or [`NOT_DRAWN`].
     drawn_time: f64,
+    /// The timestamps of the last frame and of the last late frame, in milliseconds.
     last_frame: Option<f64>,
     last_late_frame: f64,
-    clock_text: String,
+    /// A buffer for formatting DOM values, which avoids an allocation per frame.
+    text_buffer: String,
 }
 
 impl Shared {
@@ -150,10 +154,10 @@ impl Shared {
             live_changed: false,
             refresh_at: f64::INFINITY,
             is_hidden: false,
-            drawn_time: -1.0,
+            drawn_time: NOT_DRAWN,
             last_frame: None,
             last_late_frame: f64::MIN,
-            clock_text: String::new(),
+            text_buffer: String::new(),
         }
     }
 
@@ -205,15 +209,16 @@ impl Shared {
 
     pub fn sharded(&self) -> &Driver<Sharded> {
         self.sharded
-            .get_or_init(|| Driver::of_link(&Link::start("")))
+            .get_or_init(|| Driver::of_link(&Link::free_play()))
     }
 
     pub fn sharded_mut(&mut self) -> &mut Driver<Sharded> {
+        // Initialize the cell if this is its first use.
         self.sharded();
         self.sharded.get_mut().expect("it was just initialized")
     }
 
-    /// Replaces the simulated cluster with ranges, keeping the playback speed.
+    /// Replaces the simulation of the sharded cluster, keeping the playback speed.
     pub fn set_sharded(&mut self, mut driver: Driver<Sharded>) {
         if let Some(old) = self.sharded.get() {
             driver.set_speed(old.speed());
@@ -285,20 +290,22 @@ impl Shared {
     /// Updates the clock, the timeline's playhead and the fast-forward indicator in the DOM.
     fn draw_indicators(&mut self, now: f64) {
         use std::fmt::Write;
-        self.clock_text.clear();
-        let _ = write!(self.clock_text, "{:.3} s", now / 1e6);
+        self.text_buffer.clear();
+        let _ = write!(self.text_buffer, "{:.3} s", now / 1e6);
         if let Some(clock) = self.animated.clock.cast::<Element>() {
             // Reusing the text node is cheaper than laying out a new one.
             match clock.first_child() {
-                Some(text) => text.set_node_value(Some(&self.clock_text)),
-                None => clock.set_text_content(Some(&self.clock_text)),
+                Some(text) => text.set_node_value(Some(&self.text_buffer)),
+                None => clock.set_text_content(Some(&self.text_buffer)),
             }
         }
         if let Some(playhead) = self.animated.playhead.cast::<HtmlElement>() {
-            self.clock_text.clear();
+            self.text_buffer.clear();
             let fraction = ((now - self.origin as f64) / self.horizon as f64).clamp(0.0, 1.0);
-            let _ = write!(self.clock_text, "translateX({:.3}%)", 100.0 * fraction);
-            let _ = playhead.style().set_property("transform", &self.clock_text);
+            let _ = write!(self.text_buffer, "translateX({:.3}%)", 100.0 * fraction);
+            let _ = playhead
+                .style()
+                .set_property("transform", &self.text_buffer);
         }
         if let Some(skip) = self.animated.skip.cast::<Element>() {
             let _ = skip
@@ -316,7 +323,7 @@ impl Shared {
 
     /// Makes the next frame draw even if time stands still.
     pub fn request_redraw(&mut self) {
-        self.drawn_time = -1.0;
+        self.drawn_time = NOT_DRAWN;
     }
 }
 
@@ -329,7 +336,8 @@ pub fn start(shared: Rc<RefCell<Shared>>, on_change: Callback<()>) {
     *slot.borrow_mut() = Some(Closure::new(move |timestamp: f64| {
         if shared.borrow().is_hidden {
             let next_frame = next_frame.clone();
-            return drop(Timeout::new(HIDDEN_POLL_MS, move || request(&next_frame)).forget());
+            Timeout::new(HIDDEN_POLL_MS, move || request(&next_frame)).forget();
+            return;
         }
         request(&next_frame);
         run_frame(&shared, &on_change, timestamp);
@@ -348,7 +356,9 @@ fn run_frame(shared: &Rc<RefCell<Shared>>, on_change: &Callback<()>, timestamp: 
     let start = real_now();
     let changed = {
         let mut shared = shared.borrow_mut();
-        shared.advance(timestamp) | (start >= shared.refresh_at)
+        let has_advanced = shared.advance(timestamp);
+        let is_refresh_due = start >= shared.refresh_at;
+        has_advanced || is_refresh_due
     };
     if !changed {
         let mut shared = shared.borrow_mut();
@@ -357,7 +367,8 @@ fn run_frame(shared: &Rc<RefCell<Shared>>, on_change: &Callback<()>, timestamp: 
         return;
     }
     {
-        // Yew renders new messages first. The layer then positions them for this time.
+        // Yew is about to render the new Raft messages. The animation layer needs the current time
+        // to position them.
         let shared = shared.borrow();
         let now = shared.now();
         shared.layer.0.borrow_mut().set_now(now);

@@ -35,7 +35,7 @@ pub enum Host {
 /// The mode that a single node reports. `raftwerk play` reports "play".
 const NODE_MODE: &str = "live";
 
-/// The tag's values.
+/// The values of the `raftwerk-mode` meta tag, with which a server identifies itself to the UI.
 const MODES: [(Host, &str); 7] = [
     (Host::Cluster, "play"),
     (Host::Cluster, NODE_MODE),
@@ -122,7 +122,8 @@ pub fn watch(changed: Callback<Host>) {
         let host = match http::send(&request).await {
             Ok(reply) => Host::from_html(&reply.body),
             Err(http::HttpError::ConnectionFailed) => Host::Ended,
-            // The real server accepts connections only when its nodes have started.
+            // Other errors can occur while the cluster is starting. `Unknown` is not in `MODES`, so
+            // the status stays unchanged until the next poll.
             Err(_) => Host::Unknown,
         };
         // Write a changed status to this page's own tag, which `Host::current` reads.
@@ -163,6 +164,7 @@ mod tests {
             let page = format!("<head><meta name=\"raftwerk-mode\" content=\"{mode}\" /><title>");
             assert_eq!(Host::from_html(&page), host);
         }
+        // The page has no mode tag until a server inserts one.
         assert_eq!(
             Host::from_html(include_str!("../../index.html")),
             Host::Unknown

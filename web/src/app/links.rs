@@ -37,14 +37,14 @@ impl App {
             run: shows_single_group_run.then(recording),
             time: shared.cluster().link_time(),
             layout: (*self.stage.layout).clone(),
-            // A link with a selection opens the inspector.
+            // A link with a selection opens the Inspect tab, so omit the selection on the Feed tab.
             selection: match (self.panels.tab, self.stage.selection) {
                 (Tab::Feed, _) => Selection::Nothing,
                 (_, selection) => selection,
             },
             // A live cluster has no run to encode, so its link only opens the Ranges view.
             ranges: self.router.shows_ranges.then(|| match shared.live {
-                Some(_) => Link::start(""),
+                Some(_) => Link::free_play(),
                 None => shared.sharded().link(),
             }),
             // The range whose Raft group is shown, if it is not the main group.
@@ -211,7 +211,8 @@ impl App {
             Ok(OpenedFile::Ranges(link)) if link.in_lesson => (Page::Guided, None, Some(*link)),
             Ok(OpenedFile::Ranges(link)) => (Page::Workspace, None, Some(*link)),
             Ok(OpenedFile::Run(recording)) => {
-                // Stay on the current page if it can show a run, so that replaying a broken rule does not navigate.
+                // Stay on the current page if it can show a run. Otherwise, replaying a "Break a
+                // rule" scenario with the rule enabled would navigate away.
                 let page = if self.router.page.has_run() {
                     self.router.page
                 } else {

@@ -76,7 +76,7 @@ struct ConfirmationProps {
 
 #[function_component]
 fn Confirmation(props: &ConfirmationProps) -> Html {
-    // A stray Enter must not confirm.
+    // Focus Cancel, so that an accidental press of Enter does not confirm the change.
     use_effect_with((), |()| super::focus("#confirm-cancel"));
     let mut title = t!("lock.title").to_string();
     let mut effects = Vec::new();

@@ -17,7 +17,7 @@ use gloo_timers::callback::Timeout;
 use wasm_bindgen::JsCast;
 use yew::prelude::*;
 
-/// The tabs beside the node diagram. Those from [`ADVANCED`] on are in a second row, under "More".
+/// The tabs beside the node diagram. Those from [`FIRST_ADVANCED_TAB`] on are in a second row, under "More".
 pub const TABS: &[Tab] = &[
     Tab::Feed,
     Tab::Figure2,
@@ -27,7 +27,7 @@ pub const TABS: &[Tab] = &[
     Tab::Events,
     Tab::Time,
 ];
-const ADVANCED: usize = 4;
+const FIRST_ADVANCED_TAB: usize = 4;
 const STORED_TAB: &str = "raftwerk-tab";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -126,9 +126,9 @@ impl App {
 
     /// The tabs and the open panel of a simulated run.
     pub(super) fn side_tabs(&self, ctx: &Context<Self>) -> Html {
-        let (basic, advanced) = TABS.split_at(ADVANCED);
+        let (basic, advanced) = TABS.split_at(FIRST_ADVANCED_TAB);
         let shown = self.panels.tab;
-        let open = ctx.link().callback(|_| Msg::Tab(TABS[ADVANCED]));
+        let open = ctx.link().callback(|_| Msg::Tab(TABS[FIRST_ADVANCED_TAB]));
         let is_advanced = advanced.contains(&shown);
         html! { <>
             <div class="tab-rows">

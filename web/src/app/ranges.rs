@@ -86,7 +86,7 @@ impl App {
         warning.map(String::from)
     }
 
-    /// Carries out an action if it concerns the ranges; otherwise returns false.
+    /// Performs an action and returns true if it concerns the sharded cluster.
     pub(super) fn act_on_ranges(&mut self, ctx: &Context<Self>, action: &Action) -> bool {
         let outcome = match action {
             // Starting a lesson about ranges opens the Ranges view from any page.
@@ -113,6 +113,7 @@ impl App {
             }
             // The remaining cases only apply to the simulated sharded cluster.
             _ if !self.router.shows_ranges || !self.caps().is_simulated() => return false,
+            // Any other lesson uses a single Raft group, so the caller starts it.
             Action::Lesson(LessonCommand::Start(_)) => return false,
             Action::Lesson(command) => {
                 if matches!(command, LessonCommand::Leave) {
@@ -131,7 +132,7 @@ impl App {
             Action::NewCluster => {
                 self.before_run_change(ctx);
                 self.overlays.toast = None;
-                self.open_ranges(&Link::start(""), None);
+                self.open_ranges(&Link::free_play(), None);
                 Ok(None)
             }
             _ => return false,

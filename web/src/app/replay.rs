@@ -25,7 +25,7 @@ pub struct Replays {
     /// Counts replay requests. A response to an earlier request is ignored.
     request: u64,
     last: Option<Rc<Replay>>,
-    /// Whether the last file that was opened is the example of a static site.
+    /// Whether the last opened file is the bundled recording that a static site shows in Live mode.
     pub is_site_example: bool,
 }
 
@@ -134,7 +134,8 @@ impl App {
         }
         match replay {
             Ok(replay) => self.show_replay(replay, at_end),
-            // The action itself succeeded. Requests to a range or to a busy node are not recorded.
+            // Do not report that an automatic replay failed, because the user's action succeeded.
+            // This is expected for requests to a range or to a busy node, which are not recorded.
             Err(_) if at_end == AtEnd::Close => {}
             Err(err) => self.show_toast(ctx, err.to_string(), None),
         }
@@ -155,8 +156,9 @@ impl App {
         self.after_seek();
     }
 
-    /// Closes the replay, and cancels any that is being prepared. A saved replay stays open.
+    /// Closes the replay and cancels any that is loading. A replay opened from a file stays open.
     pub(super) fn close_replay(&mut self) {
+        // A new request number makes `on_replay` ignore a replay that is still loading.
         self.replays.request += 1;
         let is_saved = self.live().is_some_and(|live| live.is_saved_replay());
         let closed = self.shared.borrow_mut().replay.take_if(|_| !is_saved);

@@ -53,7 +53,8 @@ impl Router {
         if before != Some((self.page, language)) {
             page::set_document_attributes(self.page, language);
         }
-        // Makes scrolling keys work at once, and keeps Tab from restarting in the top bar.
+        // Focus the content of a new page, so that the scrolling keys work at once and Tab does not
+        // start in the top bar.
         if before.map(|(page, _)| page) != Some(self.page) {
             super::focus("main.sheet, .lesson-view .lesson h2");
         }
@@ -191,7 +192,7 @@ impl App {
         self.after_seek();
     }
 
-    /// Whether the run belongs to a lesson or to a broken rule.
+    /// Whether the run belongs to a lesson or to a "Break a rule" scenario.
     pub(super) fn has_lesson(&self) -> bool {
         self.lesson_view().is_some()
     }

@@ -22,8 +22,8 @@ impl App {
         self.show_toast(ctx, text.to_string(), None);
     }
 
-    /// Banners for a safety violation and a disabled rule. A full-size lesson explains both itself,
-    /// so it gets neither.
+    /// Banners for a safety violation and a disabled rule. A lesson with a large caption
+    /// explains both in that caption, so it gets no banner.
     pub(super) fn banners(&self) -> Html {
         let in_lesson = self.lesson_view().is_some_and(|lesson| lesson.is_on_branch);
         if in_lesson && self.has_large_caption() {

@@ -28,13 +28,13 @@ pub fn preset(current: Switches, production: bool) -> Switches {
 /// The settings of the simulated run.
 #[derive(Clone, Copy, PartialEq)]
 pub struct RunSettings {
-    /// Nodes, seed and clients.
+    /// The number of nodes, the random seed and the number of clients.
     pub size: (u64, u64, u64),
     /// The run's optional Raft rules. With `None`, only the size can be changed.
     pub switches: Option<Switches>,
     /// Whether disks acknowledge fsync before the data is durable.
     pub volatile_syncs: bool,
-    /// The number of voters that its autopilot maintains.
+    /// The number of voters that the autopilot maintains by replacing failed ones, if it is enabled.
     pub autopilot: Option<u64>,
 }
 
@@ -42,7 +42,7 @@ pub struct RunSettings {
 pub struct SettingsProps {
     /// `None` for a live cluster and for Ranges.
     pub run: Option<RunSettings>,
-    /// Controls that have no room on the stage.
+    /// Additional controls at the top, such as those that do not fit above the diagram on a phone.
     pub controls: Html,
     /// The current language.
     pub lang: &'static str,

@@ -22,7 +22,7 @@ pub struct ShareProps {
     /// The current time, formatted.
     pub moment: AttrValue,
     pub caps: Capabilities,
-    /// Whether a recording is shown, which is already a file.
+    /// Whether a recording of a live cluster is shown. It came from a file, so it has no link.
     pub recorded: bool,
     /// Whether the Ranges view is shown. Its runs always fit in a link and have no notes.
     pub ranges: bool,
@@ -37,6 +37,8 @@ pub struct ShareProps {
 #[function_component]
 pub fn Share(props: &ShareProps) -> Html {
     let can_annotate = props.has_run && props.caps.is_simulated() && !props.ranges;
+    // The Ranges view of a live cluster has nothing to save.
+    let can_save = props.has_run && (props.caps.is_simulated() || !props.ranges);
     let input = use_node_ref();
     html! {
         <section id="share" class="popover" aria-label={t!("share.title")}>
@@ -48,7 +50,7 @@ pub fn Share(props: &ShareProps) -> Html {
                 <h2>{ t!("share.note-at", time = props.moment) }</h2>
                 { annotation_field(props) }
             }
-            if props.has_run && (props.caps.is_simulated() || !props.ranges) {
+            if can_save {
                 <h2>{ t!("share.file") }</h2>
                 { file(props, input) }
             }

@@ -28,7 +28,9 @@ impl App {
         }
     }
 
+    /// The space-time diagram. `large` enlarges it for a presentation.
     pub(super) fn spacetime(&self, large: bool) -> Html {
+        // The Raft group of a range has one lane per replica, and the main group one per node.
         let nodes = crate::ranges::replicas::current_replicas()
             .lanes()
             .unwrap_or_else(|| self.members());

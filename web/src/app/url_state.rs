@@ -31,7 +31,8 @@ use yew::Callback;
 const DEFAULT_SEED: u64 = 0x4f2a;
 /// The longest run token in a URL. All browsers accept this length.
 const MAX_TOKEN_LEN: usize = 60_000;
-/// The query parameters that this module owns. Those that describe a run are read but never written.
+/// The query parameters that this module owns. Those that set up a run, such as `nodes` and `seed`,
+/// are read but never written, because a written URL has the whole run in its fragment.
 const PARAMETERS: &[&str] = &[
     "story",
     "lessons",
@@ -71,7 +72,8 @@ pub struct UrlState {
     pub selection: Selection,
     /// Set if the Ranges view is open. Live mode ignores the link's run.
     pub ranges: Option<Link>,
-    /// The range on the stage, or `None` for `main`. In the playground, the name is followed by its nodes.
+    /// The range whose Raft group is shown, or `None` for the main group. In the playground, the
+    /// name is followed by each replica's node, as in `carts.1.2.3`.
     pub group: Option<String>,
     /// The location on a live cluster's Data tab, if that tab is open.
     pub data: Option<DataLocation>,
@@ -195,7 +197,7 @@ impl UrlState {
             PARAMETERS.iter().for_each(|name| params.delete(name));
             match (self.page, self.mode) {
                 (_, Mode::Live) => params.set("mode", "live"),
-                // Without a parameter, the page of a node shows its cluster.
+                // On a node's own UI, a URL without parameters opens Live, so the story needs one.
                 (Page::Story, _) if Host::is_node() => params.set("story", ""),
                 (Page::Story, _) => {}
                 (Page::Lessons, _) => params.set("lessons", ""),
@@ -265,7 +267,8 @@ fn setup(get: impl Fn(&str) -> Option<String>) -> Setup {
     setup.clients = number("clients").unwrap_or(2).clamp(1, MAX_CLIENTS);
     // `lies` is the number of acknowledged fsyncs that a faulty disk loses in a crash.
     setup.disk.volatile_syncs = number("lies").map_or(0, |count| count.min(64) as u32);
-    // Released links that describe a run have always used the production rules.
+    // The default run uses the paper's rules. A link with any of these parameters keeps the
+    // production rules, so that links from earlier releases show the same run.
     if ["nodes", "seed", "clients", "lies", "autopilot"]
         .iter()
         .all(|name| get(name).is_none())

@@ -106,6 +106,7 @@ mod tests {
 
     #[test]
     fn vector_clock_includes_the_cause() {
+        // `event` takes the ID, node and cause. Event 1 on S1 causes event 3 on S2.
         let all = [event(1, 1, None), event(2, 2, None), event(3, 2, Some(1))];
         let log = shiviz(&all);
         let clocks: Vec<&str> = log.lines().skip(1).step_by(2).collect();
@@ -117,6 +118,7 @@ mod tests {
 
     #[test]
     fn text_and_json_agree() {
+        // Event 7 happens on S3 at 7.00175 s, and event 5 caused it.
         let all = [event(7, 3, Some(5))];
         assert!(
             text(&all).starts_with("   7.001750 s  S3  S3 "),

@@ -197,7 +197,7 @@ fn copy_element(out: &mut String, window: &Window, element: &Element) {
     if name == "title" || is_hidden() {
         return;
     }
-    // A container only passes on its opacity.
+    // An element that is not a shape, such as a group, needs no style other than its opacity.
     if !SHAPES.contains(&name.as_str()) {
         open_tag(out, element, &name);
         if get("opacity") != "1" {
@@ -265,8 +265,10 @@ fn open_tag(out: &mut String, element: &Element, name: &str) {
         let Some(key) = attribute_name.as_string() else {
             continue;
         };
-        let dom_only = ["class", "style", "tabindex", "role", "fill", "opacity"];
-        let is_skipped = dom_only.contains(&key.as_str())
+        // Skip the attributes that only matter in the DOM, and the paint attributes, which
+        // `copy_element` writes from the computed style.
+        let skipped_names = ["class", "style", "tabindex", "role", "fill", "opacity"];
+        let is_skipped = skipped_names.contains(&key.as_str())
             || ["data-", "aria-", "stroke-"]
                 .iter()
                 .any(|start| key.starts_with(start));
@@ -304,10 +306,11 @@ mod tests {
     #[test]
     fn caption_is_wrapped_and_escaped() {
         let mut out = String::new();
+        let two_line_width = 160.0;
         let height = draw_caption(
             &mut out,
             "S1 leads <b> & S2 follows, as it must.",
-            160.0,
+            two_line_width,
             "black",
         );
         assert_eq!(out.matches("<text").count(), 2);

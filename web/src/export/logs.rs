@@ -41,6 +41,12 @@ impl Colors {
     }
 }
 
+/// Font sizes in pixels.
+const INDEX_FONT_SIZE: u32 = 11;
+const NODE_FONT_SIZE: u32 = 14;
+const LABEL_FONT_SIZE: u32 = 13;
+const TERM_FONT_SIZE: u32 = 10;
+
 /// Draws the logs below `top`. Returns their width and height.
 pub fn draw(
     out: &mut String,
@@ -60,7 +66,7 @@ pub fn draw(
         text(
             out,
             (x(index) + CELL.0 / 2.0, top + 12.0),
-            11,
+            INDEX_FONT_SIZE,
             &colors.soft,
             &index.to_string(),
         );
@@ -78,7 +84,7 @@ pub fn draw(
         text(
             out,
             (NAMES_WIDTH / 2.0, y + 23.0),
-            14,
+            NODE_FONT_SIZE,
             &colors.ink,
             &format!("S{}", card.id),
         );
@@ -126,14 +132,14 @@ fn cell(out: &mut String, (x, y): (f64, f64), entry: &EntryView, status: Status,
     text(
         out,
         (x + width / 2.0, y + 16.0),
-        13,
+        LABEL_FONT_SIZE,
         ink,
         &truncate(entry::label(entry), MAX_LABEL_CHARS),
     );
     text(
         out,
         (x + width / 2.0, y + 29.0),
-        10,
+        TERM_FONT_SIZE,
         ink,
         &t!("node.term", term = entry.term),
     );

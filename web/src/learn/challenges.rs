@@ -33,7 +33,7 @@ pub fn find(id: &str) -> Option<Arc<ScenarioFile>> {
     }
 }
 
-/// The challenge whose solution this lesson shows.
+/// If `lesson` is the ID of a solution, returns the ID of the challenge that it solves.
 #[must_use]
 pub fn solved_by(lesson: &str) -> Option<&str> {
     lesson.strip_suffix(SOLUTION_SUFFIX)
@@ -68,7 +68,7 @@ pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
         near_miss,
         verdict,
     } = props.progress;
-    // The first item is this challenge, and the second is the one to offer next.
+    // `remaining` starts at the current challenge. Its second item is the challenge to offer next.
     let mut remaining = ALL.iter().skip_while(|file| file.id != lesson.id);
     let Some((file, challenge)) = remaining
         .next()

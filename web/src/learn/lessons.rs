@@ -51,7 +51,8 @@ pub fn versions(id: &str) -> impl Iterator<Item = Arc<ScenarioFile>> {
     let earlier = EARLIER
         .iter()
         .filter_map(|text| ScenarioFile::parse_trusted(text).ok());
-    // A link may also name a version's solution, or its variant with the Raft rule enabled.
+    // An earlier version has up to two variants with IDs of their own: the solution of a challenge,
+    // and a "Break a rule" scenario with the Raft rule enabled.
     let earlier = earlier.flat_map(|file| [file.solution(), file.without_mutant(), Some(file)]);
     let earlier = earlier.flatten().filter(move |file| file.id == id);
     let earlier = earlier.map(Arc::new);

@@ -22,7 +22,7 @@ use std::sync::Arc;
 const SCENARIOS: &[&str] = include!(concat!(env!("OUT_DIR"), "/rules.rs"));
 
 thread_local! {
-    /// Empty in a build without mutants.
+    /// Empty in a build without mutants, which are the deliberate bugs that disable a Raft rule.
     static ALL: Vec<Arc<ScenarioFile>> = {
         let texts = SCENARIOS.iter().filter(|_| cfg!(feature = "mutants"));
         texts.filter_map(|text| ScenarioFile::parse_trusted(text).ok()).map(Arc::new).collect()
@@ -35,14 +35,15 @@ pub fn all() -> Vec<Arc<ScenarioFile>> {
     ALL.with(Clone::clone)
 }
 
-/// The rule scenario for an ID, with or without the suffix that enables the rule.
+/// The scenario in which a Raft rule is disabled. [`WITHOUT_MUTANT_SUFFIX`] in `id` is ignored.
 #[must_use]
 pub fn scenario_for(id: &str) -> Option<Arc<ScenarioFile>> {
     let rule = id.strip_suffix(WITHOUT_MUTANT_SUFFIX).unwrap_or(id);
     ALL.with(|all| all.iter().find(|file| file.id == rule).cloned())
 }
 
-/// Finds a rule scenario. An ID with the suffix gives the variant with the rule enabled.
+/// Finds a scenario. If `id` ends in [`WITHOUT_MUTANT_SUFFIX`], returns its variant with the Raft
+/// rule enabled.
 #[must_use]
 pub fn find(id: &str) -> Option<Arc<ScenarioFile>> {
     let file = scenario_for(id)?;

@@ -217,6 +217,7 @@ impl Component for Chapter {
             names: Rc::default(),
             dispatch: dispatch.clone(),
         };
+        // The story has no keyboard shortcuts, so the stage's `menu` and `nudge` counters stay at 0.
         let figure = Figure {
             side_panel: display.logs.then(|| html! { <Logs ..logs /> }),
             stage: html! {
@@ -253,6 +254,7 @@ impl Component for Chapter {
     fn rendered(&mut self, ctx: &Context<Self>, _: bool) {
         let place = &ctx.props().place;
         let max_scroll = std::mem::take(&mut self.max_scroll);
+        // If the figure ends below the viewport by less than `max_scroll`, scroll its end into view.
         let overflow = || place.get_bounding_client_rect().bottom() - screen_height();
         if max_scroll > 0.0 && (1.0..max_scroll).contains(&overflow()) {
             place.scroll_into_view_with_bool(false);
@@ -267,7 +269,8 @@ impl Component for Chapter {
 }
 
 impl Chapter {
-    /// A rule's source lines, with a button that deletes or restores them.
+    /// The source lines that implement a Raft rule, with a button that deletes or restores them.
+    /// The button starts the scenario with the rule disabled or enabled.
     fn source_toggle(&self, rule: &ScenarioFile, deleted: bool) -> Html {
         let (label, next) = if deleted {
             (
@@ -291,10 +294,11 @@ impl Chapter {
     /// Handles a lesson control. Leaving the lesson starts free play. Returns whether to re-render.
     fn handle_lesson_command(&mut self, command: &LessonCommand) -> bool {
         self.is_started = true;
-        // A rule's figure appears below its button, so scroll as far as needed to reveal it.
-        let appears =
+        // The figure of a "Break a rule" scenario appears below the button that starts it, so scroll
+        // as far as needed to reveal the figure.
+        let reveals_figure =
             matches!(command, LessonCommand::Start(id) if rules::scenario_for(id).is_some());
-        self.max_scroll = if appears {
+        self.max_scroll = if reveals_figure {
             f64::INFINITY
         } else {
             MAX_AUTO_SCROLL
@@ -303,8 +307,8 @@ impl Chapter {
         if let (LessonCommand::Leave, Some(lesson)) = (command, self.driver.lesson()) {
             self.free_play.display = DisplayOptions::of_lesson(&lesson);
             if rules::scenario_for(&lesson.id).is_some() {
-                // A rule's script stops the timers and ends in a safety violation, so start a new
-                // cluster.
+                // A "Break a rule" scenario stops the timers and ends in a safety violation, so
+                // free play needs a new cluster.
                 let mut setup = self.driver.history().setup().clone();
                 let defaults = crate::app::url_state::default_setup();
                 setup.timing = defaults.timing;

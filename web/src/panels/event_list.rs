@@ -25,7 +25,7 @@ const MAX_LINES: usize = 160;
 enum Line<'a> {
     Term(u64),
     Event(&'a EventView),
-    /// An injected fault. `TimelineMarker` is the simulator's type for a timeline marker.
+    /// An injected fault.
     Fault(&'a TimelineMarker),
     /// The number of consecutive routine events that this line replaces.
     Collapsed(usize),
@@ -146,7 +146,8 @@ fn lines<'a>(
             lines.push(Line::Collapsed(1));
         }
     }
-    // In an idle cluster, every event before a fault may have been routine.
+    // Append the faults that are older than every listed event. This happens in an idle cluster,
+    // where all events before a fault were routine and so omitted.
     if filter == Filter::Notable && lines.len() < MAX_LINES && faults.peek().is_some() {
         if lines.is_empty() {
             lines.push(Line::Term(
@@ -328,6 +329,7 @@ mod tests {
                 Line::Event(_)
             ]
         ));
+        // Node 2 has one event, which is listed below its term heading.
         assert_eq!(lines(&events, &[], Some(2), Filter::All).len(), 2);
         let notable = lines(&events, &[], None, Filter::Notable);
         assert!(matches!(

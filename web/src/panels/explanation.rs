@@ -197,8 +197,8 @@ fn chain(
     }
 }
 
-/// Whether an event starts a chain: a timer, a client or a boot caused it, and the preceding event
-/// belongs to a different input.
+/// Whether an event starts a chain of causes: it is the first event that a timer, a client request
+/// or a boot produced. `before` looks up the preceding event in the chain.
 fn is_root_cause(event: &EventView, before: impl FnOnce() -> Option<EventView>) -> bool {
     let is_external = matches!(
         event.event.cause,

@@ -81,7 +81,8 @@ const BOXES: [(&str, &[Rule]); 7] = [
 /// A rule to highlight.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RuleHighlight {
-    /// Its name, such as `AppendEntries 3`. A name that is not in the figure only appears above it.
+    /// The rule's name, such as `AppendEntries 3`. If Figure 2 has no such rule, the name is shown
+    /// only above the figure.
     pub rule: String,
     /// The values that it was applied to.
     pub detail: String,

@@ -264,6 +264,7 @@ fn selectors(props: &PanelProps, form: &Form, selected: &Selectors) -> Html {
 
 /// The key, expected value and value fields. Those that `op` does not use are hidden.
 fn text_fields(form: &Form, op: &str) -> Html {
+    // Class `cN` spans N grid columns.
     let (width_class, hide_value) = match op {
         "put" => ("c2", false),
         "cas" => ("c6", false),

@@ -49,7 +49,8 @@ pub fn Logs(props: &PanelProps) -> Html {
         .update(&props.view, real_now());
     let grid = Grid::new(&props.view, &props.display, size);
     let end = grid.end_offset();
-    // A scroll event arrives after its cause, by which time a new entry may have moved the end.
+    // The offset of the last automatic scroll, which tells its scroll event from the user's. The
+    // event arrives later, when a new entry may have moved `end`, so `end` cannot be used for that.
     let auto_scroll_offset = use_mut_ref(|| 0);
     use_effect_with((end, scrolled.is_none()), {
         let scroller = scroller.clone();
@@ -103,7 +104,7 @@ pub fn Logs(props: &PanelProps) -> Html {
         "logs",
         props.large.then_some("large"),
         emphasizes_terms.then_some("by-term"),
-        (props.reduced_motion || props.caps.reported).then_some("still"),
+        (props.reduced_motion || props.caps.is_live()).then_some("still"),
         (grid.row < TWO_LINE_MIN_HEIGHT).then_some("one-line"),
         (grid.pitch < FULL_TERM_MIN_WIDTH).then_some("short-term"),
         (display.terms
@@ -140,7 +141,7 @@ pub fn Logs(props: &PanelProps) -> Html {
                     </div>
                 </div>
                 // Live clusters, and lessons that only fill logs, have too many keys to list.
-                if !props.caps.reported && display.clients {
+                if !props.caps.is_live() && display.clients {
                     <div class="log-states">
                         <span class="log-ruler">{ t!("logs.state") }</span>{ Html::from_iter(cards().map(|card| rows.state(card))) }
                     </div>
@@ -204,10 +205,16 @@ fn legend(props: &PanelProps) -> Html {
 fn lost_note(lost: &LostEntry, events: &[EventView]) -> Html {
     let index = lost.entry.index;
     let term = lost.entry.term;
+    // Find the nodes that have deleted the entry. `CutLog` is a truncation of `removed` entries.
     let deleted = events.iter().filter_map(|view| match view.event.kind {
         Kind::CutLog {
-            at, mine, removed, ..
-        } if (at.0..at.0 + removed).contains(&index) && mine.0 == term => Some(view.event.node.0),
+            at,
+            mine: deleted_term,
+            removed,
+            ..
+        } if (at.0..at.0 + removed).contains(&index) && deleted_term.0 == term => {
+            Some(view.event.node.0)
+        }
         _ => None,
     });
     let nodes = Vec::from_iter(BTreeSet::from_iter(deleted));

@@ -60,7 +60,7 @@ pub fn is_narrated(kind: &Kind) -> bool {
     match kind {
         Kind::AppendedCommand { .. } | Kind::ReadConfirmed { .. } => true,
         Kind::Ignored { reason, .. } => matches!(reason, IgnoreReason::StaleTerm { .. }),
-        // The initial configuration.
+        // The initial configuration has term 0 and gets no sentence.
         Kind::MembershipInForce { id, .. } | Kind::MembershipCommitted { id } => id.term.0 > 0,
         kind => kind.is_landmark(),
     }
@@ -90,7 +90,9 @@ pub fn narrate(sources: &Sources) -> Vec<Line> {
             results.map(|(op, ended)| ((sources.position_at)(ended), Item::Result(client.id, op))),
         );
     }
-    // Drop items that precede the oldest available event, because their effects would be missing.
+    // `sources.events` holds only the recent events, unless it still starts at event 1. Drop the
+    // items before the oldest of them, because their effects would be missing. If there are too few
+    // events to fill the feed, keep everything.
     let oldest = sources.events.first().filter(|event| event.id > 1);
     items.retain(|(position, _)| {
         oldest.is_none_or(|event| *position >= event.step) || sources.events.len() < MAX_LINES
@@ -130,7 +132,7 @@ fn join(mut names: Vec<String>) -> String {
     }
 }
 
-/// The subject of a sentence.
+/// What one line of the feed describes.
 #[derive(Clone, Copy)]
 enum Item<'a> {
     Action(&'a TimelineMarker),
@@ -206,7 +208,8 @@ impl<'a> Narrator<'a> {
         Narrator { sources, labels }
     }
 
-    /// The events that one input caused on the same node as the event `at`.
+    /// The siblings of the event at index `at`: all events of the same simulation step on the same
+    /// node, including that event itself.
     fn sibling_events(&self, at: usize) -> impl Iterator<Item = &'a Kind> {
         let events = self.sources.events;
         let is_sibling = move |other: &&EventView| {
@@ -328,7 +331,8 @@ impl<'a> Narrator<'a> {
                 .map_or("", String::as_str),
             MAX_RESULT_CHARS,
         );
-        match (op.outcome.as_deref(), op.mode.is_some()) {
+        let is_read = op.mode.is_some();
+        match (op.outcome.as_deref(), is_read) {
             (Some("ok"), false) => t!("narration.written", client, label, node),
             (Some("ok"), true) => t!("narration.read", client, result, node),
             (Some("unknown"), false) => t!("narration.unknown", client, label),

@@ -267,7 +267,8 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
             let seek_to_pointer = seek_to_pointer.clone();
             Callback::from(move |event: PointerEvent| {
                 let y = pointer_refs.at(&event).1;
-                let starts_drag = event.button() == 0
+                let is_primary_button = event.button() == 0;
+                let starts_drag = is_primary_button
                     && (from_grip || event.pointer_type() == "mouse")
                     && diagram.with(|state| from_grip || state.is_on_playhead(y)) == Some(true);
                 diagram.with(|state| state.press(starts_drag));

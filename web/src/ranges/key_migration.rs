@@ -78,7 +78,8 @@ impl RangesProps {
             |first: &KeyRange, next: &KeyRange| !first.to.is_empty() && first.to == next.from;
         let mut others = map.ranges.iter();
         let neighbor = others.find(|other| is_adjacent(other, range) || is_adjacent(range, other));
-        // Name the new range after this one, with a unique numeric suffix.
+        // Name the new range after this one. The migration count makes the suffix unique, and the
+        // first split of "carts" gives "carts-2".
         let stem = name.split('-').next()?;
         let new = format!("{stem}-{}", map.migration_count + 2);
         let remove = Event::Change(RangeChange::Remove { name: name.clone() });

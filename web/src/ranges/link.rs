@@ -44,7 +44,13 @@ pub struct Link {
 }
 
 impl Link {
-    /// A link to the start of a lesson, or of a free run if the name is unknown.
+    /// A link to the start of a run without a lesson.
+    #[must_use]
+    pub fn free_play() -> Link {
+        Link::start("")
+    }
+
+    /// A link to the start of a lesson, or of a run without a lesson if the name is unknown.
     #[must_use]
     pub fn start(lesson: &str) -> Link {
         let origin = lesson_named(lesson);
@@ -95,6 +101,7 @@ impl Link {
         let unsupported = || UserError::new(t!("ranges.unsupported-run"));
         let run = match token.chars().next() {
             Some(VERSION) => Recording::decode(&token[1..]).map_err(UserError::new)?,
+            // A newer release wrote this token.
             Some('3'..='9') => return Err(unsupported()),
             // Version 1 has no prefix.
             _ => {
@@ -141,7 +148,8 @@ impl Link {
     fn validated(run: Recording<Origin, Operation>, is_migrated: bool) -> Result<Link, UserError> {
         run.check_limits(MAX_RECORDED_TICKS, MAX_ACTIONS)
             .map_err(UserError::new)?;
-        // A position given only as a time would bypass the tick limit.
+        // The tick limit applies to event numbers. A position or an action that has only a time
+        // (its event number is missing or 0) would bypass the limit.
         let mut actions = run.branches.iter().flat_map(|branch| &branch.actions);
         if run.position.event.is_none() || actions.any(|action| action.event == 0) {
             return Err(UserError::new(t!("ranges.unnumbered-event")));
@@ -276,13 +284,20 @@ mod tests {
                 .to_string()
                 .contains("too many events")
         );
-        // Version 1 payloads with a bad version, lesson, length, action, tick or tick order.
+        // Invalid version 1 links. The header is: version, lesson, guided flag, position, end and
+        // hash. Each further line is a tick and an action, where `j` adds a node.
         for text in [
+            // The version is not 1.
             "2\t\t0\t0\t0\t0",
+            // The lesson is unknown.
             "1\tother\t1\t0\t0\t0",
+            // The run is too long.
             "1\t\t0\t0\t99999999\t0",
+            // The action is unknown.
             "1\t\t0\t0\t9\t0\n0\tq",
+            // The action is not before the end.
             "1\t\t0\t0\t9\t0\n9\tj",
+            // Two actions have the same tick.
             "1\t\t0\t0\t9\t0\n5\tj\n5\tj",
         ] {
             assert!(

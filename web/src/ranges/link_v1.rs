@@ -56,6 +56,7 @@ pub fn convert(text: &str) -> Option<Recording<Origin, Operation>> {
     recording.branches[0].end = end + shift;
     recording.position.event = Some(position);
     recording.position.at = position * TICK;
+    // The stored state hash does not apply to the converted run.
     recording.position.hash = 0;
     Some(recording)
 }
@@ -104,6 +105,7 @@ mod tests {
 
     #[test]
     fn a_released_link_shows_its_split_and_warns_about_timing() {
+        // In this run, "carts-2" is split off "carts", and the position is tick 153.
         let token = "MQkJMAkxNTMJMTUzCTIzMzYxMzY5MzcKNzkJcAljYXJ0cwkJY2FydHMtMj_KRHk";
         let link = Link::from_token(token).unwrap();
         let driver = Driver::of_link(&link);
@@ -139,6 +141,7 @@ mod tests {
             "x\t3",
             "x\t9",
         ];
+        // The header of a run without a lesson that ends at tick 340. An action follows every 20 ticks.
         let mut text = "1\t\t0\t340\t340\t0".to_string();
         for (index, action) in actions.iter().enumerate() {
             text += &format!("\n{}\t{action}", 20 * index);
@@ -189,13 +192,9 @@ mod tests {
         // The second task, adding the range "carts", comes at tick 3, before its step has begun.
         let driver = open("1\tpartitioned-store\t1\t4\t4\t0\n0\tw\tzebra\n3\ta\tcarts\ta\tg");
         let lesson = driver.lesson_view().unwrap();
-        assert_eq!(
-            (
-                lesson.is_on_branch,
-                lesson.caption_number.0,
-                lesson.is_current
-            ),
-            (true, 2, false)
-        );
+        // The delayed action counts as the task of step 2, so the run still follows the script.
+        assert!(lesson.is_on_branch);
+        assert_eq!(lesson.caption_number.0, 2);
+        assert!(!lesson.is_current);
     }
 }

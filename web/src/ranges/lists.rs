@@ -94,11 +94,12 @@ impl RangesProps {
         let member = view.nodes.iter().find(|state| state.id == node);
         let health = member.map(|state| state.health);
         let zone = t!("ranges.zone", zone = label.zone);
-        let drained = view
-            .map
-            .groups_on(node)
-            .next()
-            .map_or(t!("ranges.drained"), |_| t!("ranges.draining"));
+        let has_replicas = view.map.groups_on(node).next().is_some();
+        let drain_status = if has_replicas {
+            t!("ranges.draining")
+        } else {
+            t!("ranges.drained")
+        };
         let mut statuses = Vec::new();
         for (applies, status) in [
             (member.is_some_and(|state| state.voter), t!("ranges.voter")),
@@ -117,7 +118,7 @@ impl RangesProps {
             (health == Some(Health::Silent), t!("ranges.silent")),
             (health == Some(Health::Dead), t!("ranges.dead")),
             (label.full, t!("ranges.disk-full")),
-            (label.draining, drained),
+            (label.draining, drain_status),
             (label.leaving, t!("ranges.leaving")),
         ] {
             if applies {

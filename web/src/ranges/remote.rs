@@ -21,7 +21,7 @@ use yew::Callback;
 
 /// The delay between a response and the next request.
 const POLL_DELAY_MS: f64 = 400.0;
-/// The history keeps one response per second (microseconds).
+/// One second in microseconds. The history keeps one response per second.
 const SECOND: u64 = 1_000_000;
 /// How long a response remains valid for times after it (microseconds).
 const MAX_RESPONSE_AGE: u64 = 3 * SECOND;
@@ -102,17 +102,16 @@ impl Remote {
     #[must_use]
     pub fn replicas(&self, range: Option<String>) -> Replicas {
         let Responses {
-            history: snapshots,
-            replicas,
-            ..
+            history, replicas, ..
         } = &mut *self.0.borrow_mut();
+        // When another range is shown, rebuild its mapping from all stored responses.
         if replicas.range() != range.as_deref() {
             *replicas = range.as_deref().map(Replicas::of).unwrap_or_default();
-            snapshots
+            history
                 .iter()
                 .for_each(|(_, view)| replicas.record_map(&view.map));
         }
-        let nodes = snapshots.back().map_or(&[][..], |(_, view)| &view.nodes);
+        let nodes = history.back().map_or(&[][..], |(_, view)| &view.nodes);
         let alive = nodes.iter().filter(|node| node.health.is_alive());
         replicas.reachable = alive.map(|node| node.id).collect();
         replicas.clone()
@@ -125,8 +124,10 @@ impl Remote {
         let live = live.clone();
         let now = real_now();
         if responses.next_poll <= now {
+            // Do not poll again until this request has finished.
             responses.next_poll = f64::INFINITY;
             spawn_local(async move {
+                // A response that does not parse suggests that the server is newer than this page.
                 let view = request_ranges("GET", None).await.and_then(|body| {
                     serde_json::from_str(&body).map_err(|_| UserError::new("reload the page"))
                 });

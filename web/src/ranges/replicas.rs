@@ -22,6 +22,8 @@ use raftwerk_wire::view::{ClusterView, EntryView, EventView, NodeCard, NodeCondi
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
+/// Stands for a missing node or replica. Real IDs start at 1.
+const NO_ID: u64 = 0;
 /// The maximum number of replicas whose nodes are remembered.
 const MAX_REPLICAS: usize = 64;
 /// How long the streams of a live range may take to open (microseconds).
@@ -137,7 +139,7 @@ impl Replicas {
     #[must_use]
     pub fn node(&self, replica: u64) -> u64 {
         match self.range {
-            Some(_) => self.find(replica).map_or(0, |known| known.node),
+            Some(_) => self.find(replica).map_or(NO_ID, |known| known.node),
             None => replica,
         }
     }
@@ -151,7 +153,7 @@ impl Replicas {
                 .known
                 .iter()
                 .rfind(is_on_node)
-                .map_or(0, |known| known.id),
+                .map_or(NO_ID, |known| known.id),
             None => node,
         }
     }
@@ -167,7 +169,7 @@ impl Replicas {
             .map(|_| so_far.map(|known| known.node).collect())
     }
 
-    /// Tells which node holds each replica, for text that has only replica numbers.
+    /// A legend that lists each replica's node, for text in which replica IDs cannot be rewritten.
     fn replica_legend(&self) -> String {
         let pair = |known: &Replica| {
             t!(
@@ -212,11 +214,11 @@ impl Replicas {
                 _ => t!("timeline.election").to_string(),
             };
         };
-        // Node 0 stands for a replica that was removed before the UI saw it.
+        // The node of a replica is unknown if the replica was removed before the UI saw it.
         let mut are_known = true;
         for id in ids::node_ids_mut(&mut action) {
             *id = self.node(*id);
-            are_known &= *id > 0;
+            are_known &= *id != NO_ID;
         }
         match action {
             _ if !are_known => t!("ranges.gone").to_string(),
@@ -236,6 +238,7 @@ impl Replicas {
         let cluster = Rc::make_mut(&mut view);
         NEWEST_REPLICA.set(cluster.nodes.iter().map(|card| card.id).max().unwrap_or(0));
         let states = cluster.nodes.iter().filter_map(|card| card.view.as_ref());
+        // The most up-to-date replica provides the current configuration.
         let newest = states.max_by_key(|state| (state.term, state.commit));
         // Show each node's newest replica, unless it is retired, stopped and no longer a voter.
         let is_visible = |card: &&NodeCard| {
@@ -342,10 +345,11 @@ impl Replicas {
     /// The action names a node that has no replica of this range.
     pub fn translate_action(&self, action: &SimAction) -> Result<SimAction, UserError> {
         let mut action = action.clone();
+        // The user cannot add a replica to a range directly.
         let mut has_replicas = !matches!(action, SimAction::Join(_));
         for id in ids::node_ids_mut(&mut action) {
             *id = self.replica_on(*id);
-            has_replicas &= *id > 0;
+            has_replicas &= *id != NO_ID;
         }
         let has_replicas = has_replicas || self.range.is_none();
         has_replicas
@@ -354,7 +358,7 @@ impl Replicas {
     }
 }
 
-/// The running leader with the highest term after an event.
+/// The running leader with the highest term, as of the event at `position`.
 fn leader_at(lanes: &[Lane], position: u64) -> Option<u64> {
     let leaders = lanes.iter().filter_map(|lane| {
         let span = lane.spans.iter().rfind(|span| span.position <= position)?;
@@ -382,14 +386,16 @@ mod tests {
         (0..30).for_each(|_| cluster.tick());
         cluster.heal();
         cluster.act_when_idle(Vec::new());
+        // The text lists the nodes of the four replicas in order, and `-` marks a retired replica.
         let replicas = Replicas::parse("carts.-7.8.9.6", 4).unwrap();
         (History::of_run(&cluster.run_of(1)), replicas)
     }
 
     #[test]
-    fn every_sentence_names_the_nodes() {
+    fn event_descriptions_contain_no_replica_ids() {
+        const ALL_EVENTS: usize = usize::MAX >> 8;
         let (history, replicas) = run_with_moved_replica();
-        let events = history.recent_events(usize::MAX >> 8);
+        let events = history.recent_events(ALL_EVENTS);
         assert!(events.len() > 100, "{}", events.len());
         let describe = |event: &EventView| {
             let explanation = explain(&event.event);

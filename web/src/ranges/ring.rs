@@ -97,15 +97,15 @@ pub fn ellipsize(text: &str, max_chars: usize) -> String {
 }
 
 impl Arc<'_> {
-    /// The angle of the letter at this index.
-    fn turn(&self, letter: usize) -> f64 {
+    /// The angle of the letter at this index, as a fraction of a full circle.
+    fn letter_angle(&self, letter: usize) -> f64 {
         self.from + (self.to - self.from) * (letter as f64 + 0.5) / self.letters.len() as f64
     }
 
     /// The angle of `key`, or `None` if it sorts before this arc.
     pub fn angle_of(&self, key: &str) -> Option<f64> {
         let letter = self.letters.iter().rposition(|letter| *letter <= key)?;
-        Some(self.turn(letter))
+        Some(self.letter_angle(letter))
     }
 
     /// Draws the arc at `radius`, with a small gap at each end.
@@ -127,18 +127,19 @@ fn letters(arcs: &[Arc]) -> Vec<Html> {
     let mut occupied_until = 0.0;
     for arc in arcs {
         for (index, letter) in arc.letters.iter().enumerate() {
-            let turn = arc.turn(index);
+            let angle = arc.letter_angle(index);
             let text = ellipsize(letter, 8);
             let length = text.chars().count();
-            let half = (length + 1) as f64 * CHAR_WIDTH / 2.5;
-            if length == 0 || turn - half < occupied_until {
+            // The angle that the label occupies on each side of its center.
+            let half_width = (length + 1) as f64 * CHAR_WIDTH / 2.5;
+            if length == 0 || angle - half_width < occupied_until {
                 continue;
             }
-            occupied_until = turn + half;
-            let (x, y) = polar_point(LETTER_RADIUS, turn);
+            occupied_until = angle + half_width;
+            let (x, y) = polar_point(LETTER_RADIUS, angle);
             let transform = match length {
                 1 => format!("translate({x:.1} {y:.1})"),
-                _ => text_transform(LETTER_RADIUS, turn),
+                _ => text_transform(LETTER_RADIUS, angle),
             };
             shown.push(html! { <text class="letter" {transform}>{ text }</text> });
         }
@@ -177,7 +178,7 @@ impl RangesProps {
             max_chars
         };
         let written_class = self.is_written(arc.owner).then_some("written");
-        // Highlight the range that starts at the first migrating key.
+        // Highlight the range that starts at the first migrating key, with the CSS class `handed`.
         let migration_class = arc
             .owner
             .zip(self.scene.copying())
@@ -214,18 +215,17 @@ impl RangesProps {
             let color = self.scene.color(arc.owner);
             Some(arc.path(radius, &format!("{} {color}", role.class())))
         };
-        let down = (!self.scene.is_reachable(node)).then_some("down");
+        let is_reachable = self.scene.is_reachable(node);
+        let down = (!is_reachable).then_some("down");
         let selected = (self.selection == Selection::Node(node)).then_some("selected");
         let has_crashed = self.scene.nodes.contains(&(node, NodeCondition::Crashed));
-        // The node looks like one of its replicas: a leader if it has any, and the one with the highest term.
+        // Draw the node with the role and term of one of its replicas: prefer a leader, and then the
+        // highest term. An unreachable node is drawn as a follower in term 0.
         let replicas = arcs.iter().filter_map(|arc| {
             let leads = self.scene.replica_role(arc.owner, node)? == ReplicaRole::Leader;
             Some((leads, self.scene.term(arc.owner).unwrap_or(0)))
         });
-        let (leads, term) = replicas
-            .max()
-            .filter(|_| down.is_none())
-            .unwrap_or_default();
+        let (leads, term) = replicas.max().filter(|_| is_reachable).unwrap_or_default();
         let role = if leads {
             ReplicaRole::Leader
         } else {
@@ -307,6 +307,7 @@ mod tests {
                 |arc: &Arc| format!("{}{} ", arc.owner.map_or('-', |_| '+'), arc.letters[0]);
             arcs.iter().map(first).collect()
         };
+        // An empty bound means that the range is unbounded on that side.
         assert_eq!(owners(&[]), "- ");
         assert_eq!(owners(&[["", "b"], ["b", ""]]), "+ +b ");
         assert_eq!(owners(&[["a", "b"], ["ca", "cz"]]), "- +a -b +ca -cz ");

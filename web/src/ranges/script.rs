@@ -15,8 +15,10 @@ pub struct Lesson {
     pub title: &'static str,
     /// The catalog key of the question that it answers.
     pub question: &'static str,
-    /// The initial numbers of nodes and ranges.
-    pub start: (u64, usize),
+    /// The initial number of nodes.
+    pub initial_nodes: u64,
+    /// The initial number of ranges.
+    pub initial_ranges: usize,
     /// The step at which background clients start writing.
     pub load_from_step: usize,
     /// The steps, in order.
@@ -47,9 +49,15 @@ impl Lesson {
 
 /// Crashes the node that leads the first range.
 fn crash_first_leader(cluster: &Cluster) -> Event {
-    let leader = cluster.group(1).newest_leader().zip(cluster.map().group(1));
+    const FIRST_RANGE_GROUP: u32 = 1;
+    // The node to crash if the range has no leader at the moment.
+    const FALLBACK_NODE: u64 = 2;
+    let leader = cluster
+        .group(FIRST_RANGE_GROUP)
+        .newest_leader()
+        .zip(cluster.map().group(FIRST_RANGE_GROUP));
     let node = leader.and_then(|(replica, range)| range.node_of(replica));
-    Event::Crash(node.unwrap_or(2))
+    Event::Crash(node.unwrap_or(FALLBACK_NODE))
 }
 
 /// Finds a Ranges lesson by ID.
@@ -64,7 +72,8 @@ pub static LESSONS: [Lesson; 2] = [
         id: "partitioned-store",
         title: "ranges.store.title",
         question: "course.ranges_store",
-        start: (5, 0),
+        initial_nodes: 5,
+        initial_ranges: 0,
         load_from_step: 4,
         steps: &[
             LessonStep {
@@ -105,7 +114,8 @@ pub static LESSONS: [Lesson; 2] = [
         id: "scaling",
         title: "ranges.scaling.title",
         question: "course.ranges_scaling",
-        start: (3, 4),
+        initial_nodes: 3,
+        initial_ranges: 4,
         load_from_step: 0,
         steps: &[
             LessonStep {
@@ -170,8 +180,10 @@ mod tests {
                 for (step, claim) in claims.iter().enumerate() {
                     assert_eq!(run.state().progress.step, step, "{}", lesson.id);
                     let actual = measure(&run);
+                    // The first four numbers must match exactly. The last is a lower bound.
                     assert_eq!(actual[..4], claim[..4], "{} at {step}", lesson.id);
                     assert!(actual[4] >= claim[4], "{} at {step}", lesson.id);
+                    // Only this step begins while a split is still copying keys.
                     let is_splitting = (lesson.id, step) == ("partitioned-store", 6);
                     assert_eq!(run.scene().copying().is_some(), is_splitting);
 

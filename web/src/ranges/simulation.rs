@@ -8,6 +8,7 @@ use raftwerk_core::trace::Role;
 use raftwerk_sim::TimelineMarkerKind::{Commit, Fault, Leader};
 use raftwerk_sim::ranges::{Cluster, Event, TICK};
 use raftwerk_sim::{ActionError, MarkSubject, Note, Simulation};
+use raftwerk_wire::ranges::MAIN_GROUP;
 use raftwerk_wire::view::NodeCondition;
 
 /// A branch ends after five minutes, because opening a link replays all of it.
@@ -34,11 +35,14 @@ impl Simulation for State {
         self.run_tick(None)
     }
 
-    /// An action from a link may fail in this version. It stays in the run, and its marker shows the error.
+    /// Fails only if the run has ended. An action that the cluster rejects, as can happen in a link
+    /// from an older release, stays in the run, and its timeline marker shows the error.
     fn act_at(&mut self, action: &Operation, _: u64) -> Result<(), ActionError> {
-        let ran = self.run_tick(Some(&action.0));
-        ran.then_some(())
-            .ok_or_else(|| ActionError::Custom(self.status(true)))
+        let has_ended = !self.run_tick(Some(&action.0));
+        if has_ended {
+            return Err(ActionError::Custom(self.status(has_ended)));
+        }
+        Ok(())
     }
 
     fn hash(&self) -> u64 {
@@ -54,8 +58,8 @@ impl Simulation for State {
 
     fn roles(&self) -> impl Iterator<Item = (u64, (Role, u64, NodeCondition))> {
         self.cluster.nodes().map(|(node, condition)| {
-            // Group 0 is the main group. A node that has not joined it yet is drawn as a follower.
-            let member = self.cluster.group(0).node_status(node);
+            // A node that has not joined the main group yet is drawn as a follower in term 0.
+            let member = self.cluster.group(MAIN_GROUP).node_status(node);
             (node, member.unwrap_or((Role::Follower, 0, condition)))
         })
     }
@@ -96,6 +100,7 @@ struct Counters {
     generation: u64,
     /// Indexed by group.
     elections: Vec<u64>,
+    /// The highest node ID in the main group.
     newest_member: u64,
 }
 
@@ -105,7 +110,12 @@ impl Counters {
         Counters {
             generation: cluster.map().generation,
             elections: cluster.groups().map(elections).collect(),
-            newest_member: cluster.group(0).members().all().last().map_or(0, |id| id.0),
+            newest_member: cluster
+                .group(MAIN_GROUP)
+                .members()
+                .all()
+                .last()
+                .map_or(0, |id| id.0),
         }
     }
 

@@ -88,10 +88,12 @@ pub struct State {
 
 impl State {
     pub fn new(lesson: Option<&'static Lesson>) -> State {
-        let (nodes, ranges) = lesson.map_or((3, 4), |lesson| lesson.start);
+        let nodes = lesson.map_or(3, |lesson| lesson.initial_nodes);
+        let ranges = lesson.map_or(4, |lesson| lesson.initial_ranges);
         let mut cluster = Cluster::playground(nodes, ranges);
         // Turn off the simulator's own load, so that every write is animated.
         cluster.act_when_idle(vec![Event::Load(0)]);
+        // Give the writes that are still in flight time to finish.
         (0..REACHES_LEADER_AGE).for_each(|_| cluster.tick());
         State {
             cluster,
@@ -124,7 +126,7 @@ impl State {
         match event {
             Event::CutOff(nodes) => self.cut_off = nodes,
             Event::Write { key, .. } => self.writes.push(Write {
-                // The receipt is the key's last acknowledged write.
+                // `acked_write` returns the receipt of the key's last acknowledged write.
                 previous_revision: self
                     .cluster
                     .acked_write(&key)
@@ -167,8 +169,10 @@ impl State {
         self.tick += 1;
         self.update_writes();
         // The lesson moves to its next step once the effects of the completed task have played out.
-        let is_over = |since| match lesson.and_then(|lesson| lesson.task(step, &self.cluster)) {
-            // Advance during the split, because the next step injects a fault into it.
+        let is_step_over = |since| match lesson.and_then(|lesson| lesson.task(step, &self.cluster))
+        {
+            // After a split, move on as soon as the first key is visibly migrating, because the next
+            // step crashes a node during the migration.
             Some(Event::Change(RangeChange::Split { .. })) => self
                 .writes
                 .iter()
@@ -178,7 +182,9 @@ impl State {
                     && self.cluster.is_idle()
             }
         };
-        if self.progress.detour_tick.is_none() && self.progress.completed_at.is_some_and(is_over) {
+        if self.progress.detour_tick.is_none()
+            && self.progress.completed_at.is_some_and(is_step_over)
+        {
             self.progress = Progress {
                 step: step + 1,
                 started_at: self.tick,
@@ -188,8 +194,8 @@ impl State {
         outcome
     }
 
-    /// Starts a background write if one is due. These only go to ranges, because a key in `main`
-    /// would block creating a range over it later. One client stays idle for the reader.
+    /// Starts a background write if one is due. Keys of the main group are skipped, because a range
+    /// cannot be added over existing keys. One client stays idle for the reader's own writes.
     fn generate_load(&mut self) {
         let key = WORDS[(self.tick / WRITE_INTERVAL_TICKS) as usize % WORDS.len()];
         let owner = |key: &str| Some(self.cluster.map().range_of(key.as_bytes())?.group);
@@ -210,6 +216,8 @@ impl State {
             let revision = cluster
                 .acked_write(&write.key)
                 .map(|receipt| receipt.revision);
+            // A write counts as acknowledged once its animation has reached the leader and the key
+            // has a new revision.
             if write.acked_at.is_none()
                 && write.age >= REACHES_LEADER_AGE
                 && revision != write.previous_revision

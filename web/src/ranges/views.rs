@@ -7,6 +7,7 @@ use crate::text::{self, t};
 use raftwerk_sim::ranges::TICK;
 use raftwerk_sim::scenario::{LessonStatus, LessonView, Task};
 use raftwerk_sim::{Action as SimAction, Recording};
+use raftwerk_wire::ranges::MAIN_GROUP;
 use raftwerk_wire::view::{ClusterView, NodeCard};
 use std::rc::Rc;
 
@@ -33,6 +34,7 @@ impl State {
     }
 
     /// The status line: a violation, or why the cluster cannot make progress. Empty if all is well.
+    /// `is_over` means that the run cannot record another tick.
     pub(super) fn status(&self, is_over: bool) -> String {
         let cluster = &self.cluster;
         let state = match cluster.violation() {
@@ -79,8 +81,9 @@ impl State {
         let progress = self.progress;
         let step_number = progress.step + 1;
         let step_count = lesson.steps.len();
-        // A placeholder: no single-group action represents a cluster-wide task.
-        let request = |event| Task {
+        // `Task` needs an action of a single Raft group, which cannot express a change to the
+        // sharded cluster. `StopFaults` is only a placeholder.
+        let to_task = |event| Task {
             text: action_label(&event),
             action: SimAction::StopFaults,
         };
@@ -92,7 +95,7 @@ impl State {
             text: text::get(lesson.steps[progress.step].text).to_string(),
             is_current: progress.completed_at.is_none(),
             question: None,
-            task: self.task().map(request),
+            task: self.task().map(to_task),
             status: if step_number == step_count {
                 LessonStatus::Finished
             } else {
@@ -108,11 +111,11 @@ impl State {
     pub fn group(&self, name: &str) -> (Recording, Replicas) {
         let cluster = &self.cluster;
         let Some(range) = cluster.map().groups().find(|range| range.name == name) else {
-            return (cluster.run_of(0).into(), Replicas::default());
+            return (cluster.run_of(MAIN_GROUP).into(), Replicas::default());
         };
         // The current map omits replicas that have moved away, so read every earlier map too.
         let mut replicas = Replicas::of(name);
-        for index in 0..=cluster.group(0).committed() {
+        for index in 0..=cluster.group(MAIN_GROUP).committed() {
             replicas.record_map(cluster.map_at(index));
         }
         (cluster.run_of(range.group).into(), replicas)

@@ -36,7 +36,7 @@ impl RangesProps {
 
     pub(super) fn animated_writes(&self, arcs: &[Arc]) -> Html {
         let mut writes: Vec<&Write> = Vec::new();
-        // Two writes to one key would be drawn as one element.
+        // The key identifies a write's DOM element, so keep only the newest write to each key.
         for write in &self.scene.writes {
             writes.retain(|other| other.key != write.key);
             writes.push(write);
@@ -51,8 +51,9 @@ impl RangesProps {
     /// Renders one write and, once it is acknowledged, its copies moving to the followers.
     fn render_write(&self, write: &Write, arcs: &[Arc]) -> Option<Html> {
         let owner = self.owner_of(write);
-        let turn = arcs.iter().rev().find_map(|arc| arc.angle_of(&write.key))?;
-        let ring = polar_point(RING_RADIUS - 28.0, turn);
+        let key_angle = arcs.iter().rev().find_map(|arc| arc.angle_of(&write.key))?;
+        // The write pauses just inside the ring, next to its key.
+        let ring = polar_point(RING_RADIUS - 28.0, key_angle);
         let leader = self.scene.leader(owner);
         let end = leader
             .and_then(|node| self.inner_edge(node))
@@ -75,7 +76,7 @@ impl RangesProps {
             ),
         };
         // After the acknowledgment, a dot moves from the leader to each reachable follower.
-        let copy = |(node, _): &(u64, _)| {
+        let follower_dot = |(node, _): &(u64, _)| {
             self.scene
                 .replica_role(owner, *node)
                 .filter(|_| self.scene.is_reachable(*node))?;
@@ -104,7 +105,7 @@ impl RangesProps {
         Some(html! {
             <g key={write.key.clone()} class={classes!("trip", self.scene.color(owner), write.migration.map(|_| "handed"))} data-key={label.clone()}
                 data-to={owner_name(owner).to_string()}>
-                <g>{ for self.scene.nodes.iter().filter_map(copy) }</g>
+                <g>{ for self.scene.nodes.iter().filter_map(follower_dot) }</g>
                 <g class={classes!("written-key", write.acked_at.is_some_and(|done| write.age > done).then_some("arrived"))}
                     style={translate_style(position)}>
                     { glyph.static_html() }

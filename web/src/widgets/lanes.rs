@@ -49,7 +49,8 @@ pub fn use_scrub(on_seek: Callback<f64>) -> Scrub {
         let drag_bounds = drag_bounds.clone();
         let bar = bar.clone();
         Callback::from(move |event: PointerEvent| {
-            if event.button() != 0 {
+            let is_primary_button = event.button() == 0;
+            if !is_primary_button {
                 return;
             }
             if let Some(bar) = bar.cast::<Element>() {
@@ -97,7 +98,7 @@ pub fn drawing(lanes: impl Iterator<Item = (u64, Vec<LaneSegment>)>) -> Html {
         let segments = segments
             .iter()
             .enumerate()
-            .map(|(at, segment)| span(at, segment));
+            .map(|(at, segment)| segment_rect(at, segment));
         html! { <g key={node} transform={offset}>{ for segments }</g> }
     };
     html! {
@@ -107,10 +108,11 @@ pub fn drawing(lanes: impl Iterator<Item = (u64, Vec<LaneSegment>)>) -> Html {
     }
 }
 
-fn span(key: usize, segment: &LaneSegment) -> Html {
+fn segment_rect(key: usize, segment: &LaneSegment) -> Html {
     let (from, to) = segment.extent;
     let state = segment.state;
     let x = from * WIDTH;
+    // The minimum width keeps a very short segment visible.
     let width = ((to - from) * WIDTH).max(0.6);
     // A leader fills its lane; the others are thin, so leadership reads as one stepped line.
     let (y, height) = match state {
@@ -136,11 +138,12 @@ impl<K> Default for MarkerRow<K> {
 }
 
 impl<K: PartialEq> MarkerRow<K> {
-    /// Places a marker unless it overlaps the previous one of its kind. If `yields` is set,
-    /// overlapping any kind hides it. Returns whether it was placed.
-    pub fn try_place(&mut self, kind: K, at: f64, yields: bool) -> bool {
-        let overlaps =
-            |(last, last_at): &(K, f64)| at - last_at < MIN_MARKER_GAP && (yields || *last == kind);
+    /// Places a marker unless it overlaps the previous marker and both have the same kind. With
+    /// `yields_to_other_kinds`, any overlap hides the marker. Returns whether it was placed.
+    pub fn try_place(&mut self, kind: K, at: f64, yields_to_other_kinds: bool) -> bool {
+        let overlaps = |(last, last_at): &(K, f64)| {
+            at - last_at < MIN_MARKER_GAP && (yields_to_other_kinds || *last == kind)
+        };
         let fits = !self.last.as_ref().is_some_and(overlaps);
         if fits {
             self.last = Some((kind, at));

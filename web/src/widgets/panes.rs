@@ -85,6 +85,7 @@ pub fn restore() {
         };
         match value.parse::<u16>() {
             Ok(size) => set_size(pane, Some(size.into())),
+            // The only value that is not a size is "closed".
             Err(_) => set_closed(pane, true),
         }
     }
@@ -140,15 +141,15 @@ fn is_closed(pane: Pane) -> bool {
 
 fn set_closed(pane: Pane, closed: bool) {
     let Some(root) = root() else { return };
-    let all = Pane::ALL.into_iter().filter(|other| {
+    let closed_panes = Pane::ALL.into_iter().filter(|other| {
         if *other == pane {
             closed
         } else {
             is_closed(*other)
         }
     });
-    let all: Vec<&str> = all.map(Pane::id).collect();
-    let _ = root.set_attribute(CLOSED_ATTRIBUTE, &all.join(" "));
+    let closed_ids: Vec<&str> = closed_panes.map(Pane::id).collect();
+    let _ = root.set_attribute(CLOSED_ATTRIBUTE, &closed_ids.join(" "));
 }
 
 /// Expands a collapsed pane, because the user asked for its content.
@@ -236,7 +237,7 @@ pub fn Edge(props: &EdgeProps) -> Html {
             };
             event.prevent_default();
             event.stop_propagation();
-            if delta == 0.0 {
+            if event.key() == "Enter" {
                 toggle();
             } else if let Some(size) = pane.size() {
                 set_size(

@@ -182,7 +182,7 @@ fn speed_label(level: i32) -> String {
     let rate = rate(level);
     let factor = rate.max(1.0 / rate);
     // Show one decimal place for factors that round to less than 10.
-    let digits = usize::from(factor < 9.95);
+    let digits: usize = if factor < 9.95 { 1 } else { 0 };
     let factor = format!("{factor:.digits$}").replace(".0", "");
     match rate {
         _ if factor == "1" => t!("time.real").to_string(),

@@ -44,9 +44,9 @@ pub struct TimelineProps {
     pub now: u64,
     /// Whether nothing is recorded after the playhead.
     pub at_end: bool,
-    /// Whether to mark commits. The Ranges view sets this, because its commits are placement
-    /// decisions.
-    pub marks_commits: bool,
+    /// Whether the run is that of the Ranges view. Only there are commits marked, because they are
+    /// placement decisions.
+    pub shows_ranges: bool,
     /// Whether the data is from a real cluster. It then fills the width, and elections link to
     /// replays.
     #[prop_or_default]
@@ -84,7 +84,7 @@ pub fn TimelineBar(props: &TimelineProps) -> Html {
             onpointerdown={scrub.down} onpointermove={scrub.moved} onkeydown={key_handler(&props.dispatch)}
             onpointerup={scrub.stop.clone()} onpointercancel={scrub.stop}>
             <Track data={data.clone()} {width} {horizon} is_live={props.is_live} periods={props.periods.clone()}
-                at_end={props.at_end} marks_commits={props.marks_commits} lang={props.lang} dispatch={&props.dispatch} />
+                at_end={props.at_end} shows_ranges={props.shows_ranges} lang={props.lang} dispatch={&props.dispatch} />
             <div class="playhead" ref={&props.playhead} />
         </div>
     }
@@ -115,7 +115,7 @@ struct TrackProps {
     is_live: bool,
     periods: Option<Rc<Vec<Period>>>,
     at_end: bool,
-    marks_commits: bool,
+    shows_ranges: bool,
     lang: &'static str,
     dispatch: Callback<Action>,
 }
@@ -134,7 +134,8 @@ fn Track(props: &TrackProps) -> Html {
         let left = x(*from);
         let next = periods.get(index + 1);
         let width = x(next.map_or(data.end_time, |next| next.from)) - left;
-        // The playhead runs ahead of this render. It covers the part of the last period that is still to come.
+        // The playhead keeps moving between renders, so extend the last period to the right edge.
+        // The playhead element hides the part that is still in the future.
         let drawn_width = if next.is_none() && props.at_end {
             props.width - left
         } else {
@@ -144,7 +145,7 @@ fn Track(props: &TrackProps) -> Html {
         // In the Ranges view every range has its own terms, so say that these are the terms of
         // `main`.
         let in_main = |label| t!("timeline.in_main", label);
-        let labels = if props.marks_commits {
+        let labels = if props.shows_ranges {
             labels.into_iter().map(in_main).collect()
         } else {
             labels
@@ -159,8 +160,10 @@ fn Track(props: &TrackProps) -> Html {
     };
     // Leader marks are only needed on a real cluster, where they start a replay.
     let marks = Vec::from_iter(data.marks.iter().filter(|mark| match mark.kind {
-        TimelineMarkerKind::Commit => props.marks_commits,
-        kind => kind != TimelineMarkerKind::Leader || props.is_live,
+        // In the Ranges view, a commit is a placement decision.
+        TimelineMarkerKind::Commit => props.shows_ranges,
+        TimelineMarkerKind::Leader => props.is_live,
+        _ => true,
     }));
     let mut captions = Vec::from_iter(marks.iter().filter_map(|mark| {
         let rank = if mark.kind == TimelineMarkerKind::Request {

@@ -84,8 +84,8 @@ impl Cluster for Live {
 
     fn is_notable(&self, event: &EventView) -> bool {
         let kind = &event.event.kind;
-        // The steps of an election share one row, which opens its replay. Only the main Raft group
-        // has replays, so a range lists every step.
+        // The feed has one line for a won election, with a button that replays the election's steps.
+        // Only the main Raft group has replays, so the feed of a range lists every step.
         let is_election_step = match kind {
             Kind::BecameLeader { .. }
             | Kind::TransferStarted { .. }

@@ -30,6 +30,7 @@ pub fn all() -> Html {
             t!("sign.follower"),
         ),
         (
+            // The candidate has one of three votes.
             node(Role::Candidate, |node| node.votes = Some((1, 3))),
             t!("sign.candidate"),
         ),

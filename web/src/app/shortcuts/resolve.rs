@@ -326,6 +326,7 @@ mod tests {
                 from, to,
             ))]))
         };
+        // N selects a node's next link.
         assert_eq!(press("N", Selection::Node(2)), link(2, 1));
         assert_eq!(press("N", Selection::Link(2, 1)), link(2, 3));
         assert_eq!(press("N", Selection::Link(2, 5)), link(2, 1));
@@ -333,6 +334,7 @@ mod tests {
 
     #[test]
     fn split_vote_times_out_the_two_earliest_nodes() {
+        // The election timers of nodes 5 and 4 expire first.
         let both = [5, 4]
             .map(|id| Action::Intervene(SimAction::TimeOut(id)))
             .to_vec();
@@ -346,18 +348,20 @@ mod tests {
     fn live_faults_need_unlocking() {
         let live = Capabilities::LIVE;
         let node = Selection::Node(2);
+        let press_locked = |key: &str| press_in(live, false, key, node);
+        let press_unlocked = |key: &str| press_in(live, true, key, node);
         let toast = dispatch(Action::Toast(t!("lock.locked").to_string()));
         // Crash, freeze, time out, split vote, isolate, partition and heal.
         for key in ["X", "Z", "T", "Shift+T", "I", "P", "H"] {
-            assert_eq!(press_in(live, false, key, node), toast, "{key}");
-            let unlocked = press_in(live, true, key, node);
+            assert_eq!(press_locked(key), toast, "{key}");
+            let unlocked = press_unlocked(key);
             assert!(unlocked.is_some() && unlocked != toast, "{key}");
         }
         // Read-only shortcuts work while locked. Simulator-only shortcuts never work.
-        assert_eq!(press_in(live, false, "Enter", node), Some(KeyCommand::Menu));
-        assert_eq!(press_in(live, false, "Y", node), dispatch(Action::CopyLink));
+        assert_eq!(press_locked("Enter"), Some(KeyCommand::Menu));
+        assert_eq!(press_locked("Y"), dispatch(Action::CopyLink));
         for key in ["G", "-", "D"] {
-            assert_eq!(press_in(live, true, key, node), None, "{key}");
+            assert_eq!(press_unlocked(key), None, "{key}");
         }
     }
 

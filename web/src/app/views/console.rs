@@ -22,7 +22,7 @@ pub struct ConsoleState {
     pub shows_data: bool,
     /// Whether the Metrics tab is open.
     pub shows_metrics: bool,
-    /// The folder and key that the Data tab shows, or showed last.
+    /// The key prefix and key that the Data tab shows, or showed last.
     pub data_location: DataLocation,
 }
 

@@ -93,7 +93,8 @@ impl App {
         self.is_past() || self.lock.unlocked && !self.shows_cluster()
     }
 
-    /// Replaces the stage's headline, which describes the present.
+    /// A caption that replaces the diagram's headline during a replay or a lost connection, because
+    /// the headline describes the present.
     pub(in crate::app) fn live_caption(&self) -> Option<Html> {
         self.replay_caption().or_else(|| {
             let age = self
@@ -118,7 +119,7 @@ impl App {
         let end = self.feed.timeline.end_time;
         // The timeline widget counts from 0, whereas the cluster's history starts at `origin`.
         let seek = dispatch.reform(move |action| match action {
-            // The present keeps moving, so the right edge stands for it.
+            // Seeking to the right edge returns to the present, which keeps moving.
             Action::SeekTime(time) if time >= end => Action::End,
             Action::SeekTime(time) => Action::SeekTime(origin + time),
             action => action,
@@ -127,7 +128,7 @@ impl App {
         html! { <>
             { playback_controls::buttons(dispatch, is_running, &Labels::of_run(is_running)) }
             <TimelineBar data={self.feed.timeline.clone()} now={self.feed.snapshot.view.now.saturating_sub(origin)} at_end={is_present}
-                is_live=true periods={self.feed.periods.clone()} marks_commits=false playhead={&shared.animated.playhead}
+                is_live=true periods={self.feed.periods.clone()} shows_ranges=false playhead={&shared.animated.playhead}
                 lang={text::language()} dispatch={seek} />
             // The fixed width keeps the timeline from resizing when the button appears.
             <div class="moment-slot">

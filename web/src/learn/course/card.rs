@@ -24,7 +24,8 @@ pub enum Track {
 impl Track {
     pub const ALL: [Track; 3] = [Track::Basics, Track::Paper, Track::Systems];
 
-    /// A lesson is in the paper track if it cites the paper (`P`) and no rule specific to Raftwerk.
+    /// A lesson is in the paper track if it cites the Raft paper and nothing specific to Raftwerk.
+    /// Citations of the paper start with `P`.
     fn of(file: &ScenarioFile) -> Track {
         let cites = |prefix| {
             file.sections
@@ -124,13 +125,13 @@ pub fn lessons() -> Vec<Entry> {
     let scenarios = files
         .iter()
         .map(|file| Entry::of(file, "question", Kind::Lesson));
-    // Each ranges lesson is paired with the number of ranges in its thumbnail.
-    let ranges = crate::ranges::LESSONS.iter().zip([3, 6]);
+    let ranges_in_thumbnail = [3, 6];
+    let ranges = crate::ranges::LESSONS.iter().zip(ranges_in_thumbnail);
     let ranges = ranges.map(|(lesson, count)| Entry {
         id: lesson.id.to_string(),
         title: t!(lesson.title).to_string(),
         summary: t!(lesson.question).to_string(),
-        body: Vec::from_iter(lesson.steps.iter().map(|scene| t!(scene.text))).join(" "),
+        body: Vec::from_iter(lesson.steps.iter().map(|step| t!(step.text))).join(" "),
         captions: lesson.steps.len(),
         kind: Kind::Ranges(count),
     });

@@ -30,14 +30,17 @@ pub fn find(question: &str, entries: Vec<Entry>) -> Vec<Entry> {
     let mut scores = vec![0.0; entries.len()];
     let words = stems(question);
     for (index, word) in words.iter().enumerate() {
-        // The last word may be unfinished, and a longer one may have a plural.
+        // Match by prefix if the user may still be typing this word (it is the last), or if it has
+        // more than three letters, so that its plural matches too.
         let is_prefix = index + 1 == words.len() || word.len() > 3;
         let matches = |stem: &String| stem == word || is_prefix && stem.starts_with(word.as_str());
         let weights = Vec::from_iter(texts.iter().map(|(headline, body)| {
             if headline.iter().any(matches) {
                 HEADLINE_WEIGHT
+            } else if body.iter().any(matches) {
+                1.0
             } else {
-                f64::from(body.iter().any(matches))
+                0.0
             }
         }));
         let count = weights.iter().filter(|weight| **weight > 0.0).count();

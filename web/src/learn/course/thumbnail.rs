@@ -53,7 +53,7 @@ pub fn Thumbnail(props: &ThumbnailProps) -> Html {
     cached.unwrap_or_default()
 }
 
-/// The view at the most eventful caption. A challenge's is taken from its solution.
+/// The cluster at the lesson's most eventful caption. For a challenge, this plays the solution.
 fn most_eventful_view(id: &str) -> Option<ClusterView> {
     let file = lessons::find(id).ok()?;
     let solution = file.solution().map(Into::into);
@@ -86,7 +86,10 @@ fn interest_score(view: &ClusterView) -> usize {
     });
     let logs = view.nodes.iter().filter_map(|card| card.view.as_ref());
     let distinct_logs = BTreeSet::from_iter(logs.map(|node| (node.log.last, node.log.last_term)));
-    roles.sum::<usize>() + 3 * distinct_logs.len() + 2 * usize::from(!view.cuts.is_empty())
+    let role_score: usize = roles.sum();
+    let log_score = 3 * distinct_logs.len();
+    let cut_link_score = if view.cuts.is_empty() { 0 } else { 2 };
+    role_score + log_score + cut_link_score
 }
 
 /// A node's role, or `None` if it has crashed.
@@ -209,6 +212,7 @@ pub fn ranges(count: usize) -> Html {
 /// Lines of text beside a leader and two followers.
 pub fn story() -> Html {
     let line = |(index, width): (usize, f64)| {
+        // The heading reuses the style of a compacted log cell, and the text that of an empty cell.
         let class = if index == 0 { "compacted" } else { "vacant" };
         rect(
             classes!(class),
@@ -229,6 +233,7 @@ pub fn story() -> Html {
 
 /// A dead leader and its successor, above the three phases of the failover.
 pub fn failover() -> Html {
+    // Each phase is a bar, given as (x, width). `node` takes the center, radius, role and term.
     let phases = [(36.0, 44.0), (84.0, 72.0), (160.0, 44.0)];
     html! {
         <svg viewBox={VIEW_BOX} aria-hidden="true">

@@ -165,7 +165,8 @@ fn primary_button(props: &StripProps) -> Html {
     let lesson = &props.lesson;
     let is_running = lesson.status == LessonStatus::Running;
     let next = || after(&lesson.id).filter(|_| !props.chapter);
-    // In the story, a chapter may replay its own rule but must not continue to the next rule.
+    // A "Break a rule" scenario is followed by a replay with the Raft rule enabled, and then by the
+    // next scenario. A chapter of the story offers only the replay, whose ID extends the lesson's.
     let is_same_rule = |(.., command): &(_, _, LessonCommand)| matches!(command, LessonCommand::Start(id) if id.starts_with(&lesson.id));
     let rule_next = rules::next(&lesson.id).filter(|next| !props.chapter || is_same_rule(next));
     // The first case that applies gives the button's element ID, class, label and command.
@@ -232,15 +233,15 @@ fn secondary_buttons(props: &StripProps) -> Html {
     };
     let is_finished = lesson.is_on_branch && lesson.status == LessonStatus::Finished;
     let rule = rules::of_lesson(&lesson.id).filter(|_| is_finished && !props.chapter);
-    // A run with a disabled rule is followed by the same run with the rule enabled.
-    let has_sequel = rules::scenario_for(&lesson.id).is_some_and(|rule| rule.id == lesson.id);
+    // After a run with a disabled Raft rule, the primary button replays it with the rule enabled.
+    let offers_replay = rules::scenario_for(&lesson.id).is_some_and(|rule| rule.id == lesson.id);
     // The primary button already offers a restart after the last lesson.
     let primary_restarts =
         is_finished && after(&lesson.id).is_none() && rules::scenario_for(&lesson.id).is_none();
     html! { <>
         if lesson.is_on_branch { { for lesson.forks.iter().map(fork_button) } }
         if props.chapter && is_finished {
-            <button class={classes!("free-play", (!has_sequel).then_some("primary"))}
+            <button class={classes!("free-play", (!offers_replay).then_some("primary"))}
                 onclick={props.on_click(LessonCommand::Leave)}>{ t!("story.free_play") }</button>
         }
         if props.chapter && lesson.caption_number.0 > 1 {

@@ -100,9 +100,9 @@ impl Component for Cover {
             Msg::Frame(time) => {
                 self.requested_frame = None;
                 self.driver.set_reduced_motion(ctx.props().reduced_motion);
-                let changed = self
-                    .driver
-                    .frame(time - std::mem::replace(&mut self.last_frame, time));
+                let elapsed_ms = time - self.last_frame;
+                self.last_frame = time;
+                let changed = self.driver.frame(elapsed_ms);
                 if changed {
                     self.write();
                 } else {
@@ -114,7 +114,8 @@ impl Component for Cover {
                 changed
             }
         };
-        // Animate only while the cover is visible. `Msg::Poll` restarts the loop when it returns.
+        // Animate only while the cover is visible. When the cover scrolls back into view, the next
+        // `Msg::Poll` restarts the animation.
         if self.requested_frame.is_none()
             && self.driver.playing()
             && is_on_screen(&ctx.props().place)
@@ -143,6 +144,7 @@ impl Component for Cover {
             ..DisplayOptions::default()
         };
         let caption = caption(&view);
+        // The cover has no keyboard shortcuts, so the stage's `menu` and `nudge` counters stay at 0.
         html! { <>
             <Stage view={ViewProp(view)} display={display} selection={Selection::Nothing} caps={Capabilities::SIMULATED}
                 actions=false tap_crashes=true past=false reduced_motion={ctx.props().reduced_motion} menu=0 large=true

@@ -30,11 +30,12 @@ fn elect(spread: u64, seed: u64) -> Election {
     setup.timing.election_max = Span(setup.timing.election_min.0 + (spread * 1_000).max(1));
     let mut world = World::new(&setup);
     let views = world.stage(0, None).nodes.into_iter();
+    // The run starts at time 0, so a timer's due time is its timeout. No node has campaigned yet.
     let timeouts = views.filter_map(|card| Some((card.view?.election?.due, false)));
     let mut timers = Vec::from_iter(timeouts);
     while world.newest_leader().is_none() && world.step() {
         for (node, (_, campaigned)) in (1..).zip(&mut timers) {
-            // The status starts with the node's role and term.
+            // The status is (role, term, condition). Any term above 1 means that the vote was split.
             match world.node_status(node) {
                 Some((Role::Candidate, 1, _)) => *campaigned = true,
                 Some((_, 2.., _)) => {
@@ -126,6 +127,7 @@ mod tests {
     fn a_wider_spread_splits_fewer_votes() {
         let [none, narrow, wide] =
             [0, 20, MAX_SPREAD].map(|spread| split_votes(&elections(spread)));
+        // Without any spread, all 100 elections end in a split vote.
         assert_eq!(none, 100);
         assert!(none > narrow && narrow > wide, "{narrow}, {wide}");
         assert!(wide < 15, "{wide}");

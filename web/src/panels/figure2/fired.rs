@@ -30,7 +30,8 @@ pub fn latest(view: &ClusterView, events: &[EventView], node: Option<u64>) -> Ve
         if node.is_some_and(|node| node != first.node.0) {
             continue;
         }
-        // With pre-vote, a timeout does not make the node a candidate.
+        // With pre-vote, a timeout does not make the node a candidate, so Figure 2's timeout rule
+        // does not apply. Skip the events of this step that precede the pre-vote.
         let pre_vote = step
             .iter()
             .position(|view| matches!(view.event.kind, Kind::StartedPreVote { .. }));
@@ -41,7 +42,7 @@ pub fn latest(view: &ClusterView, events: &[EventView], node: Option<u64>) -> Ve
             return highlights;
         }
     }
-    // Heartbeats leave no trace events.
+    // If no rule fired recently, show the leader's heartbeat rule. Heartbeats leave no trace events.
     Vec::from_iter(leader.map(|leader| RuleHighlight {
         rule: "Leaders 1".to_string(),
         detail: t!(
@@ -202,7 +203,8 @@ fn stale_rule(
     cause: Option<u64>,
     earlier: &[EventView],
 ) -> Option<&'static str> {
-    // Leaders and candidates also send rejections, which no rule covers.
+    // If the sender was responding to a request, the stale message is a response. Figure 2 has no
+    // rule for stale responses.
     let sent_by = earlier.iter().rfind(|view| Some(view.id) == cause);
     if sent_by.is_some_and(|view| {
         matches!(
@@ -244,7 +246,7 @@ mod tests {
         highlights
     }
 
-    /// An election in which these nodes time out at once.
+    /// The rules that fire in a three-node cluster in which these nodes time out at time 0.
     fn election(nodes: &[u64]) -> Vec<RuleHighlight> {
         let mut setup = raftwerk_sim::Setup::playground(3, 1);
         // The Figure 8 lesson runs plain Raft, without extensions such as pre-vote.
@@ -258,14 +260,17 @@ mod tests {
         for &node in nodes {
             history.act(raftwerk_sim::Action::TimeOut(node), 0).unwrap();
         }
-        // Without a second rejection, the loser stays a candidate until it hears from the winner.
+        // Cut the link between nodes 2 and 3. Node 2 then gets only one rejection, and stays a
+        // candidate until it receives an AppendEntries from the winner.
         history
             .act(raftwerk_sim::Action::Cut { from: 3, to: 2 }, 0)
             .unwrap();
         history
             .act(raftwerk_sim::Action::Cut { from: 2, to: 3 }, 0)
             .unwrap();
-        while history.run_until(500_000, 1) == 1 {
+        // Play the first half second, one event at a time.
+        let end_micros = 500_000;
+        while history.run_until(end_micros, 1) > 0 {
             highlights.extend(latest(
                 &history.view(history.now()),
                 &history.recent_events(200),

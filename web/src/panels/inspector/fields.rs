@@ -48,6 +48,7 @@ pub fn condition_name(condition: NodeCondition) -> Option<&'static str> {
 #[must_use]
 pub fn durable(view: &NodeView) -> Vec<Field> {
     let disk = &view.disk;
+    // `durable` is the index of the last entry that is on disk.
     let log = if disk.durable == 0 {
         t!("inspector.empty").to_string()
     } else {
@@ -181,6 +182,7 @@ pub fn headline(view: &NodeView, is_non_member: bool) -> String {
 
 pub(super) fn remaining(timer: TimerView, now: u64) -> String {
     match timer.due {
+        // A disabled timer is never due.
         u64::MAX => t!("node.off").to_string(),
         due if due > now => t!("inspector.remaining", time = format_duration(due - now)),
         _ => t!("inspector.due").to_string(),
@@ -260,39 +262,25 @@ mod tests {
 
     #[test]
     fn highlights_only_changes_of_the_last_event() {
-        // All fields are in group 1. `record` takes the event's step and the commitIndex after it.
-        let fields = |commit: u64| [field("commitIndex", commit.to_string())];
+        const VOLATILE_GROUP: u8 = 1;
+        let commit_field = |commit: u64| field("commitIndex", commit.to_string());
         let mut tracker = ChangeTracker::default();
-        let record = |tracker: &mut ChangeTracker, step, commit| {
-            tracker.record(1, step, [&[], &fields(commit), &[]])
+        // Records a node's commitIndex after an event, and returns the highlighted old value.
+        let mut record = |node: u64, step: u64, commit: u64| {
+            tracker.record(node, step, [&[], &[commit_field(commit)], &[]]);
+            tracker
+                .previous_value(VOLATILE_GROUP, &commit_field(commit))
+                .map(str::to_string)
         };
-        record(&mut tracker, 5, 1);
-        assert_eq!(tracker.previous_value(1, &fields(1)[0]), None);
-        record(&mut tracker, 6, 2);
-        assert_eq!(tracker.previous_value(1, &fields(2)[0]), Some("1"));
-        record(&mut tracker, 6, 2);
-        assert_eq!(
-            tracker.previous_value(1, &fields(2)[0]),
-            Some("1"),
-            "re-rendering keeps the highlight"
-        );
-        record(&mut tracker, 7, 2);
-        assert_eq!(
-            tracker.previous_value(1, &fields(2)[0]),
-            None,
-            "the next event changed nothing"
-        );
-        record(&mut tracker, 3, 1);
-        assert_eq!(
-            tracker.previous_value(1, &fields(1)[0]),
-            None,
-            "going back marks nothing"
-        );
-        tracker.record(2, 9, [&[], &fields(8), &[]]);
-        assert_eq!(
-            tracker.previous_value(1, &fields(8)[0]),
-            None,
-            "another node"
-        );
+        for (node, step, commit, old_value, case) in [
+            (1, 5, 1, None, "the first render highlights nothing"),
+            (1, 6, 2, Some("1"), "the event changed commitIndex"),
+            (1, 6, 2, Some("1"), "re-rendering keeps the highlight"),
+            (1, 7, 2, None, "the next event changed nothing"),
+            (1, 3, 1, None, "seeking back highlights nothing"),
+            (2, 9, 8, None, "selecting another node highlights nothing"),
+        ] {
+            assert_eq!(record(node, step, commit).as_deref(), old_value, "{case}");
+        }
     }
 }

@@ -21,6 +21,7 @@ pub fn members(view: &NodeView, now: u64) -> Vec<Field> {
         fields.push(field(t!("inspector.change"), describe_change(change)));
     }
     if let Some(transfer) = &view.transfer {
+        // `sent` is set once the leader has sent TimeoutNow to the transfer's target.
         let sent = if transfer.sent {
             format!(", {}", t!("inspector.timeoutnow_sent"))
         } else {
@@ -36,10 +37,9 @@ pub fn members(view: &NodeView, now: u64) -> Vec<Field> {
     }
     // The autopilot replaces failed voters automatically.
     if let Some(autopilot) = &view.autopilot {
-        let last = autopilot
-            .last
-            .as_ref()
-            .map(|(_, what)| format!("; {}", t!("inspector.last_decision", what)));
+        let last = autopilot.last.as_ref().map(|(_time, decision)| {
+            format!("; {}", t!("inspector.last_decision", what = decision))
+        });
         let value = t!(
             "inspector.keeps_voters",
             count = autopilot.wanted,

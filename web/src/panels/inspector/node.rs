@@ -18,6 +18,10 @@ use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::view::{NodeCard, NodeCondition, NodeView};
 use yew::prelude::*;
 
+/// The position of each group of fields in the array that [`ChangeTracker::record`] takes.
+const PERSISTENT_GROUP: u8 = 0;
+const VOLATILE_GROUP: u8 = 1;
+const CONFIGURATION_GROUP: u8 = 2;
 /// A field with a longer name or value takes two lines.
 const MAX_INLINE_NAME: usize = 11;
 const MAX_INLINE_VALUE: usize = 14;
@@ -35,7 +39,8 @@ pub fn NodePane(props: &PanelProps) -> Html {
     let Some(view) = &card.view else {
         return unknown(props, card);
     };
-    // A live node has reset its timers since the report, so show them as of its clock at that time.
+    // A live node's timers are only valid at the time of its last report, so measure the time left
+    // from the clock value in that report.
     let now = if props.caps.is_live() {
         view.clock
     } else {
@@ -59,12 +64,12 @@ pub fn NodePane(props: &PanelProps) -> Html {
         <div class="two-columns">
             <div class="durable">
                 <h3>{ t!("inspector.persistent") }</h3>
-                { list(&changes, 0, &disk) }
+                { list(&changes, PERSISTENT_GROUP, &disk) }
             </div>
             <div class="volatile">
                 <h3>{ t!("inspector.volatile") }</h3>
                 if is_running {
-                    { list(&changes, 1, &volatile_fields) }
+                    { list(&changes, VOLATILE_GROUP, &volatile_fields) }
                 } else {
                     <p class="soft">{ t!("inspector.no_volatile_state") }</p>
                 }
@@ -72,7 +77,7 @@ pub fn NodePane(props: &PanelProps) -> Html {
             if is_running {
                 <div class="across">
                     <h3>{ t!("inspector.configuration") }</h3>
-                    { list(&changes, 2, &configuration) }
+                    { list(&changes, CONFIGURATION_GROUP, &configuration) }
                 </div>
             }
         </div>

@@ -33,6 +33,8 @@ pub fn StorePane(props: &StoreProps) -> Html {
         .iter()
         .filter(|item| item.key.contains(filter.as_str()) || item.value.contains(filter.as_str()))
         .collect();
+    // A few rows are easy to read without a filter.
+    let has_filter = store.items.len() > 3;
     let note = if store.keys == 0 {
         t!("inspector.no_keys_yet").to_string()
     } else if store.keys > store.items.len() {
@@ -51,7 +53,7 @@ pub fn StorePane(props: &StoreProps) -> Html {
                 <span class="when" title={t!("inspector.about_revision")}>
                     { t!("inspector.revision", revision = store.revision) }</span>
             </div>
-            if store.items.len() > 3 {
+            if has_filter {
                 <input class="filter" type="search" placeholder={t!("inspector.filter")} aria-label={t!("inspector.filter_keys")}
                     value={(*filter).clone()} {oninput} />
             }

@@ -21,7 +21,8 @@ pub fn list(props: &PanelProps) -> Html {
             .map(|op| (client.id, op))
     });
     let mut all: Vec<(u64, &OperationView)> = all.collect();
-    all.sort_by_key(|(client, op)| (op.ended.is_some(), u64::MAX - op.started, *client));
+    // List pending operations before finished ones, each newest first.
+    all.sort_by_key(|(client, op)| (op.ended.is_some(), std::cmp::Reverse(op.started), *client));
     let empty = all.is_empty();
     let lines = all.into_iter().take(MAX_LISTED).map(|(client, op)| {
         html! { <li key={format!("{client}-{}-{}", op.started, op.ended.is_some())}

@@ -24,7 +24,8 @@ pub struct Ghosts {
 }
 
 impl Ghosts {
-    /// Returns the ghosts to draw with `view`. `now` is the real time in milliseconds.
+    /// Returns the ghosts to draw with `view`: the log entries that were just truncated, and stay
+    /// visible for a short animation. `now` is the real time in milliseconds.
     pub fn update(&mut self, view: &Rc<ClusterView>, now: f64) -> Vec<Ghost> {
         self.list
             .retain(|ghost| now - ghost.removed_at < LIFETIME_MS);
@@ -84,6 +85,7 @@ mod tests {
     use super::*;
     use crate::panels::logs::entry::tests::node;
 
+    /// A cluster at the simulated time `now`, with one node whose log entries have these terms.
     fn view(now: u64, terms: &[u64]) -> Rc<ClusterView> {
         Rc::new(ClusterView {
             now,
@@ -95,18 +97,25 @@ mod tests {
     #[test]
     fn overwritten_entries_leave_ghosts_for_a_while() {
         let mut ghosts = Ghosts::default();
+        // Entries 3 and 4 of term 2 are replaced by one entry of term 3.
+        let before = view(1, &[1, 1, 2, 2]);
         let after = view(2, &[1, 1, 3]);
-        ghosts.update(&view(1, &[1, 1, 2, 2]), 0.0);
-        let entries = ghosts.update(&after, 10.0).into_iter();
+        let removed_at_ms = 10.0;
+        ghosts.update(&before, 0.0);
+        let entries = ghosts.update(&after, removed_at_ms).into_iter();
         assert_eq!(
             Vec::from_iter(entries.map(|ghost| (ghost.entry.index, ghost.entry.term))),
             [(4, 2), (3, 2)]
         );
-        assert!(ghosts.update(&after, 10.0 + LIFETIME_MS).is_empty());
+        assert!(
+            ghosts
+                .update(&after, removed_at_ms + LIFETIME_MS)
+                .is_empty()
+        );
     }
 
     #[test]
-    fn going_back_in_time_leaves_none() {
+    fn seeking_backward_leaves_no_ghosts() {
         let mut ghosts = Ghosts::default();
         ghosts.update(&view(9, &[1, 1, 2]), 0.0);
         assert!(ghosts.update(&view(5, &[1]), 1.0).is_empty());

@@ -57,7 +57,7 @@ impl Grid {
         let scale = (width / NATURAL_WIDTH)
             .min(row / ROW_HEIGHT_RANGE.1)
             .clamp(1.0, 2.0);
-        // The last commitIndex marker is to the right of the last column.
+        // Reserve 4 pixels for a commitIndex marker to the right of the last column.
         let width = (width - 4.0).max(NARROW_PITCH);
         let preferred = if width < NARROW_WIDTH {
             NARROW_PITCH
@@ -122,6 +122,7 @@ impl Grid {
 /// The last index that a node has replaced with a snapshot, if everything after it is shown.
 #[must_use]
 pub fn compacted_through(node: &NodeView) -> Option<u64> {
+    // `node.first` is the index of the first entry that the node's log still holds.
     let last = node.first.checked_sub(1).filter(|last| *last > 0)?;
     let is_adjacent = node.log.entries.is_empty() || node.log.first_shown == node.first;
     (node.snapshot.is_some() && is_adjacent).then_some(last)
@@ -147,9 +148,11 @@ mod tests {
 
     #[test]
     fn columns_keep_their_width_except_to_fit_a_lesson() {
-        assert_eq!(grid(1, false).pitch, grid(40, false).pitch);
-        assert_eq!(grid(12, true).visible, 12);
-        assert_eq!(grid(12, true).end_offset(), 0.0);
+        let playground = |entries| grid(entries, false);
+        let lesson = |entries| grid(entries, true);
+        assert_eq!(playground(1).pitch, playground(40).pitch);
+        assert_eq!(lesson(12).visible, 12);
+        assert_eq!(lesson(12).end_offset(), 0.0);
     }
 
     #[test]

@@ -49,7 +49,8 @@ fn move_selection(view: &ClusterView, selection: Selection, key: &str) -> Option
         Selection::Entry { node, index } => (row(node)?, index),
         Selection::Node(node) => {
             let row_index = row(node)?;
-            return Some((node, rows[row_index].2));
+            let (_, _, last) = rows[row_index];
+            return Some((node, last));
         }
         _ => return rows.first().map(|(node, _, last)| (*node, *last)),
     };
@@ -65,17 +66,18 @@ fn move_selection(view: &ClusterView, selection: Selection, key: &str) -> Option
 
 /// Scrolls as little as needed to show the entry.
 fn scroll_into_view(scroller: &web_sys::Element, node: u64, index: u64) {
+    const MARGIN_PX: f64 = 8.0;
     let selector = format!("[data-log=\"{node}\"][data-entry=\"{index}\"]");
     let Ok(Some(cell)) = scroller.query_selector(&selector) else {
         return;
     };
     let cell = cell.get_bounding_client_rect();
     let frame = scroller.get_bounding_client_rect();
-    let left = frame.left() + 8.0;
+    let left = frame.left() + MARGIN_PX;
     let delta = if cell.left() < left {
         cell.left() - left
-    } else if cell.right() > frame.right() - 8.0 {
-        cell.right() - frame.right() + 8.0
+    } else if cell.right() > frame.right() - MARGIN_PX {
+        cell.right() - frame.right() + MARGIN_PX
     } else {
         return;
     };
@@ -97,6 +99,7 @@ mod tests {
 
     #[test]
     fn arrows_stay_inside_the_logs() {
+        // `move_selection` returns the newly selected entry as (node, index).
         let entry = |node, index| Selection::Entry { node, index };
         let view = view();
         assert_eq!(

@@ -32,8 +32,9 @@ impl Rows<'_> {
         let tick = |index: u64| {
             let is_highlighted = self.props.display.highlights(&Mention::Index(index));
             // Label every other index if the numbers would overlap.
-            // A digit is about 7 pixels wide, and one more is needed as a gap.
-            let label_width = f64::from(index.ilog10() + 2) * 7.0;
+            // A digit is about 7 pixels wide, and the gap between labels is as wide as one digit.
+            let digits = index.ilog10() + 1;
+            let label_width = f64::from(digits + 1) * 7.0;
             let is_labelled = label_width < self.grid.pitch || index.is_multiple_of(2);
             html! {
                 <span key={index} class={classes!("tick", is_highlighted.then_some("named"))} style={self.grid.at(index)}>
@@ -117,7 +118,7 @@ impl Rows<'_> {
                     { entry::contents(removed, display.terms) }</span>
             }
         };
-        // New entries slide in from the row of the node's leader.
+        // New entries slide in from the row of the node's leader. `row_offset` is the distance in rows.
         let position = |id: u64| self.props.view.nodes.iter().position(|card| card.id == id);
         let leader = card.view.as_ref().and_then(|node| position(node.leader?));
         let row_offset = leader

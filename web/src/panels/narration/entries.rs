@@ -40,7 +40,7 @@ impl Narrator<'_> {
         }
     }
 
-    /// The term of the entry that the node of event `at` had at `index` just after that event.
+    /// The term of log entry `index` as of the event `self.sources.events[at]`, on that event's node.
     fn term_at_event(&self, at: usize, index: u64) -> Option<u64> {
         let Event { node, term, .. } = self.sources.events[at].event;
         // The node's current log is only valid evidence if it was not truncated after the event.
@@ -80,12 +80,15 @@ impl Narrator<'_> {
                     .labels
                     .range((index, 0)..=(index, term.0))
                     .map(|((_, term), _)| *term);
-                known.next().filter(|_| known.next().is_none())
+                match (known.next(), known.next()) {
+                    (Some(only_term), None) => Some(only_term),
+                    _ => None,
+                }
             }
         }
     }
 
-    /// Names the entries `first..=last` of the node of event `at`.
+    /// Names the log entries `first..=last` on the node where the event at index `at` happened.
     pub(super) fn entry_names(&self, at: usize, first: u64, last: u64) -> String {
         let name = |index: u64| match self.term_at_event(at, index) {
             Some(term) => self.label(index, term),
@@ -139,6 +142,7 @@ impl Narrator<'_> {
                         .count();
                     let all = config.voters.len();
                     let needed = config.voters.len() / 2 + 1;
+                    // A joint configuration needs two majorities, which one count cannot describe.
                     return config.outgoing.is_empty().then(|| match count {
                         _ if count == all => t!("narration.everywhere", all),
                         _ if count < needed => t!("headline.copies", count, all, needed),

@@ -47,6 +47,7 @@ pub fn around(now: u64) -> (u64, u64) {
 fn push_interval(list: &mut Vec<(u64, u64)>, (from, to): (u64, u64)) {
     match list.last_mut() {
         Some(last) if from <= last.1 + MIN_COLLAPSED => last.1 = last.1.max(to),
+        // A short gap at the start of the run is not worth collapsing either.
         None if from <= MIN_COLLAPSED => list.push((0, to)),
         _ => list.push((from, to)),
     }
@@ -63,20 +64,28 @@ impl Axis {
 
     /// Lays out the axis up to `end`, at `scale` pixels per microsecond.
     pub fn lay_out(&mut self, now: u64, end: u64, scale: f64) {
+        const COLLAPSED: bool = true;
+        const FULL_SCALE: bool = false;
         // Merge the period around the playhead into the busy periods, keeping them sorted.
-        let now = around(now);
-        let at = self.busy.partition_point(|interval| interval.0 < now.0);
+        let playhead_period = around(now);
+        let at = self
+            .busy
+            .partition_point(|interval| interval.0 < playhead_period.0);
         let mut expanded = Vec::with_capacity(self.busy.len() + 1);
-        for interval in self.busy[..at].iter().chain([&now]).chain(&self.busy[at..]) {
+        for interval in self.busy[..at]
+            .iter()
+            .chain([&playhead_period])
+            .chain(&self.busy[at..])
+        {
             push_interval(&mut expanded, *interval);
         }
         self.segments.clear();
         // Alternate between a collapsed gap and a period at full scale.
         for (from, to) in expanded {
-            self.push_segment(from, true, scale);
-            self.push_segment(to, false, scale);
+            self.push_segment(from, COLLAPSED, scale);
+            self.push_segment(to, FULL_SCALE, scale);
         }
-        self.push_segment(end, true, scale);
+        self.push_segment(end, COLLAPSED, scale);
     }
 
     /// Appends the segment from the end of the last one to `to`.
@@ -176,6 +185,7 @@ mod tests {
         assert!(axis.height() < 2_500.0, "{}", axis.height());
         assert!(axis.is_collapsed(HOUR / 2) && axis.is_collapsed(0));
         assert!(!axis.is_collapsed(HOUR) && !axis.is_collapsed(200_000));
+        // The 40 ms before a notable event take 80 pixels, which is the full scale.
         assert!(axis.position(HOUR as f64) - axis.position(HOUR as f64 - 40_000.0) > 79.0);
     }
 

@@ -97,15 +97,19 @@ pub struct DiagramState {
     dragged: bool,
     /// Whether the current press has seeked, in which case its release is not a click.
     has_seeked: bool,
+    /// The playhead's time in the last frame, in microseconds.
     now: u64,
     /// The scrollable height.
     sheet_height: f64,
     /// The overlay's last offset and the height of its dimmed part.
     last_overlay: (f64, f64),
+    /// Counts frames, to check for a theme change only now and then.
     frames: u32,
     /// Whether a redraw is needed.
     stale: bool,
+    /// The real time of the last redraw, in milliseconds.
     changed_at: f64,
+    /// Whether the list for screen readers matches the last redraw.
     is_listed: bool,
 }
 
@@ -233,7 +237,9 @@ impl DiagramState {
     fn frame(&mut self, driver: &Driver, frame_ms_used: f64) {
         let history = driver.history();
         let now = driver.playhead() as u64;
-        if self.size.1 < 1.0 {
+        let (_, height) = self.size;
+        // The diagram has no height until the browser has laid it out.
+        if height < 1.0 {
             return;
         }
         // Rebuild the cache if another run or branch is displayed.
@@ -245,8 +251,8 @@ impl DiagramState {
             self.following = true;
             BranchData::new(history)
         });
-        // New events appear only at the playhead, so throttling redraws during playback loses
-        // little.
+        // During playback, redraw the canvas less often and only move the overlay in between. The
+        // difference is hard to see, because new events appear only at the playhead.
         let interval = if frame_ms_used > BUSY_FRAME_MS {
             BUSY_REDRAW_INTERVAL_MS
         } else {
@@ -272,8 +278,10 @@ impl DiagramState {
         if branch.position != history.position() {
             branch.position = history.position();
             // Other views may have re-rendered their elements, so highlight them again.
-            self.highlighted = self.highlighted.filter(|_| self.hovered.is_none());
-            self.count(&branch);
+            if self.hovered.is_some() {
+                self.highlighted = None;
+            }
+            self.update_hit_count(&branch);
         }
         self.lay_out(&mut branch, history, driver.playing());
         self.follow(&branch, driver.playing());
@@ -359,9 +367,10 @@ impl DiagramState {
         }
         let y = branch.axis.position(self.now as f64);
         let height = self.size.1;
-        // Scroll when the playhead leaves the middle of the viewport, unless the top is reached.
+        // Scroll when the playhead leaves this band, unless the diagram cannot scroll further up.
         let visible_band = 0.1 * height..0.88 * height;
         if !visible_band.contains(&(y - self.top)) && (y > self.top || self.top > 0.0) {
+            // During playback, leave more space below the playhead, where the next events appear.
             let fraction = if playing { 0.4 } else { 0.6 };
             self.scroll_to(y - fraction * height);
         }
@@ -375,6 +384,7 @@ impl DiagramState {
         {
             let y = branch.axis.position(self.now as f64) - self.top;
             self.following = (0.0..self.size.1).contains(&y);
+            // NaN means that the last scroll was not programmatic.
             self.auto_scroll_top = f64::NAN;
         }
         self.redraw();
@@ -383,10 +393,11 @@ impl DiagramState {
     /// Forces a redraw in the next frame.
     fn redraw(&mut self) {
         self.stale = true;
+        // Resetting the time of the last redraw bypasses the throttling.
         self.changed_at = 0.0;
     }
 
-    /// Scrolls by a number of pages.
+    /// Scrolls by a number of pages. A page is 80% of the viewport, so that some context remains.
     pub fn scroll_pages(&mut self, pages: f64) {
         self.following = false;
         self.scroll_to(self.top + 0.8 * pages * self.size.1);
@@ -415,12 +426,12 @@ impl DiagramState {
         while real_now() - started_at < LOAD_BUDGET_MS && self.search.scan(history, BATCH_EVENTS) {}
         if self.search.hits().len() != hits_before {
             self.stale = true;
-            self.count(branch);
+            self.update_hit_count(branch);
         }
     }
 
     /// Updates the displayed number of search results.
-    fn count(&self, branch: &BranchData) {
+    fn update_hit_count(&self, branch: &BranchData) {
         let text = self.search.count(branch.position);
         let count = self.elements.count.as_ref();
         if let Some(count) =
@@ -462,6 +473,7 @@ impl DiagramState {
     /// hidden.
     fn update_overlay(&mut self, branch: &BranchData, history: &History) {
         let y = branch.axis.position(self.now as f64) - self.top;
+        // If the playhead is out of view, keep the overlay's top edge just outside the viewport.
         let y = (y.clamp(-4.0, self.size.1 + 4.0) * self.unit).round();
         let end = branch.axis.position(branch.timeline.end_time as f64) - self.top;
         let recorded = ((end * self.unit).round() - y).max(0.0);

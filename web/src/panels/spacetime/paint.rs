@@ -175,6 +175,7 @@ impl Painter {
                 } else {
                     scene.y(span.to)
                 };
+                // Clip the span a little outside the viewport.
                 draw(span, x, (top.max(-20.0), bottom.min(scene.size.1 + 20.0)));
             }
         }
@@ -183,7 +184,8 @@ impl Painter {
     /// Labels a span with its term, at the top of its visible part.
     fn term(&self, span: &Span, x: f64, (top, bottom): (f64, f64)) {
         let top = top.max(0.0);
-        if bottom - top > 16.0 {
+        let label_fits = bottom - top > 16.0;
+        if label_fits {
             let position = (x + 10.0, top + 13.0);
             self.outlined_text(&span.term.to_string(), position, &self.colors.ink);
         }
@@ -213,16 +215,18 @@ impl Painter {
         if crashed {
             // Align the hatching to a fixed grid, so that it stays still during scrolling.
             self.begin_stroke(&self.colors.soft, 1.0, 0.8);
-            let mut y = top - (top + 20.0).rem_euclid(6.0);
+            const HATCH_SPACING: f64 = 6.0;
+            let mut y = top - (top + 20.0).rem_euclid(HATCH_SPACING);
             while y < bottom {
                 self.line((x - half_width, y + 5.0), (x + half_width, y));
                 self.line((x - half_width, y), (x + half_width, y + 5.0));
-                y += 6.0;
+                y += HATCH_SPACING;
             }
             context.stroke();
         }
         // Outline every span except a follower's. Candidates and frozen nodes get a dashed outline.
-        if half_width > 3.0 {
+        let is_running_follower = is_up && span.role == Role::Follower;
+        if !is_running_follower {
             let is_frozen = !is_up && !crashed;
             let is_campaigning = is_up && span.role != Role::Leader;
             let dashed = is_frozen || is_campaigning;
@@ -274,6 +278,7 @@ impl Painter {
                 if y > scene.size.1 {
                     break;
                 }
+                // Skip a label that would overlap the previous one.
                 if y > next_free_y {
                     self.outlined_text(&seconds(time), (2.0, y + 4.0), &self.colors.soft);
                     self.begin_stroke(&self.colors.soft, 1.0, 0.18);
@@ -387,9 +392,10 @@ impl Painter {
         let _ = context.translate(x, y);
         let _ = context.scale(GLYPH_SCALE, GLYPH_SCALE);
         context.set_stroke_style_str(ink);
-        // A response is hollow with a result mark. A request is filled, with a letter or an entry
-        // count.
+        // A response is hollow, with a mark for its result. A request is filled, with a letter or
+        // its number of entries.
         if content.reply {
+            // A wide stroke in the ink color under a narrower colored one gives a bordered ring.
             context.set_line_width(5.0);
             context.stroke_with_path(outline);
             context.set_line_width(2.4);
@@ -407,6 +413,7 @@ impl Painter {
             context.stroke_with_path(outline);
             let count = content.entries.to_string();
             let inside = if content.entries > 0 { &count } else { letter };
+            // Only a single character fits inside the glyph.
             if inside.len() == 1 {
                 context.set_fill_style_str(text_color);
                 context.set_text_align("center");

@@ -25,6 +25,12 @@ pub const EDGE: f64 = 20.0;
 const LOST_AT: f64 = 0.5;
 /// The hit test radius, in pixels.
 const HIT_RADIUS: f64 = 7.0;
+/// The maximum number of log entries that an event's description quotes.
+const MAX_DESCRIBED_ENTRIES: usize = 4;
+/// The maximum number of log cells that are highlighted for one event.
+const MAX_HIGHLIGHTED_ENTRIES: usize = 8;
+/// The maximum number of sentences that describe one simulation step.
+const MAX_SENTENCES: usize = 3;
 /// The maximum length of the accessible list.
 const MAX_LINES: usize = 150;
 
@@ -98,7 +104,7 @@ pub fn describe_event(history: &History, event: &EventView) -> String {
     let mut text = explain(&replicas.event(event.clone()).event).what;
     if let Some((first, last)) = entries(&event.event) {
         let node = event.event.node.0;
-        for entry in (first..=last).take(4) {
+        for entry in (first..=last).take(MAX_DESCRIBED_ENTRIES) {
             if let Some(view) = history.entry_view(node, entry) {
                 let content = replicas.entry_text(view);
                 text = format!("{text} {entry}: {content}.");
@@ -148,6 +154,8 @@ impl Scene<'_> {
             Endpoints::Response(_, node) => (node, 0),
         };
         let sent = message.sent;
+        // `end` is when the message was delivered or lost, or the playhead if it is still in flight.
+        // It is kept after `sent` to avoid a division by zero below.
         let end = traced
             .outcome
             .map_or(self.now, |end| end.time)
@@ -207,7 +215,7 @@ impl Scene<'_> {
         let events = self.messages.events();
         let events = events.filter_map(|event| Some((self.dot(event)?, event.step)));
         let points = marks.chain(events);
-        let points = points.map(|(point, step)| (distance(at, point, point), step));
+        let points = points.map(|(point, step)| (distance_to_point(at, point), step));
         let point = points.min_by(|a, b| a.0.total_cmp(&b.0));
         if let Some((_, step)) = point.filter(|(gap, _)| *gap < HIT_RADIUS) {
             return Some(HitTarget::Event(step));
@@ -215,7 +223,8 @@ impl Scene<'_> {
         let messages = self.messages.all().filter_map(|traced| {
             let arrow = self.arrow(traced)?;
             // Penalize heartbeats by a pixel, so that other messages are easier to hit.
-            let gap = distance(at, arrow.from, arrow.to) + f64::from(u8::from(traced.is_heartbeat));
+            let penalty = if traced.is_heartbeat { 1.0 } else { 0.0 };
+            let gap = distance(at, arrow.from, arrow.to) + penalty;
             Some((gap, Message::from(&traced.message).id))
         });
         let message = messages.min_by(|a, b| a.0.total_cmp(&b.0));
@@ -288,6 +297,7 @@ impl Scene<'_> {
                 selectors.extend(messages.map(|traced| flight(Message::from(&traced.message).id)));
                 for event in self.messages.events().filter(|event| event.step == step) {
                     let node = event.event.node;
+                    // No log has an index 0, so an event that affects no entry matches no cell.
                     let entries = entries(&event.event).map_or(0..=0, |(from, to)| from..=to);
                     let cell = |entry| {
                         format!(
@@ -295,7 +305,7 @@ impl Scene<'_> {
                             replicas.node(node.0)
                         )
                     };
-                    selectors.extend(entries.take(8).map(cell));
+                    selectors.extend(entries.take(MAX_HIGHLIGHTED_ENTRIES).map(cell));
                 }
             }
         }
@@ -336,7 +346,7 @@ impl Scene<'_> {
                     let at = format_time(event.event.at.0);
                     format!("{at}: {}", describe_event(history, event))
                 });
-                let sentences: Vec<String> = mark.chain(events).take(3).collect();
+                let sentences: Vec<String> = mark.chain(events).take(MAX_SENTENCES).collect();
                 sentences.join(" ")
             }
         }
@@ -394,6 +404,10 @@ fn describe_message(traced: &TracedMessage) -> String {
         time = format_time(message.sent),
         end
     )
+}
+
+fn distance_to_point(at: (f64, f64), point: (f64, f64)) -> f64 {
+    distance(at, point, point)
 }
 
 /// The distance from a point to a line segment.

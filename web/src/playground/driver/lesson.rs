@@ -19,6 +19,7 @@ impl Driver {
     /// # Errors
     /// The lesson is unknown or invalid.
     pub fn of_lesson(id: &str) -> Result<Driver, UserError> {
+        // This setup is a placeholder, which the lesson replaces.
         let mut driver = Driver::new(Setup::playground(1, 0));
         driver.begin_lesson(lessons::find(id)?).map(|()| driver)
     }

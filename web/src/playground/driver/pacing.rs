@@ -81,7 +81,8 @@ impl Driver {
         if message::all(&self.view).any(|message| !message.held) {
             return None;
         }
-        // Slow down shortly before a timer fires, so that the user sees it expire.
+        // Return to normal speed 2% of an election timeout before a timer fires, so that the user
+        // sees the timer expire.
         let margin = self.history.setup().timing.election_min.0 as f64 / 50.0;
         let mut until = self.history.next_time()? as f64;
         for card in self

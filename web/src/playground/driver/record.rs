@@ -32,8 +32,12 @@ impl Driver {
         self.playing = false;
         self.history = History::of(recording);
         let position = &recording.position;
-        // Recordings from command-line tools name no event, so they open at the last one replayed.
-        let at = position.event.map_or(self.history.now(), |_| position.at);
+        // A recording from a command-line tool has no saved position, so it opens at its last event.
+        let at = if position.event.is_some() {
+            position.at
+        } else {
+            self.history.now()
+        };
         self.playhead = at as f64;
         self.clamp_playhead();
         // A claim is a violation that an external checker reported. Keep it only if the replay

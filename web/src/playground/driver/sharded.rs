@@ -33,7 +33,8 @@ impl Model for Sharded {
         if driver.is_over() {
             return Advance::Stop;
         }
-        if driver.history.run_until(until, 1) == 0 {
+        let ticks_played = driver.history.run_until(until, 1);
+        if ticks_played == 0 {
             return Advance::NotDue;
         }
         // Report a rejection only when a tick first runs, not when it is replayed.
@@ -100,6 +101,7 @@ impl Driver<Sharded> {
     }
 
     pub fn scene(&self) -> Scene {
+        // The real time that one tick takes at the current speed.
         let tick_ms = TICK as f64 / 1_000.0 / rate(self.speed);
         let animation_step_ms = if self.playing { tick_ms as u32 } else { 0 };
         self.state().scene(animation_step_ms, self.is_over())
@@ -116,6 +118,7 @@ impl Driver<Sharded> {
         self.model.rejection.take()
     }
 
+    /// Stores the last tick's rejection, if any. Otherwise keeps one that the UI has not shown yet.
     fn record_rejection(&mut self) {
         self.model.rejection = self.state().rejection.clone().or(self.take_rejection());
     }
@@ -147,7 +150,8 @@ impl Driver<Sharded> {
         if actions >= MAX_ACTIONS || self.is_full() {
             return Err(UserError::new(t!("ranges.full")));
         }
-        // A new range takes over the existing keys. In links and lessons, `Add` makes an empty one.
+        // `Add` creates an empty range. A user expects a new range to take over the existing keys,
+        // so split it off the main group instead. A lesson's task keeps its scripted `Add`.
         if let Event::Change(RangeChange::Add { name, from, to }) = &event
             && self.task().as_ref() != Some(&event)
         {
@@ -195,12 +199,14 @@ impl Driver<Sharded> {
             }
             // Skip only works once the step's task is done. It plays until the lesson pauses again.
             LessonCommand::Skip if progress.completed_at.is_some() => {
-                self.playing = !self.step_until(|_| false);
+                let lesson_paused = self.step_until(|_| false);
+                self.playing = !lesson_paused;
                 self.sync_playhead();
             }
             LessonCommand::Previous => {
                 self.play(false);
-                // Go to the start of this step, or of the previous one if its task is still pending.
+                // Go to the start of the current step. If the step's task is still pending, first
+                // seek into the previous step, so that the second seek goes to that step's start.
                 if progress.completed_at.is_none() {
                     self.seek(progress.started_at.saturating_sub(1));
                 }

@@ -23,7 +23,7 @@ impl Driver {
         has_narrated_event || follows_action() || ends_operation()
     }
 
-    /// Returns false, and stays where it is, if nothing is narrated soon.
+    /// Goes to the next narrated event. Returns false without moving if there is none soon.
     pub(super) fn step_forward(&mut self) -> bool {
         let start = self.history.position();
         let found = self.step_until(Driver::is_at_narrated_event);
@@ -33,7 +33,7 @@ impl Driver {
         found
     }
 
-    /// Returns false if nothing was narrated before.
+    /// Goes to the previous narrated event. Returns false if there is none.
     pub(super) fn step_back(&mut self) -> bool {
         let history = &self.history;
         let position = self.history.position();
@@ -42,6 +42,7 @@ impl Driver {
         let events = events
             .filter(|view| is_narrated(&view.event.kind))
             .map(|view| view.step);
+        // Take the last two of each kind, because the last one may be at the current position.
         let actions = [history.recent_faults(2), history.requests(position, 2)].concat();
         let results = self.operation_ends().filter(|time| *time < history.now());
         let candidates = events

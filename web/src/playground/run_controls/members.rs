@@ -98,7 +98,7 @@ pub fn MemberControls(props: &MemberControlsProps) -> Html {
             nodes_with(MemberKind::Learner),
         );
         Callback::from(move |_: MouseEvent| {
-            // Keep the staged changes if there is no leader to send them to.
+            // Without a leader, `request` is not a configuration change, so keep the staged changes.
             if matches!(request, Action::Intervene(_)) {
                 staged.set(BTreeMap::default());
             }

@@ -49,7 +49,9 @@ pub fn NodeLanes(props: &NodeLanesProps) -> Html {
         };
         let title = format!("{:.3} s: {}", mark.time as f64 / 1e6, mark.text);
         let seek = props.dispatch.reform(move |_| Action::Seek(position));
-        row.try_place(mark.kind, fraction, mark.kind == TimelineMarkerKind::Commit)
+        // Commits are frequent, so any overlapping marker hides them.
+        let yields_to_other_kinds = mark.kind == TimelineMarkerKind::Commit;
+        row.try_place(mark.kind, fraction, yields_to_other_kinds)
             .then(|| lanes::mark(position, kind, fraction, title, seek))
     });
     html! {

@@ -140,7 +140,7 @@ impl DiagramState {
         self.search = Search::new(text);
         self.stale = true;
         if let Some(branch) = &self.branch {
-            self.count(branch);
+            self.update_hit_count(branch);
         }
     }
 

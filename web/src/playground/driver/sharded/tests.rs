@@ -8,7 +8,7 @@ fn wait(driver: &mut Driver<Sharded>, ticks: u64) {
 
 /// A run in which a node joins, a range is added, and nodes 1 and 4 are partitioned off.
 fn sample_run() -> Driver<Sharded> {
-    let mut driver = Driver::of_link(&Link::start(""));
+    let mut driver = Driver::of_link(&Link::free_play());
     driver.change(Event::Join).unwrap();
     wait(&mut driver, 129);
     driver.change(Event::add("zoo", "x\u{e4} &", "")).unwrap();
@@ -18,7 +18,7 @@ fn sample_run() -> Driver<Sharded> {
 }
 
 /// Round-trips the run through a link and a file, and checks that nothing changed.
-fn reopened(driver: &Driver<Sharded>) -> Driver<Sharded> {
+fn reopen_from_link(driver: &Driver<Sharded>) -> Driver<Sharded> {
     let link = Link::from_token(&driver.link().to_token().unwrap()).unwrap();
     let file = driver.link().to_file();
     assert_eq!(Link::from_file(file.as_bytes()), Some(Ok(link.clone())));
@@ -36,7 +36,7 @@ fn seeking_and_links_reproduce_the_state() {
     driver.seek(140);
     // A link warns if its replay ends at a state hash other than the recorded one.
     assert!(driver.link().warning(last).is_some());
-    for mut driver in [reopened(&driver), driver] {
+    for mut driver in [reopen_from_link(&driver), driver] {
         driver.seek(0);
         driver.seek_end();
         assert_eq!(driver.history.hash(), last);
@@ -55,7 +55,7 @@ fn an_action_in_the_past_starts_a_branch_that_links_keep() {
     wait(&mut driver, 130);
     // The range "zoo" was added after tick 90, so the new branch lacks it.
     assert!(driver.state().cluster.map().named("zoo").is_none());
-    let mut opened = reopened(&driver);
+    let mut opened = reopen_from_link(&driver);
     opened.undo(undo);
     opened.seek_end();
     assert_eq!(opened.history.hash(), original);
@@ -87,20 +87,25 @@ fn stepping_visits_every_timeline_marker_in_both_directions() {
 
 #[test]
 fn a_link_replays_splits_merges_and_aborts() {
-    let mut driver = Driver::of_link(&Link::start(""));
-    // Encoded actions: merge, split, remove, add and abort.
+    let mut driver = Driver::of_link(&Link::free_play());
+    // The actions are in their link encoding: a letter and tab-separated arguments.
     for action in [
+        // Merge "items" into "carts".
         "m\titems\tcarts",
+        // Split "goods" off "carts".
         "p\tcarts\t\tgoods",
+        // Remove "users".
         "r\tusers",
+        // Add "tools" for the keys from "s" to "w".
         "a\ttools\ts\tw",
+        // Abort the key migration, if it is still running.
         "b",
     ] {
         wait(&mut driver, 200);
         let Operation(event) = action.to_string().try_into().unwrap();
         driver.change(event).unwrap();
     }
-    let mut cluster = reopened(&driver).state().cluster.clone();
+    let mut cluster = reopen_from_link(&driver).state().cluster.clone();
     let names = cluster.map().ranges.iter().map(|range| &range.name);
     assert!(names.eq(["carts", "goods", "orders", "tools"]));
     cluster.finish().unwrap();
@@ -108,14 +113,14 @@ fn a_link_replays_splits_merges_and_aborts() {
 
 #[test]
 fn a_run_at_the_action_limit_still_has_a_link() {
-    let mut driver = Driver::of_link(&Link::start(""));
+    let mut driver = Driver::of_link(&Link::free_play());
     for _ in 0..MAX_ACTIONS {
         driver.change(Event::CutOff(Vec::new())).unwrap();
     }
     driver.seek(10);
     let err = driver.change(Event::Join).unwrap_err();
     assert!(err.to_string().contains("limit"));
-    reopened(&driver);
+    reopen_from_link(&driver);
 }
 
 #[test]
@@ -130,7 +135,8 @@ fn a_lesson_step_can_be_repeated_and_resumed_after_a_detour() {
     ] {
         driver.handle_lesson_command(&command).unwrap();
     }
-    assert_eq!((driver.history.position(), driver.history.branch()), (1, 0));
+    assert_eq!(driver.history.position(), 1);
+    assert_eq!(driver.history.branch(), 0);
     // An action outside the script leaves the lesson, and Return resumes it.
     driver.change(Event::Crash(2)).unwrap();
     assert!(!driver.lesson_view().unwrap().is_on_branch);
@@ -138,6 +144,6 @@ fn a_lesson_step_can_be_repeated_and_resumed_after_a_detour() {
         .handle_lesson_command(&LessonCommand::Return)
         .unwrap();
     driver.handle_lesson_command(&LessonCommand::Skip).unwrap();
-    let lesson = reopened(&driver).lesson_view().unwrap();
+    let lesson = reopen_from_link(&driver).lesson_view().unwrap();
     assert_eq!((lesson.is_on_branch, lesson.caption_number.0), (true, 2));
 }
