@@ -53,6 +53,8 @@ pub const MAX_GROUPS: usize = 4_096;
 pub const REPLICAS: usize = 3;
 /// The header that names the range of a request or response.
 pub const HEADER_RANGE: &str = "raftwerk-range";
+/// The zone of the nodes that an operator may take away together, without notice.
+const OPTIONAL_ZONE: &str = "optional";
 
 /// All ranges and their replica placement.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -336,6 +338,12 @@ impl NodeLabel {
     #[must_use]
     pub fn accepts_replicas(&self) -> bool {
         !self.draining && !self.leaving
+    }
+
+    /// Whether the node is in [`OPTIONAL_ZONE`]. Self-healing keeps such nodes a minority of every
+    /// group's voters.
+    fn is_optional(&self) -> bool {
+        self.zone == OPTIONAL_ZONE
     }
 }
 

@@ -204,10 +204,17 @@ impl<'a> Planner<'a> {
                 Some(host) if host.health == Health::Dead => reason!("placement.dead", node = from),
                 Some(_) => return None,
             };
+            let may_return = host.is_some_and(|host| host.label.accepts_replicas());
+            // With two replicas in the zone `optional`, the range would stop when those nodes are
+            // taken away. Waiting for the dead node is safer.
+            let is_second_optional = |to: &NodeLoad| {
+                to.label.is_optional() && self.same_zone_count(range, Some(from), to) > 0
+            };
             let to = self.best_target(range, Some(from), Health::Alive);
+            let to = to.filter(|to| !(may_return && is_second_optional(to)));
             // Without a live target, the replica could only be dropped. Wait instead if its node is
             // merely dead and may return, or if a node that is currently unreachable could take it.
-            let should_wait = host.is_some_and(|host| host.label.accepts_replicas())
+            let should_wait = may_return
                 || self
                     .best_target(range, Some(from), Health::Silent)
                     .is_some();

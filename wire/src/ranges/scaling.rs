@@ -2,7 +2,8 @@
 //! are learners.
 //!
 //! A majority of the voters is alive after each change. A node is removed only once it hosts no
-//! replica, so a range that has lost its majority can still regain it.
+//! replica, so a range that has lost its majority can still regain it. The nodes in the zone
+//! `optional` stay a minority of the voters, so the others have a quorum without them.
 
 use super::{Action, Decision, Health, MAIN, NodeLabel, NodeState, RangesView};
 use crate::client::MemberChange;
@@ -74,9 +75,11 @@ impl RangesView {
         let staying = || self.nodes.iter().filter(stays);
 
         // A learner counts only once it has been reachable for a while (`Steady`).
-        let present = staying()
-            .filter(|node| node.voter || node.health == Health::Steady)
-            .count();
+        let counted = || staying().filter(|node| node.voter || node.health == Health::Steady);
+        let optional = counted().filter(|node| self.is_optional(node.id)).count();
+        let permanent = counted().count() - optional;
+        // Optional nodes count only as far as they remain a minority.
+        let present = permanent + optional.min(permanent.saturating_sub(1));
         let possible = present.max(min_nodes).clamp(1, MAX_VOTERS);
         // An even number of voters tolerates no more failures than one voter fewer.
         let wanted = if possible.is_multiple_of(2) {
@@ -94,8 +97,10 @@ impl RangesView {
             let others = self
                 .nodes
                 .iter()
-                .filter(|node| node.voter && Some(node.id) != self.leader);
-            let node = others.max_by_key(|node| (!stays(node), node.health))?;
+                .filter(|node| node.voter && Some(node.id) != self.leader)
+                .filter(|node| self.may_demote(node.id));
+            let node =
+                others.max_by_key(|node| (!stays(node), node.health, self.is_optional(node.id)))?;
             let id = node.id;
             let cause = match node.health {
                 _ if self.map.label(id).leaving => reason!("placement.voter_leaving"),
@@ -111,11 +116,32 @@ impl RangesView {
 
         // If there are too few voters, promote a learner that has been reachable for a while.
         let id = staying()
-            .find(|node| !node.voter && node.health == Health::Steady)?
+            .find(|node| !node.voter && node.health == Health::Steady && self.may_promote(node.id))?
             .id;
         let too_few = staying().filter(|node| node.voter).count() < wanted;
         let change = too_few.then_some(MemberChange::Promote { id })?;
         Action::Members(change).with_reason(reason!("placement.promote", node = id).due_to(cause))
+    }
+
+    /// False if promoting this learner would give optional nodes half of the votes.
+    fn may_promote(&self, id: u64) -> bool {
+        let voters_after = self.voters().len() + 1;
+        !self.is_optional(id) || 2 * (self.optional_voters() + 1) < voters_after
+    }
+
+    /// False if demoting this voter would leave optional nodes with half of the votes.
+    fn may_demote(&self, id: u64) -> bool {
+        let voters_after = self.voters().len() - 1;
+        self.is_optional(id) || 2 * self.optional_voters() < voters_after
+    }
+
+    fn optional_voters(&self) -> usize {
+        let voters = self.nodes.iter().filter(|node| node.voter);
+        voters.filter(|node| self.is_optional(node.id)).count()
+    }
+
+    fn is_optional(&self, id: u64) -> bool {
+        self.map.label(id).is_optional()
     }
 
     /// Removes a leaving or dead node from `main`, once it hosts no replica.

@@ -27,7 +27,7 @@ pub struct PlacementOptions {
     #[arg(long)]
     pub leave: bool,
     /// Failure domain of this node, such as a rack or site. A range's replicas are spread across
-    /// zones.
+    /// zones. Use the name "optional" for nodes that may be taken away together.
     #[arg(long, value_name = "NAME", value_parser = name)]
     pub zone: Option<String>,
     /// Ranges to create if they do not exist, such as `low=a..n,high=n..`.
