@@ -9,8 +9,7 @@ x-settings: &settings
   RAFTWERK_LISTEN: 0.0.0.0:7878
   # The alias `node` resolves to all running nodes.
   RAFTWERK_JOIN: node:7878
-  # The cluster never shrinks below this size, so a stopped node stays a member. Nodes 1 to 3
-  # therefore always form a majority, and nodes 4 and 5 can be removed at any time.
+  # The cluster never shrinks below this size, so a stopped node stays a member.
   RAFTWERK_EXPECT: ${NODES:-3}
   RAFTWERK_AUTOPILOT_STABLE_MS: 2s
   RAFTWERK_AUTOPILOT_DEAD_MS: 10s
@@ -29,8 +28,8 @@ x-optional-node: &optional-node
   <<: *node
   extends: { file: deploy/compose/sizes.yaml, service: "size-${NODES:-3}" }
 
-# Ports are published on loopback only. Nodes 4 and 5 share a zone, so that a range keeps its quorum
-# when both are removed.
+# Ports are published on loopback only. The cluster keeps the zone `optional` a minority of every
+# Raft group, so nodes 4 and 5 can be removed at any time.
 services:
   node1:
     <<: *node
@@ -50,12 +49,12 @@ services:
     volumes: ["node3:/data"]
   node4:
     <<: *optional-node
-    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node4:7878", RAFTWERK_ZONE: d }
+    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node4:7878", RAFTWERK_ZONE: optional }
     ports: ["127.0.0.1:7904:7878"]
     volumes: ["node4:/data"]
   node5:
     <<: *optional-node
-    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node5:7878", RAFTWERK_ZONE: d }
+    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node5:7878", RAFTWERK_ZONE: optional }
     ports: ["127.0.0.1:7905:7878"]
     volumes: ["node5:/data"]
 

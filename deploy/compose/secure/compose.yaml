@@ -4,6 +4,9 @@
 #     docker compose up --detach
 name: raftwerk-secure
 
+# Without a password, `init` would fail and leave the nodes open to everyone, so start nothing.
+x-required: ${ROOT_PASSWORD:?set it in the file .env}
+
 x-secure: &secure
   environment:
     RAFTWERK_LISTEN: https://0.0.0.0:7878

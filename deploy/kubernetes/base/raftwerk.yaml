@@ -29,6 +29,21 @@ spec:
   ports:
     - { name: api, port: 7878 }
 ---
+# The settings of each pod. The cluster keeps the zone `optional` a minority of every Raft group, so
+# the StatefulSet can be scaled down to three at any time. Every further pod needs an entry.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: raftwerk-pods
+data:
+  raftwerk-0.toml: ""
+  raftwerk-1.toml: ""
+  raftwerk-2.toml: ""
+  raftwerk-3.toml: zone = "optional"
+  raftwerk-4.toml: zone = "optional"
+  raftwerk-5.toml: zone = "optional"
+  raftwerk-6.toml: zone = "optional"
+---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -76,13 +91,17 @@ spec:
       containers:
         - name: node
           image: registry.example/raftwerk:0.5.0
-          args: [node]
+          args: [node, --config, /etc/raftwerk/$(POD_NAME).toml]
           env:
+            - name: POD_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
             # Use a subdirectory, because the node cannot restrict permissions on the root-owned volume.
             - { name: RAFTWERK_DATA, value: /data/node }
             # Accepts both IPv4 and IPv6.
             - { name: RAFTWERK_LISTEN, value: "[::]:7878" }
-            - { name: RAFTWERK_JOIN, value: "raftwerk-nodes:7878" }
+            # Only the first three pods, so that no optional pod becomes an initial member.
+            - name: RAFTWERK_JOIN
+              value: raftwerk-0.raftwerk-nodes:7878,raftwerk-1.raftwerk-nodes:7878,raftwerk-2.raftwerk-nodes:7878
             - { name: RAFTWERK_EXPECT, value: "3" }
           ports:
             - { name: api, containerPort: 7878 }
@@ -108,6 +127,10 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /data }
+            - { name: config, mountPath: /etc/raftwerk, readOnly: true }
+      volumes:
+        - name: config
+          configMap: { name: raftwerk-pods }
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -2,7 +2,7 @@
 # and `raftwerk-root`; see docs/operate/containers.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-resources: [../base, init.yaml]
+resources: [../base]
 patches:
   - path: statefulset.yaml
   # A merge would replace the list of claims, so append to it.
@@ -16,8 +16,3 @@ patches:
             accessModes: [ReadWriteOnce]
             resources:
               requests: { storage: 50Gi }
-replacements:
-  - source: { kind: StatefulSet, name: raftwerk, fieldPath: spec.template.spec.containers.0.image }
-    targets:
-      - select: { kind: Job, name: raftwerk-init }
-        fieldPaths: [spec.template.spec.containers.0.image]
