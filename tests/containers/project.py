@@ -61,7 +61,14 @@ class Project:
         self.compose("down --volumes --timeout 0")
 
     def compose(self, line: str, stdin: bytes = b"", **variables: str) -> bytes:
-        result = subprocess.run(
+        result = self.try_compose(line, stdin, **variables)
+        assert result.returncode == 0, f"docker compose {line}: {result.stderr.decode()}"
+        return result.stdout
+
+    def try_compose(
+        self, line: str, stdin: bytes = b"", **variables: str
+    ) -> subprocess.CompletedProcess:
+        return subprocess.run(
             ["docker", "compose", "--project-name", NAME, *line.split()],
             cwd=self.directory,
             env={**os.environ, **self.variables, **variables},
@@ -69,8 +76,6 @@ class Project:
             capture_output=True,
             timeout=TIMEOUT_SECONDS,
         )
-        assert result.returncode == 0, f"docker compose {line}: {result.stderr.decode()}"
-        return result.stdout
 
     def request(self, node: int, method: str, path: str, body: str | None = None) -> bytes:
         address = f"127.0.0.1:{7900 + node}"

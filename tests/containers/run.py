@@ -54,8 +54,39 @@ def test_scaling(options: argparse.Namespace) -> None:
         settle(project, load, 3)
 
 
+def test_stale_size(options: argparse.Namespace) -> None:
+    """Shrinking keeps the quorum even if the leader of five nodes has run with `--expect 3`."""
+    with Project(".", options.image) as project, Load(project) as load:
+        up(project, 3)
+        settle(project, load, 3)
+        # As after `kubectl scale`, nodes 1 to 3 keep their settings.
+        up(project, 5, "--no-recreate")
+        settle(project, load, 5)
+        shrink_after_outage(project, load)
+
+        up(project, 5)
+        settle(project, load, 5)
+        # The usual way to revive a node, without NODES=5.
+        up(project, 3, "node1")
+        settle(project, load, 5)
+        shrink_after_outage(project, load)
+
+
+def shrink_after_outage(project: Project, load: Load) -> None:
+    """Lets node 1 heal the loss of nodes 2 and 3, then swaps nodes 4 and 5 for them."""
+    node1 = project.get(1, "/v1/cluster")["node"]
+    project.compose(f"exec -T node1 /raftwerk transfer {node1}")
+    for node in ["node2", "node3"]:
+        project.compose(f"stop {node}")
+        time.sleep(DEAD_SECONDS)
+    # Otherwise nodes 4 and 5 could hand back their votes while `up` starts the others.
+    project.compose("stop node4 node5")
+    up(project, 3)
+    settle(project, load, 3)
+
+
 def test_sharded_scaling(options: argparse.Namespace) -> None:
-    """Removing nodes 4 and 5 together leaves every range with a quorum."""
+    """Removing nodes 4 and 5 leaves every range with a quorum, also after replicas were healed."""
     with Project(".", options.image) as project, Load(project) as load:
         up(project, 5)
         settle(project, load, 5)
@@ -68,6 +99,11 @@ def test_sharded_scaling(options: argparse.Namespace) -> None:
         wait_until("all five nodes hold replicas", lambda: len(holders()) == 5)
         up(project, 3)
         settle(project, load, 3)
+
+        up(project, 5)
+        settle(project, load, 5)
+        wait_until("all five nodes hold replicas", lambda: len(holders()) == 5)
+        shrink_after_outage(project, load)
 
 
 def test_lost_volume(options: argparse.Namespace) -> None:
@@ -116,10 +152,13 @@ def test_random(options: argparse.Namespace) -> None:
 
 def random_command(rng: random.Random, size: int) -> str:
     """A command for the whole project, or for one or two of its nodes."""
-    verb = rng.choice(["stop", "stop", "restart", "restart", "kill", "start", "down"])
+    verb = rng.choice(["stop", "stop", "restart", "restart", "kill", "start", "up", "down"])
     nodes = rng.sample(range(1, size + 1), rng.randint(0, 2))
     if verb == "down":
         return verb
+    if verb == "up":
+        # This has NODES=3, so it can leave the nodes with different sizes.
+        return f"up --detach node{rng.randint(1, 3)}"
     return " ".join([verb, *(f"node{node}" for node in nodes)])
 
 
@@ -127,6 +166,9 @@ def test_secure(options: argparse.Namespace) -> None:
     """The secure variant requires a login, survives scaling, and restores a scheduled backup."""
     variables = {"ROOT_PASSWORD": "secret", "BACKUP_INTERVAL": "2s"}
     with Project("deploy/compose/secure", options.image, **variables) as project:
+        rejected = project.try_compose("up --detach", ROOT_PASSWORD="")
+        assert b"ROOT_PASSWORD" in rejected.stderr, rejected
+        assert not project.compose("ps --all --quiet"), "nodes started without a password"
         start_secure(project)
         project.request(1, "PUT", "/v1/kv/city", "Basel")
         with Load(project) as load:
@@ -139,7 +181,12 @@ def test_secure(options: argparse.Namespace) -> None:
             project.compose(f"cp node1:/backups/. {directory}")
             backups = Path(directory).glob("*.backup")
             backup = max(backups, key=lambda file: file.stat().st_mtime).read_bytes()
-        project.compose("down --volumes")
+        check = "run --rm -T node1 inspect --check -"
+        assert project.try_compose(check, backup[:-1]).returncode != 0, "a truncated backup passed"
+        project.compose(check, backup)
+        project.compose("down")
+        volumes = [f"{NAME}_node{node}" for node in range(1, 6)]
+        subprocess.run(["docker", "volume", "rm", "--force", *volumes], check=True)
         start_secure(project)
         project.compose("exec -T --env RAFTWERK_USER=root:secret node1 /raftwerk restore -", backup)
         assert project.request(1, "GET", "/v1/kv/city") == b"Basel"
@@ -180,6 +227,7 @@ def ranges(project: Project, node: int = 1) -> list:
 
 TESTS = {
     "scaling": test_scaling,
+    "stale-size": test_stale_size,
     "sharded-scaling": test_sharded_scaling,
     "lost-volume": test_lost_volume,
     "random": test_random,
