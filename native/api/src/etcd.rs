@@ -89,7 +89,7 @@ pub(super) struct Etcd {
     pub limits: Limits,
     /// A call for a lock holds a permit until its key is granted or removed.
     lock_calls: Arc<Semaphore>,
-    last_lock_call: AtomicU64,
+    next_lock_call: AtomicU64,
 }
 
 impl Etcd {
@@ -113,7 +113,7 @@ impl Etcd {
             limits: options.bounds.request_limits(),
             gateway_streams: Arc::new(Semaphore::new(max_streams)),
             lock_calls: Arc::new(Semaphore::new(LOCK_CALLS as usize)),
-            last_lock_call: AtomicU64::new(0),
+            next_lock_call: AtomicU64::new(0),
         }
     }
 
@@ -219,7 +219,8 @@ impl EtcdCall {
     /// Executes an operation in this call's group.
     async fn submit<O: Operation>(&self, operation: &O) -> Result<O::Reply, RequestError> {
         let result = self.etcd.groups.request(self, operation).await;
-        Ok(result.map_err(|error| self.error(error))?.1)
+        let (_, reply) = result.map_err(|error| self.error(error))?;
+        Ok(reply)
     }
 
     async fn change_settings<T: Send>(
@@ -266,11 +267,11 @@ impl EtcdCall {
     }
 
     /// Builds the operation that copies the store for a read of `keys`.
-    async fn scan_of(&self, keys: Vec<Keys>, linearizable: bool) -> Scan {
+    async fn scan_operation(&self, keys: Vec<Keys>, linearizable: bool) -> Scan {
         Scan {
             path: self.group.local_path(linearizable).await,
             range_check: self.range_check(),
-            is_probe: keys.first().is_some_and(|keys| self.is_probe(keys)),
+            is_probe: keys.first().is_some_and(|keys| self.is_health_probe(keys)),
             keys,
         }
     }
@@ -278,7 +279,7 @@ impl EtcdCall {
     /// A copy of the store, if it has these keys and the caller may read them. Unless
     /// `linearizable` is set, the copy may be stale.
     async fn scan(&self, keys: Vec<Keys>, linearizable: bool) -> Result<Store, Status> {
-        let scan = self.scan_of(keys, linearizable).await;
+        let scan = self.scan_operation(keys, linearizable).await;
         let store = self.submit(&scan).await.map_err(|error| match error {
             // `etcdctl endpoint health` reads the key `health`, which may belong to another range.
             // It treats "permission denied" as healthy, so return that error instead.
@@ -293,9 +294,12 @@ impl EtcdCall {
         Ok(store)
     }
 
-    /// Reads a few keys. Returns the revision of the store, and the keys.
+    /// Reads a key or an interval. Returns the revision of the store, and the keys.
     async fn range(&self, range: Range, linearizable: bool) -> Result<(u64, RangeResult), Status> {
-        if !matches!(range.keys, Keys::One(_)) || self.is_probe(&range.keys) {
+        // An interval is read from a copy of the store. So is the key of `etcdctl endpoint health`,
+        // because `scan` handles its errors specially. The box keeps the future small for the
+        // common read of one key.
+        if !matches!(range.keys, Keys::One(_)) || self.is_health_probe(&range.keys) {
             return Box::pin(async {
                 let store = self.scan(vec![range.keys.clone()], linearizable).await?;
                 Ok((
@@ -327,7 +331,7 @@ impl EtcdCall {
             .validate_within(self.etcd.limits)
             .map_err(errors::invalid)?;
         let keys = keys_of(&Command::Transaction(transaction.clone()));
-        let scan = self.scan_of(keys, linearizable).await;
+        let scan = self.scan_operation(keys, linearizable).await;
         match self
             .submit(&ReadTransaction { scan, transaction })
             .await??
@@ -349,7 +353,7 @@ impl EtcdCall {
         let found = self
             .submit(&Subscribe {
                 path,
-                checks: Some(ReadPath::Follower),
+                permission_path: Some(ReadPath::Follower),
                 watch,
                 from_now,
                 range_check,
@@ -364,7 +368,8 @@ impl EtcdCall {
         if self.head.needs_leader && error.kind().is_transient() && !self.has_leader() {
             return errors::NO_LEADER.into();
         }
-        // etcd clients log in again only after an "invalid auth token" error.
+        // etcd clients log in again only after an "invalid auth token" error, so return that to any
+        // client that presented credentials.
         if error.kind() == ErrorKind::Unauthenticated
             && !(self.caller.is_anonymous() && self.head.token.is_empty())
         {

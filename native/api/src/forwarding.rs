@@ -93,6 +93,8 @@ impl Forwarder {
         let mut message = envelope.message_for(group);
         // A feature level is the newest request format that a node's version can read.
         let supports = |level| level <= MIN_PEER_LEVEL || self.peers.levels.of(node) >= Some(level);
+        // The request asks the leader to verify that this node's users and roles are current, which
+        // an older leader cannot do. The error makes this node update them first, and retry.
         if message.settings.is_some() && !supports(SETTINGS_CHECK_LEVEL) {
             return waiter.fail(AttemptOutcome::Rejected, &stale_settings());
         }
@@ -104,7 +106,9 @@ impl Forwarder {
             if command.len() > BUDGET_SMALL {
                 traffic_class = TrafficClass::LargeWrites;
             }
-            // A write that this node has fully authorized has no head, and travels in `command`.
+            // The `head` names the caller, so that the leader can check permissions. A write that
+            // this node has fully authorized has no head, and travels in the field `command`
+            // instead of `payload`.
             let field = if message.head.is_empty() {
                 &mut message.command
             } else {
@@ -158,6 +162,7 @@ impl Forwarder {
 
     fn send(&mut self, node: u64, traffic_class: TrafficClass, mut queued: Queued) {
         let term = self.inbox.progress().term();
+        // An election often means that a peer has failed, so start with new connections.
         if std::mem::replace(&mut self.term, term) != term {
             self.connections.clear();
         }

@@ -58,28 +58,33 @@ impl GroupRouter {
     ) -> Result<Arc<GroupHandle>, ApiError> {
         // Each iteration is one attempt. It is repeated if the range map or the users and roles
         // that it relied on turn out to be outdated.
-        let mut reauthenticated = None;
+        let mut new_caller = None;
         let mut rerouting = None;
         let confirmation = operation.confirmation();
         loop {
             let mut origin = client.origin();
-            origin.caller = reauthenticated.as_ref().unwrap_or(origin.caller);
+            origin.caller = new_caller.as_ref().unwrap_or(origin.caller);
             let group = match client.scope() {
                 _ if operation.is_cluster_wide() => Arc::clone(&self.main),
                 Scope::Group(group) => Arc::clone(group),
                 Scope::Named(name) => self.named(name, origin.forwarded).await?,
                 Scope::ByKeys => self.owner(origin.forwarded, &|| operation.keys())?,
             };
-            // Users are stored in `main`, so a range's log proves nothing about them.
             let is_main = group.range.is_none();
-            if reauthenticated.is_some() || (confirmation == Confirmation::Never && is_main) {
+            // The settings that identified the caller need no confirmation if the caller was
+            // identified again, or if this is a stale read of `main`, which trusts the local
+            // settings.
+            if new_caller.is_some() || (confirmation == Confirmation::Never && is_main) {
                 origin.unconfirmed_settings = None;
             }
-            // Whether executing the operation also proves that the local permissions are current.
-            let self_confirms = confirmation == Confirmation::ByRead
+            // Whether executing the operation also proves that the local users and roles are
+            // current. They are stored in `main`, so a commit in another group proves nothing about
+            // them.
+            let confirms_settings = confirmation == Confirmation::ByRead
                 || (confirmation == Confirmation::ByCommit && is_main);
             let result = match origin.unconfirmed_settings {
-                Some(_) if !self_confirms => Err(stale_settings()),
+                // This error leads to the first arm of the match below, which updates the settings.
+                Some(_) if !confirms_settings => Err(stale_settings()),
                 _ => {
                     operation
                         .execute(&Context {
@@ -91,31 +96,35 @@ impl GroupRouter {
                 }
             };
             let error = match result {
-                Ok(bytes) => return response::reserve(bytes).await.map(|()| group),
+                Ok(response_bytes) => {
+                    return response::reserve(response_bytes).await.map(|()| group);
+                }
                 Err(error) => error,
             };
             match error.kind() {
+                // The caller was identified by settings that may be outdated. Update them, identify
+                // the caller again, and retry.
                 Denied | Unauthenticated | StaleSettings
                     if origin.unconfirmed_settings.is_some() =>
                 {
-                    reauthenticated = Some(Box::pin(self.reauthenticate(client)).await?);
+                    new_caller = Some(Box::pin(self.reauthenticate(client)).await?);
                 }
                 // The caller's permissions have changed during the request.
                 StaleSettings => {
                     Box::pin(self.main.sync_settings(origin)).await?;
                     self.node.authorize(origin.caller, |_| Ok(()))?;
                 }
-                // The local settings may have changed since the caller was identified, for example
-                // during the first page of a stream. Identify the caller again from the local
-                // settings, because a stale read must not wait for a leader.
+                // Only a stale read of `main` gets here. The local settings may have changed since
+                // its caller was identified, for example during the first page of a stream.
+                // Identify the caller again without updating them, because a stale read must not
+                // wait for a leader.
                 Unauthenticated
-                    if reauthenticated.is_none()
-                        && client.origin().unconfirmed_settings.is_some() =>
+                    if new_caller.is_none() && client.origin().unconfirmed_settings.is_some() =>
                 {
                     let caller = self
                         .users
                         .identify(client.credentials(), RequiredAccess::User);
-                    reauthenticated = Some(Box::pin(caller).await?);
+                    new_caller = Some(Box::pin(caller).await?);
                 }
                 OldMap | NotLeader if !origin.forwarded => {
                     rerouting = Some(Box::pin(reroute(&group, origin, rerouting, error)).await?);
@@ -137,22 +146,22 @@ impl GroupRouter {
 }
 
 /// Waits until it is worth routing a failed request again, for example because the range map has
-/// changed. `last` is the retry state that the previous call returned. Fails once the request has
+/// changed. `state` is the retry state that the previous call returned. Fails once the request has
 /// run out of time.
 async fn reroute(
     group: &GroupHandle,
     origin: RequestContext<'_>,
-    last: Option<Rerouting>,
+    state: Option<Rerouting>,
     error: ApiError,
 ) -> Result<Rerouting, ApiError> {
-    let left = origin
+    let time_left = origin
         .deadline
         .map(|end| Span((end - Instant::now()).as_micros() as u64));
-    let mut last = last.unwrap_or_else(|| Rerouting::new(clock::now(), left));
+    let mut state = state.unwrap_or_else(|| Rerouting::new(clock::now(), time_left));
     if error.kind() == NotLeader {
-        last = last.after_unreachable();
+        state = state.after_unreachable();
     }
-    let wait = |reply| NodeInput::Reroute(last, node::ReplyChannel::Rerouting(reply));
+    let wait = |reply| NodeInput::Reroute(state, node::ReplyChannel::Rerouting(reply));
     group
         .node
         .handle

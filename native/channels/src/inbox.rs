@@ -245,10 +245,11 @@ impl Inbox {
 
     /// Enqueues a request if that is possible without waiting. Otherwise returns it.
     pub fn try_request(&self, request: Submission) -> Option<Box<Submission>> {
-        // A large request at the head of the queue must not hold up small ones.
-        // `waiting` becomes `None` once the request is in the queue.
         let is_small = request.bytes() <= raftwerk_net::limits::BUDGET_SMALL as u64;
+        // This becomes `None` once the request is in the queue.
         let mut waiting = Some(request);
+        // `queue_head` is locked while another request waits for space. A large request must queue
+        // behind that one, but a small request may overtake it.
         if is_small || self.queue_head.try_lock().is_ok() {
             let _ = self.enqueue_if_fits(&mut waiting);
         }

@@ -30,7 +30,7 @@ pub struct MemoryGauge {
     /// The size of all stores when the node became full, or `None` once its resident memory has
     /// shrunk again. The allocator may keep freed memory, so the node also recovers when its data
     /// falls well below this size.
-    capacity: Option<u64>,
+    data_when_full: Option<u64>,
     is_full: bool,
 }
 
@@ -40,7 +40,7 @@ impl MemoryGauge {
     pub fn new(limit: u64) -> MemoryGauge {
         MemoryGauge {
             limit,
-            capacity: None,
+            data_when_full: None,
             is_full: false,
         }
     }
@@ -63,20 +63,24 @@ impl MemoryGauge {
     pub fn update(&mut self, resident: u64, data: u64) -> bool {
         let threshold = percent(self.limit, FULL_PERCENT);
         if resident >= threshold {
-            self.capacity.get_or_insert(data);
+            self.data_when_full.get_or_insert(data);
         } else if resident < percent(threshold, RECOVERY_PERCENT) {
-            self.capacity = None;
+            self.data_when_full = None;
         }
         // A node that became full while it loaded a snapshot learns the size of its data only later.
         if self.is_full {
-            self.capacity = self.capacity.map(|known| known.max(data));
+            self.data_when_full = self.data_when_full.map(|known| known.max(data));
         }
-        self.is_full = match self.capacity {
+        self.is_full = match self.data_when_full {
             None => false,
             Some(_) if resident >= percent(self.limit, CRITICAL_PERCENT) => true,
             // A full node stays full until enough data has been deleted.
-            Some(capacity) if self.is_full => data >= percent(capacity, RECOVERY_PERCENT),
-            Some(capacity) => data >= capacity && resident >= threshold,
+            Some(data_when_full) if self.is_full => {
+                data >= percent(data_when_full, RECOVERY_PERCENT)
+            }
+            // The node is not full now. Memory that the allocator has retained can be reused, so it
+            // becomes full only once its data is as large as when it was last full.
+            Some(data_when_full) => data >= data_when_full && resident >= threshold,
         };
         self.is_full
     }
@@ -106,7 +110,8 @@ fn system_limit(root: &Path) -> Option<u64> {
             [_, "memory", group] => ("sys/fs/cgroup/memory", &["memory.limit_in_bytes"], group),
             _ => continue,
         };
-        // A container may have its own group at the root of the mount, which is the last of these.
+        // Check the process's cgroup and all its ancestors. The last ancestor is the root of the
+        // mount, where a container may have its own cgroup.
         for group in Path::new(group.trim_start_matches('/')).ancestors() {
             for file in files {
                 let limit = read(&Path::new(mount).join(group).join(file));

@@ -57,7 +57,10 @@ impl LocalSettings {
     /// The inputs of the node's decision whether a read has to consult `main`.
     #[must_use]
     pub fn known(&self) -> KnownSettings {
-        // The order matters: each load must see every update that made the previous value look safe.
+        // The order of these loads matters. `publish` raises `auth_enabled_revision` before
+        // `revision`, so loading them in reverse never pairs new settings with an old `enabled`.
+        // Likewise, both revisions must be at least as new as the confirmation that ended the doubt
+        // about a notice.
         let may_have_missed_notice = self.confirmations_due.load(SeqCst) > 0;
         let applied = self.revision.load(SeqCst);
         KnownSettings {
@@ -93,7 +96,8 @@ impl LocalSettings {
         Time(self.confirmed_until.load(SeqCst))
     }
 
-    /// Records that the leader of `main` has confirmed that this node's range map is current.
+    /// Records that the leader of `main` has confirmed that this node's range map is current. This
+    /// also counts as one of the confirmations that [`LocalSettings::on_range_snapshot`] waits for.
     pub fn set_confirmed_until(&self, until: Time) {
         self.confirmed_until.store(until.0, SeqCst);
         let count_down = |due: u64| due.checked_sub(1);
@@ -131,8 +135,8 @@ impl LocalSettings {
         }
     }
 
-    /// Notes a command that may enable authentication, or report that to a range
-    /// ([`Settings::authentication_notice`]).
+    /// Records that authentication is enabled if this command says so. Such a command either
+    /// enables it in `main`, or announces it in a range ([`Settings::authentication_notice`]).
     pub fn on_command(&self, request: &[u8]) {
         if let Some(revision) = enabling_revision(request) {
             self.on_auth_enabled(revision);

@@ -336,13 +336,17 @@ async fn send_queued(peers: &Peers, link: &Link, socket: &mut Socket) -> Result<
     }
     let max_age = duration(peers.timing.election_min);
     let batch: Vec<Outgoing> = link.queue().take(PEER_WRITE_BATCH);
-    let more = batch.len() == PEER_WRITE_BATCH;
+    let has_more = batch.len() == PEER_WRITE_BATCH;
     // Snapshot chunks have the lowest priority, so they wait while Raft messages are queued.
-    let (bulk, more) = if more { (None, true) } else { link.next_bulk() };
+    let (snapshot_chunk, has_more) = if has_more {
+        (None, true)
+    } else {
+        link.next_bulk()
+    };
     // The log's feature level may have risen since the handshake.
-    let readable = lock(&peers.levels.known).check(link.id);
-    readable.map_err(|err| Disconnect::Incompatible(err.to_string()))?;
-    if more {
+    let level_check = lock(&peers.levels.known).check(link.id);
+    level_check.map_err(|err| Disconnect::Incompatible(err.to_string()))?;
+    if has_more {
         link.wake_sender.notify_one();
     }
     for outgoing in batch {
@@ -367,8 +371,8 @@ async fn send_queued(peers: &Peers, link: &Link, socket: &mut Socket) -> Result<
         }
     }
     // Status reports of the ranges that this node leads, followed by the snapshot chunk.
-    let leaders = link.queue().leader_reports.take();
-    for bytes in leaders.into_iter().chain(bulk) {
+    let leader_reports = link.queue().leader_reports.take();
+    for bytes in leader_reports.into_iter().chain(snapshot_chunk) {
         peers.metrics.peer_sent_bytes.inc_by(bytes.len() as u64);
         let sent = socket.feed(Ws::binary(bytes)).await;
         sent.map_err(|error| Disconnect::Lost(error.to_string()))?;

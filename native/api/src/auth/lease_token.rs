@@ -64,6 +64,8 @@ impl LeaseToken {
         prefix: &[u8],
     ) -> Result<(), ApiError> {
         let lease = self.lease();
+        // A contender's key is the prefix, some tildes, and the lease ID in hex. Look up each
+        // possible key. A prefix that does not end in `/` is not a queue, so it has none.
         for tildes in (0..=MAX_TILDES).filter(|_| prefix.ends_with(b"/")) {
             let name = format!("{}{lease:x}", "~".repeat(tildes));
             let get = Get {

@@ -72,7 +72,7 @@ pub async fn browse(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
     let (_, (page, source)) = groups.request(&call, &Search { path, listing }).await?;
     let response = encode(page).await?;
     match source {
-        Some((group, served)) => group.with_range(Ok(served.add_headers(response, path))),
+        Some((group, served)) => group.with_range_header(Ok(served.add_headers(response, path))),
         None => Ok(response),
     }
 }
@@ -89,7 +89,7 @@ impl Search {
         group: &GroupHandle,
         origin: RequestContext<'_>,
     ) -> Result<Served<BrowsePage>, ApiError> {
-        let keys = group.visible(origin, Keys::prefix(&self.listing.prefix));
+        let keys = group.visible_keys(origin, Keys::prefix(&self.listing.prefix));
         page(
             group,
             origin,
@@ -109,33 +109,34 @@ impl Operation for Search {
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let keys = Keys::prefix(&self.listing.prefix);
-        // The names of the Raft groups that hold keys with this prefix.
-        let names = cx.parts(&keys, /* linearizable */ false).await?;
-        if names.len() < 2 {
-            let group = cx.single(&keys)?;
+        let group_names = cx.groups_to_merge(&keys, /* linearizable */ false).await?;
+        if group_names.len() < 2 {
+            let group = cx.sole_group(&keys)?;
             let (page, served) = self.page(&group, cx.origin).await?.split();
             return Ok((page, Some((group, served))));
         }
         // A plain list can skip ranges beyond the page, but here every range adds to the key
         // counts.
         let part = |name: String| async move {
-            let (group, origin) = cx.part(&name).await?;
+            let (group, origin) = cx.group_to_read(&name).await?;
             Ok::<_, ApiError>((name, self.page(&group, origin).await?.result))
         };
-        let mut parts = stream::iter(names.clone())
+        let mut parts = stream::iter(group_names.clone())
             .map(part)
             .buffered(MAX_CONCURRENT_RANGES);
         let mut merged = BrowsePage::default();
         while let Some(part) = parts.next().await {
-            // If the range map has changed, report that instead, so that the request is rerouted.
+            // A group may have failed because the range map has changed. In that case, return the
+            // error that reroutes the request instead.
             if part.is_err() {
-                cx.check_parts(&keys, /* linearizable */ false, &names)
+                cx.check_same_groups(&keys, /* linearizable */ false, &group_names)
                     .await?;
             }
             let (name, page) = part?;
             merged.merge(name, page, self.listing.limit);
         }
-        cx.check_parts(&keys, self.path.is_some(), &names).await?;
+        cx.check_same_groups(&keys, self.path.is_some(), &group_names)
+            .await?;
         Ok((merged, None))
     }
 
@@ -159,7 +160,7 @@ pub async fn page(
     origin: RequestContext<'_>,
     request: Browse,
 ) -> Result<Served<BrowsePage>, ApiError> {
-    if !group.has_store() {
+    if !group.has_local_replica() {
         return group
             .run_remotely(
                 origin,
@@ -211,7 +212,7 @@ pub async fn versions(
     };
     let (group, found) = groups.request(&call, &versions_request).await?;
     let (page, served) = found.split();
-    group.with_range(Ok(served.add_headers(encode(page).await?, path)))
+    group.with_range_header(Ok(served.add_headers(encode(page).await?, path)))
 }
 
 /// A request for the versions of a key.
@@ -246,7 +247,7 @@ pub async fn versions_of(
     origin: RequestContext<'_>,
     request: Versions,
 ) -> Result<Served<VersionPage>, ApiError> {
-    if !group.has_store() {
+    if !group.has_local_replica() {
         return group
             .run_remotely(
                 origin,
@@ -271,8 +272,11 @@ pub async fn versions_of(
     .await
 }
 
-/// Reads from a copy of the store. `prepare` runs once permissions and ranges are at least as new as
-/// the copy, and returns the function that builds the page.
+/// Builds a page from a copy of the store, on a background thread.
+///
+/// `prepare` checks permissions and returns the function that builds the page. It runs after the
+/// copy is taken, so that the permissions are at least as new as the copy. `size` estimates the
+/// page's JSON size.
 async fn scan_copy<T, W>(
     group: &GroupHandle,
     origin: RequestContext<'_>,

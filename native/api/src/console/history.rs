@@ -102,7 +102,7 @@ async fn collect_recordings(
     let decode = |body: &[u8]| serde_json::from_slice::<ClusterRecording>(body).ok();
     let started = Instant::now();
     let mut recordings = Vec::new();
-    let mut remaining = nodes.to_vec();
+    let mut nodes_to_ask = nodes.to_vec();
     if let Some(Window { max_age, min_age }) = window {
         let max = max_age / 1_000;
         let min = min_age / 1_000;
@@ -111,27 +111,28 @@ async fn collect_recordings(
         // Releases up to 0.4.0 reject these parameters, so ask the nodes that failed for their full
         // history.
         let mut responses = recordings.iter();
-        remaining.retain(|_| responses.next().is_some_and(Option::is_none));
+        nodes_to_ask.retain(|_| responses.next().is_some_and(Option::is_none));
     }
-    // Ages count from each node's response, and these nodes are asked later than the others.
+    // An item's age counts back from its node's response. The nodes below are asked `delay` later
+    // than the others, so their ages are reduced by that much to line up.
     let delay = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
-    let mut late = collect(
+    let mut full_recordings = collect(
         main,
         credentials,
-        &remaining,
+        &nodes_to_ask,
         FULL_HISTORY,
         HISTORY_TIMEOUT,
         decode,
     )
     .await;
-    for item in late
+    for item in full_recordings
         .iter_mut()
         .flatten()
         .flat_map(|recording| &mut recording.items)
     {
         item.age = item.age.saturating_sub(delay);
     }
-    recordings.extend(late);
+    recordings.extend(full_recordings);
     recordings.into_iter().flatten().collect()
 }
 

@@ -123,14 +123,14 @@ async fn stream(
 fn observed_node(group: &GroupHandle, member: Option<u64>) -> Result<u64, ApiError> {
     let settings = group.node.settings();
     let node = match (member, settings.ranges.group(group.number())) {
-        (None, _) if group.has_store() => Some(group.node.id),
+        (None, _) if group.has_local_replica() => Some(group.node.id),
         (None, _) => group.replica_host(/* forwarded */ false).ok(),
         (Some(replica), Some(range)) => range.node_of(replica),
         // In `main`, which is not in the range map, a member's ID is its node ID.
         (node, None) => node,
     };
     let gone = || ApiError::new(ErrorKind::NoSuchNode, "the range has no such replica now");
-    node.filter(|node| *node != group.node.id || group.has_store())
+    node.filter(|node| *node != group.node.id || group.has_local_replica())
         .ok_or_else(gone)
 }
 

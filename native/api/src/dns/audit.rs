@@ -31,7 +31,7 @@ pub async fn run(main: &GroupHandle) {
         if main.local().inbox.progress().revision() == scanned {
             continue;
         }
-        let Some(store) = main.store_now().await else {
+        let Some(store) = main.try_stale_store().await else {
             continue;
         };
         main.local().metrics.internal_reads.inc();

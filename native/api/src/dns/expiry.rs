@@ -70,6 +70,8 @@ impl Expiries {
         let mut due: Vec<i64> = leases.iter().copied().filter(is_due).collect();
         due.sort_by_key(|lease| known.get(lease).map(|expiry| expiry.not_before));
         due.truncate(MAX_LOOKUPS);
+        // Record the check now, so that concurrent queries do not ask the leader about the same
+        // leases.
         for lease in &due {
             let not_before = known.get(lease).map_or(now, |expiry| expiry.not_before);
             known.insert(

@@ -17,7 +17,7 @@ pub(crate) async fn serve(main: &Arc<GroupHandle>, sockets: Option<Sockets>) {
 impl DnsSource for GroupHandle {
     async fn local_store(&self) -> Option<Store> {
         self.node.check_admitted(false).ok()?;
-        self.store_now().await
+        self.try_stale_store().await
     }
 
     async fn node_urls(&self) -> Option<Vec<NodeUrls>> {

@@ -66,8 +66,8 @@ pub async fn status(
     _: pb::AuthStatusRequest,
 ) -> Result<pb::AuthStatusResponse, Status> {
     let (header, settings) = current(&call).await?;
-    // etcd counts from 1.
     let enabled = settings.access.enabled;
+    // etcd counts auth revisions from 1.
     let auth_revision = settings.access.revision + 1;
     Ok(pb::AuthStatusResponse {
         header,

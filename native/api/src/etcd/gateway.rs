@@ -111,7 +111,7 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
     let mut requests = Box::pin(requests.peekable());
     // Reject a malformed first request with a plain error, before any stream starts.
     if !is_duplex && let Some(Err(status)) = requests.as_mut().peek().await {
-        let (status, body) = error(status, /* streams */ false, has_details(&call));
+        let (status, body) = error(status, /* is_streaming */ false, has_details(&call));
         return (status, JSON_HEADERS, body).into_response();
     }
     if !method.is_server_streaming() {
@@ -128,11 +128,10 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
     if is_duplex {
         response.extensions_mut().insert(Duplex);
     }
-    // `Endless` marks a long-lived response, and adds `Connection: close`. Keep-alive and watch
-    // streams are not marked, because that header breaks Patroni: it reuses the connection for
-    // lease renewals, and cannot interrupt a watch that has the header. An unmarked watch without
-    // events counts as an idle connection, which the node may close when it runs short of
-    // connections.
+    // `Endless` marks a long-lived response, and adds `Connection: close`. That header breaks
+    // Patroni, which reuses one connection for its lease renewals and cannot interrupt a watch that
+    // has the header. So those two methods are not marked. The cost is that a watch without events
+    // counts as an idle connection, which the node may close when it runs short of connections.
     if !path.ends_with("KeepAlive") && !path.ends_with("Watch") {
         response.extensions_mut().insert(Endless);
     }
@@ -179,13 +178,13 @@ fn head(path: &'static str, headers: &HeaderMap) -> CallHeaders {
 /// Converts concatenated JSON objects to protobuf messages.
 fn requests(method: &MethodDescriptor, mut text: Bytes) -> Messages {
     let input = method.input();
-    let streams = method.is_client_streaming();
-    let code = if streams {
+    let is_streaming = method.is_client_streaming();
+    let code = if is_streaming {
         Code::Unknown
     } else {
         Code::InvalidArgument
     };
-    if text.trim_ascii().is_empty() && !streams {
+    if text.trim_ascii().is_empty() && !is_streaming {
         text = Bytes::from_static(b"{}");
     }
     let next = move |mut text: Bytes| {
@@ -293,14 +292,14 @@ async fn respond(
     let message = match responses.next().await.unwrap_or(Err(CANCELED)) {
         Ok(message) => message,
         Err(status) => {
-            let (status, body) = error(&status, /* streams */ false, details);
+            let (status, body) = error(&status, /* is_streaming */ false, details);
             return (status, JSON_HEADERS, body).into_response();
         }
     };
     // Poll to the end of the stream, which records the call's metrics.
     responses.next().await;
     let body = if message.length() <= BUDGET_SMALL {
-        Body::from(text(message, &method))
+        Body::from(json_text(message, &method))
     } else {
         let reservation = message.reservation.clone();
         chunks::body(
@@ -351,7 +350,9 @@ async fn line(
         let text = translate(message, method, reservation).await?;
         return Ok(delivery::track_buffered(text, is_write));
     }
-    let (chunks, reservation): (Vec<Bytes>, _) = match reservation.is_counted() {
+    // Only a large response holds memory from the budget.
+    let is_large = reservation.is_counted();
+    let (chunks, reservation): (Vec<Bytes>, _) = match is_large {
         true => background::run(move || (message.collect(), reservation)).await?,
         false => (message.collect(), reservation),
     };
@@ -367,17 +368,20 @@ async fn translate(
     method: &MethodDescriptor,
     reservation: Reservation,
 ) -> Result<Bytes, Status> {
-    if !reservation.is_counted() {
-        return Ok(text(message, method).into());
+    // Only a large response holds memory from the budget.
+    let is_large = reservation.is_counted();
+    if !is_large {
+        return Ok(json_text(message, method).into());
     }
     let method = method.clone();
     let (text, reservation) =
-        background::run(move || (text(message, &method).into_boxed_slice(), reservation)).await?;
+        background::run(move || (json_text(message, &method).into_boxed_slice(), reservation))
+            .await?;
     Ok(reservation.attach_to(text))
 }
 
 /// The complete JSON text of a response.
-fn text(message: Outgoing, method: &MethodDescriptor) -> Vec<u8> {
+fn json_text(message: Outgoing, method: &MethodDescriptor) -> Vec<u8> {
     let (before, after) = if method.is_server_streaming() {
         ("{\"result\":", "}\n")
     } else {
@@ -389,15 +393,16 @@ fn text(message: Outgoing, method: &MethodDescriptor) -> Vec<u8> {
     text
 }
 
-/// Scripts for etcd 3.4 compare the whole text of an error, which has no `details` there.
+/// Whether errors have a `details` field. etcd 3.4 has none, and scripts for it compare the whole
+/// text of an error.
 fn has_details(call: &EtcdCall) -> bool {
     !call.etcd.version.starts_with("3.4.")
 }
 
 /// Formats an error as JSON: etcd 3.5's fields in their order, followed by those of later versions.
-/// `streams` selects the format for a streaming method, and `details` adds an empty `details` field
-/// to the other format.
-fn error(status: &Status, streams: bool, details: bool) -> (StatusCode, Bytes) {
+/// A streaming method nests the error in an object, which always has an empty `details` field. A
+/// unary method has that field only if `details` is set.
+fn error(status: &Status, is_streaming: bool, details: bool) -> (StatusCode, Bytes) {
     let http = match status.code {
         Code::InvalidArgument | Code::OutOfRange | Code::FailedPrecondition => {
             StatusCode::BAD_REQUEST
@@ -413,16 +418,16 @@ fn error(status: &Status, streams: bool, details: bool) -> (StatusCode, Bytes) {
         Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
     };
     let code = status.code as u8;
-    let text = json!(status.message);
-    let body = if streams {
+    let message = json!(status.message);
+    let body = if is_streaming {
         let error = json!({
             "grpc_code": code, "http_code": http.as_u16(), "http_status": http.canonical_reason(),
-            "code": code, "message": text, "details": [],
+            "code": code, "message": message, "details": [],
         });
         format!("{{\"error\":{error}}}\n")
     } else {
         let details = if details { r#","details":[]"# } else { "" };
-        format!(r#"{{"error":{text},"message":{text},"code":{code}{details}}}"#)
+        format!(r#"{{"error":{message},"message":{message},"code":{code}{details}}}"#)
     };
     (http, body.into())
 }

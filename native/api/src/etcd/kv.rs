@@ -97,8 +97,8 @@ pub async fn compact(
             current
         }
         Ok(_) => return Err(UNEXPECTED_RESULT),
-        // etcd rejects a repeated request, but a client's first request must not fail just because
-        // automatic compaction was faster.
+        // The revision is already compacted. As in etcd, that is an error if a client requested it
+        // before. If automatic compaction was merely faster, the request succeeds.
         Err(RequestError::Rejected(StoreError::Compacted { .. })) => {
             if !record_compaction(&call, revision).await? {
                 return Err(COMPACTED);
@@ -111,7 +111,8 @@ pub async fn compact(
     Ok(pb::CompactionResponse { header })
 }
 
-/// Returns false if a client has already requested this compaction or a later one.
+/// Records in the settings that a client requested a compaction at `revision`. Returns false if a
+/// client has already requested this compaction or a later one.
 async fn record_compaction(call: &EtcdCall, revision: u64) -> Result<bool, Status> {
     let group = call.group.number();
     // Also drops the entries of ranges that no longer exist.

@@ -98,25 +98,28 @@ pub fn observe(
     call: EtcdCall,
     request: LeaderRequest,
 ) -> impl Stream<Item = Result<LeaderResponse, Status>> {
-    let oldest = queue_head(&request.name);
-    // The state is the keys to watch next, and the revision after which to watch them.
+    let first_in_queue = queue_head(&request.name);
+    // The stream's state is what to wait for next: a change to these keys after this revision. That
+    // is the leader's key, or the whole queue while there is no leader. It is `None` at the start.
     stream::try_unfold(None, move |mut watched: Option<(Keys, u64)>| {
         let call = call.clone();
-        let oldest = oldest.clone();
+        let first_in_queue = first_in_queue.clone();
         async move {
             let (revision, leader) = loop {
-                // A put is a new value or the first candidate. After a delete, look for the next
-                // leader.
+                // A put is either the leader's new value or the first candidate in an empty queue,
+                // so it can be reported directly. After a delete or a compaction, read the queue
+                // again.
                 if let Some((keys, after)) = watched
                     && let Some(Change::Put(item)) = next_change(&call, keys, after).await?
                 {
                     break (item.mod_revision, item);
                 }
-                let (revision, mut found) =
-                    call.range(oldest.clone(), /* linearizable */ true).await?;
+                let (revision, mut found) = call
+                    .range(first_in_queue.clone(), /* linearizable */ true)
+                    .await?;
                 match found.items.pop() {
                     Some(leader) => break (revision, leader),
-                    None => watched = Some((oldest.keys.clone(), revision)),
+                    None => watched = Some((first_in_queue.keys.clone(), revision)),
                 }
             };
             let watched = Some((Keys::One(leader.key.clone()), revision));

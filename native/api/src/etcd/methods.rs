@@ -321,7 +321,7 @@ pub fn interruptible(call: EtcdCall, responses: Responses) -> Responses {
     let end = async move {
         let closed = async {
             call.group.closed().await;
-            if call.head.path.ends_with(b".Watch/Watch") && call.group.has_store() {
+            if call.head.path.ends_with(b".Watch/Watch") && call.group.has_local_replica() {
                 sleep(WATCH_DRAIN).await;
             }
         };

@@ -51,7 +51,7 @@ impl EtcdCall {
     }
 
     /// Whether this is the read that `etcdctl endpoint health` makes.
-    pub(super) fn is_probe(&self, keys: &Keys) -> bool {
+    pub(super) fn is_health_probe(&self, keys: &Keys) -> bool {
         self.head.path.ends_with(b"KV/Range")
             && matches!(keys, Keys::One(key) if **key == *b"health")
     }
@@ -88,7 +88,7 @@ impl EtcdCall {
             // range has no leader.
             let uses_copy =
                 self.may_use_lease_copy() && self.etcd.groups.is_leaderless(&self.group);
-            if !self.group.has_store() && !uses_copy {
+            if !self.group.has_local_replica() && !uses_copy {
                 return Box::pin(proxy::forward(self, path, requests)).await;
             }
             if self.head.needs_leader && self.required_group().leader.borrow().leader.is_none() {

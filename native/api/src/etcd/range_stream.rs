@@ -102,8 +102,9 @@ impl Reader {
             .await?;
         let revision = store.revision();
         let found = read_keys(store, range.clone()).await?.map_err(rejected)?;
-        let left = limit - found.items.len() as u64;
-        let last = found.items.last().filter(|_| found.more && left > 0);
+        let keys_left = limit - found.items.len() as u64;
+        let last = found.items.last().filter(|_| found.more && keys_left > 0);
+        // Later pages read at the same revision as this one, so that the stream is one snapshot.
         self.rest = last.map(|last| Range {
             keys: range.keys.clone().after(Some(&last.key)),
             revision: if range.revision == 0 {
@@ -111,7 +112,7 @@ impl Reader {
             } else {
                 range.revision
             },
-            limit: left,
+            limit: keys_left,
             ..range
         });
         self.page = found.items.into_iter();

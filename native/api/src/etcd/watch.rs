@@ -33,24 +33,27 @@ const NO_WATCH: i64 = -1;
 
 /// The attempts to bring all watches up to date for a progress request. After that the request is
 /// dropped, as for a lagging watch, and the client asks again.
-const PROGRESS_ROUNDS: u8 = 8;
+const PROGRESS_ATTEMPTS: u8 = 8;
 
 /// etcd's lower bound for `--watch-progress-notify-interval`.
 const MIN_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Before a watch is created, a linearizable read of the `main` group updates the permissions.
 /// These limit the number and size of the requests that can share one such read.
-const CONFIRMED_REQUESTS: usize = 256;
-const CONFIRMED_BYTES: usize = 64 << 10;
+const REQUESTS_PER_SYNC: usize = 256;
+const BYTES_PER_SYNC: usize = 64 << 10;
+
+/// The timer ticks twice per progress interval, so a watch is idle after this many ticks.
+const TICKS_PER_PROGRESS: u8 = 2;
 
 /// The watches of one stream.
 struct WatchStream {
     call: EtcdCall,
     requests: Requests<WatchRequest>,
-    /// Requests that were received, and run in order once `confirming` has completed.
+    /// Requests that were received, and run in order once `permission_sync` has completed.
     received: VecDeque<WatchRequest>,
     /// The read of `main` that makes the permissions current for new watches.
-    confirming: Fuse<BoxFuture<'static, Result<(), Status>>>,
+    permission_sync: Fuse<BoxFuture<'static, Result<(), Status>>>,
     watches: BTreeMap<i64, OpenWatch>,
     next_id: i64,
     /// Watches that may have events.
@@ -65,11 +68,12 @@ struct WatchStream {
     /// The highest revision sent. Reporting less progress would move the client backwards.
     highest_revision: u64,
     /// The attempts left for the pending progress request, or 0 if there is none.
-    progress_rounds: u8,
+    progress_attempts_left: u8,
     timer: Interval,
     /// Completes when the node or replica shuts down.
     closed: Fuse<BoxFuture<'static, ()>>,
-    /// A new range may take the keys of a watch, which then gets no event that would wake it.
+    /// Reports changes of the range map. A new range may take the keys of a watch, and no event
+    /// would wake that watch to notice it.
     settings: Receiver<Arc<Settings>>,
 }
 
@@ -82,7 +86,9 @@ struct OpenWatch {
     wants_progress: bool,
     /// Timer ticks since the watch's last response.
     idle_ticks: u8,
+    /// Whether the watch is in [`WatchStream::due`].
     is_due: bool,
+    /// Whether [`WatchStream::sleeping`] has a future for the watch.
     is_sleeping: bool,
 }
 
@@ -95,7 +101,8 @@ pub fn watch(
         .node
         .watch_progress_ms
         .map_or(ETCD_WATCH_PROGRESS, Duration::from_millis);
-    let tick = interval.clamp(MIN_PROGRESS_INTERVAL, ETCD_WATCH_PROGRESS) / 2;
+    let tick =
+        interval.clamp(MIN_PROGRESS_INTERVAL, ETCD_WATCH_PROGRESS) / u32::from(TICKS_PER_PROGRESS);
     let mut timer = interval_at(Instant::now() + tick, tick);
     timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let watches = Box::new(WatchStream {
@@ -103,7 +110,7 @@ pub fn watch(
         call,
         requests,
         received: VecDeque::new(),
-        confirming: Fuse::terminated(),
+        permission_sync: Fuse::terminated(),
         watches: BTreeMap::new(),
         next_id: 0,
         due: VecDeque::new(),
@@ -111,7 +118,7 @@ pub fn watch(
         queued_response: None,
         priority_watch: None,
         highest_revision: 0,
-        progress_rounds: 0,
+        progress_attempts_left: 0,
         timer,
         closed: async move { group.closed().await }.boxed().fuse(),
     });
@@ -137,7 +144,7 @@ impl WatchStream {
             if self.closed.is_terminated() {
                 return Err(STOPPED);
             }
-            if self.confirming.is_terminated()
+            if self.permission_sync.is_terminated()
                 && let Some(request) = self.received.pop_front()
             {
                 response = self.request(request).await?;
@@ -150,7 +157,7 @@ impl WatchStream {
                     self.receive(request?)?;
                     None
                 }
-                confirmed = &mut self.confirming => confirmed.map(|()| None)?,
+                confirmed = &mut self.permission_sync => confirmed.map(|()| None)?,
                 Some(id) = self.sleeping.next() => {
                     self.watches.entry(id).and_modify(|watch| watch.is_sleeping = false);
                     self.schedule(id);
@@ -173,7 +180,7 @@ impl WatchStream {
     }
 
     fn has_work(&self) -> bool {
-        !self.due.is_empty() || self.progress_rounds > 0
+        !self.due.is_empty() || self.progress_attempts_left > 0
     }
 
     /// Queues a request. Permissions may have changed since the stream was opened, so a create
@@ -183,11 +190,11 @@ impl WatchStream {
         let creates = matches!(request.request_union, Some(RequestUnion::CreateRequest(_)));
         let mut bytes = request.encoded_len();
         self.received.push_back(request);
-        if !creates || !self.call.group.is_checked(&self.call.caller) {
+        if !creates || !self.call.group.needs_permission_checks(&self.call.caller) {
             return Ok(());
         }
-        while self.received.len() < CONFIRMED_REQUESTS
-            && bytes < CONFIRMED_BYTES
+        while self.received.len() < REQUESTS_PER_SYNC
+            && bytes < BYTES_PER_SYNC
             && let Some(request) = self.requests.next().now_or_never().flatten().transpose()?
         {
             bytes += request.encoded_len();
@@ -198,7 +205,7 @@ impl WatchStream {
             let synced = call.etcd.groups.main.sync_settings(call.origin()).await;
             synced.map_err(|error| call.status(error))
         };
-        self.confirming = confirm.boxed().fuse();
+        self.permission_sync = confirm.boxed().fuse();
         Ok(())
     }
 
@@ -230,7 +237,7 @@ impl WatchStream {
                 // Ignore the request if any watch starts at a future revision.
                 if self.watches.values().all(|watch| watch.after <= now) {
                     self.highest_revision = self.highest_revision.max(now);
-                    self.progress_rounds = PROGRESS_ROUNDS;
+                    self.progress_attempts_left = PROGRESS_ATTEMPTS;
                 }
             }
             None => {}
@@ -269,7 +276,8 @@ impl WatchStream {
         // A start revision of 0 asks for new events only.
         let from_now = start == 0;
         let mut opened = self.call.watch(watch.clone(), from_now).await;
-        // If automatic compaction removed the start revision, try to resume past it.
+        // The inner error means that the start revision was compacted. If automatic compaction did
+        // that, try to resume past it.
         let is_compacted = matches!(opened, Ok((_, Err(_))));
         if is_compacted && let Some(watch) = resume(&self.call, watch).await? {
             opened = self.call.watch(watch, /* from_now */ false).await;
@@ -295,8 +303,8 @@ impl WatchStream {
                     is_due: false,
                     is_sleeping: false,
                 };
-                // Send the resumed watch's events first, so that a stream buffers those of only one
-                // watch.
+                // A watch that was resumed past a compaction may have events buffered. Send them
+                // first, so that a stream buffers the events of only one such watch.
                 self.priority_watch = is_compacted.then_some(id);
                 self.watches.insert(id, watch);
                 self.schedule(id);
@@ -345,8 +353,8 @@ impl WatchStream {
             .filter(|(_, watch)| watch.wants_progress)
         {
             watch.idle_ticks = watch.idle_ticks.saturating_add(1);
-            // The timer ticks twice per progress interval.
-            if watch.idle_ticks >= 2 && !std::mem::replace(&mut watch.is_due, true) {
+            if watch.idle_ticks >= TICKS_PER_PROGRESS && !std::mem::replace(&mut watch.is_due, true)
+            {
                 self.due.push_back(*id);
             }
         }
@@ -364,7 +372,8 @@ impl WatchStream {
             .await
         {
             Ok(batch) => batch,
-            // A client resumes its watches after the stream fails, but never a cancelled one.
+            // This failure is temporary, so fail the whole stream. A client resumes its watches
+            // after that, but never resumes a cancelled watch.
             Err(WatchError::Rejected(error)) if error.kind().status() >= 500 => {
                 return Err(self.call.status(error));
             }
@@ -377,12 +386,16 @@ impl WatchStream {
             self.queued_response = Some(self.cancel(id, WatchError::Compacted(compacted)));
             return Ok(Some(self.with_events(id, events)));
         }
+        // Arrange for the watch to be woken by its next event, unless that is already arranged.
         if !std::mem::replace(&mut watch.is_sleeping, true) {
             self.sleeping
                 .push(watch.subscription.woken().map(move |()| id).boxed());
         }
-        // Without events, respond only when a progress notification is due, after two idle ticks.
-        if events.is_empty() && (watch.idle_ticks < 2 || watch.after > self.call.revision()) {
+        // Without events, respond only when a progress notification is due. A watch that starts at
+        // a future revision gets none.
+        if events.is_empty()
+            && (watch.idle_ticks < TICKS_PER_PROGRESS || watch.after > self.call.revision())
+        {
             return Ok(None);
         }
         watch.idle_ticks = 0;
@@ -423,10 +436,10 @@ impl WatchStream {
             .filter(|(_, watch)| watch.subscription.progress() < self.highest_revision);
         let behind: Vec<i64> = behind.map(|(id, _)| *id).collect();
         if behind.is_empty() {
-            self.progress_rounds = 0;
+            self.progress_attempts_left = 0;
             return Some(self.response_at(NO_WATCH, self.highest_revision));
         }
-        self.progress_rounds -= 1;
+        self.progress_attempts_left -= 1;
         behind.into_iter().for_each(|id| self.schedule(id));
         None
     }
@@ -453,6 +466,7 @@ impl WatchStream {
         }
     }
 
+    /// Rejects a create request. As in etcd, the watch is reported as both created and canceled.
     fn rejection(&self, message: &str) -> WatchResponse {
         WatchResponse {
             created: true,
@@ -462,6 +476,7 @@ impl WatchStream {
         }
     }
 
+    /// Cancels a watch whose next revision was compacted.
     fn compacted(&self, id: i64, compacted: Compacted) -> WatchResponse {
         WatchResponse {
             canceled: true,

@@ -153,6 +153,7 @@ async fn exchange(
     let is_needed = || waiters().callers().any(PendingForward::keeps_connection);
     let send = async {
         loop {
+            // A connection that stays idle this long is closed, unless it is still needed.
             let received = timeout(4 * linger, queue.recv_many(&mut batch, FORWARDED_BATCH)).await;
             match received {
                 Ok(0) => break,
@@ -175,6 +176,7 @@ async fn exchange(
             }));
             write(&mut writer, &bytes).await?;
         }
+        // The queue was closed. Leave time for the outstanding responses to arrive.
         sleep(linger).await;
         while is_needed() {
             sleep(linger).await;
@@ -184,7 +186,8 @@ async fn exchange(
     let receive = async {
         let mut replies = pin!(messages::<ForwardedResponse>(reader, FORWARDED_REPLY_BYTES));
         while let Some(reply) = replies.next().await {
-            // The peer is closing, and guarantees that it has not executed the remaining requests.
+            // ID 0 means that the peer is closing, and guarantees that it has not executed the
+            // remaining requests.
             if reply.id == 0 {
                 return waiters()
                     .drain()
@@ -204,7 +207,8 @@ async fn exchange(
         }
     };
     tokio::select! {
-        // A request that is not written to a closed connection can go to the next leader.
+        // Poll `receive` first, so that a closed connection is noticed before more is written to
+        // it. A request that was never written can safely be retried at the next leader.
         biased;
         () = receive => {}
         _ = send => {}

@@ -103,7 +103,7 @@ async fn execute(
         caller: &caller,
         forwarded: true,
         unconfirmed_settings: request.settings,
-        skips_confirmation: true,
+        skips_settings_sync: true,
         ..RequestContext::NODE
     };
     // `head` holds a caller and an operation as JSON, which this node authorizes itself. A request
@@ -124,6 +124,7 @@ async fn execute(
         groups.main.refresh_settings_if_stale().await?;
         group.node.authorize(&caller, |_| Ok(()))?;
     }
+    // Without a command, the request is a lease lookup.
     if request.command.is_empty() {
         return Box::pin(time_to_live(&group, origin, request.lease, request.renew)).await;
     }
@@ -320,8 +321,10 @@ async fn write(
     let write = group.write_command(origin, &command, request.into(), TrafficClass::Small);
     let mut applied = write.await?;
     if paged {
-        let max_bytes =
-            crate::http::txn::page_bytes(truncate_reads(&mut applied.result, LIST_BYTES)).await;
+        // Truncate the reads to one page, and reserve memory for that. If none becomes available,
+        // `max_bytes` is 0, and the second truncation drops all keys.
+        let page_bytes = truncate_reads(&mut applied.result, LIST_BYTES);
+        let max_bytes = crate::http::txn::page_bytes(page_bytes).await;
         truncate_reads(&mut applied.result, max_bytes);
     }
     written(&applied)

@@ -57,7 +57,7 @@ pub async fn get(State(groups): State<Arc<GroupRouter>>, request: Request<Body>)
     let age = found.age_ms.filter(|_| path.is_none());
     let Some(item) = found.result.map_err(rejected)?.items.pop() else {
         let error = ApiError::new(ErrorKind::NotFound, "there is no such key");
-        return group.with_range(Ok(with_age(
+        return group.with_range_header(Ok(with_age(
             error_response(found.node, error.at_revision(found.revision), found.term),
             age,
         )));
@@ -74,7 +74,7 @@ pub async fn get(State(groups): State<Arc<GroupRouter>>, request: Request<Body>)
         .headers_mut()
         .insert(header::CONTENT_TYPE, content_type);
     let response = with_revision_headers(response, found.node, found.term, item.mod_revision);
-    group.with_range(Ok(conditions::with_etag(
+    group.with_range_header(Ok(conditions::with_etag(
         &call.headers,
         with_age(response, age),
     )))
@@ -145,9 +145,10 @@ async fn execute_write(
     command
         .validate()
         .map_err(|error| validation_error(&error))?;
-    // `Some` for a conditional delete, telling whether it removes a key if it succeeds. It does not
-    // if its condition is that the key is absent.
-    let removed = match &command {
+    // The store's result for a conditional delete does not say whether it removed a key. If it
+    // succeeds, it has removed one, unless its condition is that the key is absent. This is `None`
+    // for other commands.
+    let deleted_on_success = match &command {
         Command::CompareAndSet {
             expect,
             value: None,
@@ -185,14 +186,14 @@ async fn execute_write(
             succeeded: true,
             revision,
             ..
-        } => (revision, None, removed),
+        } => (revision, None, deleted_on_success),
         Stored::Compared {
             succeeded: false,
             revision,
             current,
         } => {
             let error = precondition_error(current.as_ref()).at_revision(revision);
-            return group.with_range(Ok(error_response(leader, error, term)));
+            return group.with_range_header(Ok(error_response(leader, error, term)));
         }
         Stored::StaleSequence { last } if session.is_some_and(|tag| tag.sequence == last) => {
             let message = "this write was already executed, but its response was evicted from the \
@@ -208,7 +209,7 @@ async fn execute_write(
         previous,
         deleted,
     };
-    group.with_range(Ok(with_revision_headers(
+    group.with_range_header(Ok(with_revision_headers(
         json(StatusCode::OK, &written),
         leader,
         term,
@@ -412,20 +413,21 @@ pub(crate) fn item(kv: &KeyValue) -> Item {
     }
 }
 
-/// The leading items that fit in `left`, the unused part of [`LIST_BYTES`]. An empty page always
+/// The leading items that fit in `bytes_left`, the unused part of [`LIST_BYTES`]. An empty page always
 /// takes one item.
-pub(crate) fn take_fitting(found: &[KeyValue], left: &mut usize) -> Vec<Item> {
+pub(crate) fn take_fitting(found: &[KeyValue], bytes_left: &mut usize) -> Vec<Item> {
     let items = found.iter().map(item);
     items
-        .take_while(|item| fits(json_length(item), left))
+        .take_while(|item| fits(json_length(item), bytes_left))
         .collect()
 }
 
-/// Whether an item of this size fits in the page. If so, subtracts it from `left`.
-fn fits(bytes: usize, left: &mut usize) -> bool {
-    let fits = bytes <= *left || *left == LIST_BYTES;
+/// Whether an item of this size fits in the page. If so, subtracts it from `bytes_left`. The first
+/// item of a page always fits.
+fn fits(bytes: usize, bytes_left: &mut usize) -> bool {
+    let fits = bytes <= *bytes_left || *bytes_left == LIST_BYTES;
     if fits {
-        *left = left.saturating_sub(bytes);
+        *bytes_left = bytes_left.saturating_sub(bytes);
     }
     fits
 }

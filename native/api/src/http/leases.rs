@@ -51,7 +51,7 @@ pub async fn grant(State(groups): State<Arc<GroupRouter>>, request: Request<Body
         Stored::LeaseGranted { lease, revision } => {
             let time = LeaseTime { lease, seconds };
             let response = with_token(&groups, &call, StatusCode::CREATED, time, scope(lease));
-            group.with_range(Ok(with_revision_headers(
+            group.with_range_header(Ok(with_revision_headers(
                 response,
                 applied.leader,
                 applied.term,
@@ -72,7 +72,7 @@ pub async fn renew(State(groups): State<Arc<GroupRouter>>, request: Request<Body
     let scope = call.lease_token.unwrap_or(LeaseToken::Renewal(lease));
     let time = LeaseTime { lease, seconds };
     let response = with_token(&groups, &call, StatusCode::OK, time, scope);
-    group.with_range(Ok(with_revision_headers(
+    group.with_range_header(Ok(with_revision_headers(
         response,
         found.node,
         found.term,
@@ -98,7 +98,7 @@ pub async fn show(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
         items,
     };
     let response = json(StatusCode::OK, &details);
-    group.with_range(Ok(with_revision_headers(
+    group.with_range_header(Ok(with_revision_headers(
         response,
         found.node,
         found.term,
@@ -114,7 +114,7 @@ pub async fn list(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
     let lookup = Lookup::leases(after);
     let (group, found) = groups.request(&call, &lookup).await?;
     let response = json(StatusCode::OK, &found.result);
-    group.with_range(Ok(with_revision_headers(
+    group.with_range_header(Ok(with_revision_headers(
         response,
         found.node,
         found.term,
@@ -127,7 +127,7 @@ pub async fn revoke(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let revoke = RevokeLease(id(&call)?);
     let (group, revoked) = groups.request(&call, &revoke).await?;
-    group.with_range(Ok(no_content(revoked.ok_or_else(unknown_lease)?.leader)))
+    group.with_range_header(Ok(no_content(revoked.ok_or_else(unknown_lease)?.leader)))
 }
 
 /// The response for a lease's holder, with a token that outlasts a change of its password.

@@ -23,7 +23,7 @@ pub async fn compact(State(groups): State<Arc<GroupRouter>>, request: Request<Bo
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let requested = call.parameters()?.number("revision")?;
     let (group, compacted) = groups.request(&call, &Compact(requested)).await?;
-    group.with_range(Ok(json(StatusCode::OK, &Compaction { compacted })))
+    group.with_range_header(Ok(json(StatusCode::OK, &Compaction { compacted })))
 }
 
 /// Compacts up to this revision, or the current one.
@@ -93,7 +93,8 @@ pub async fn compaction_steps(
 
 /// Intermediate revisions at which to compact, so that no single entry blocks the nodes for long.
 pub fn steps_before(store: &Store, revision: u64) -> Vec<u64> {
-    // A history with fixed limits is short, and a rejected compaction must not change anything.
+    // No steps are needed if the store limits its own history, which is then short. A future
+    // revision gets none either: that compaction will be rejected, so it must not change anything.
     if store.compacts_itself() || revision > store.revision() {
         return Vec::new();
     }

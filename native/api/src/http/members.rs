@@ -58,7 +58,8 @@ pub async fn change(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
             format!("invalid membership change: {error}. Examples: {examples}"),
         )
     })?;
-    Ok(respond(groups.request(&call, &requested).await?.1))
+    let (_, members) = groups.request(&call, &requested).await?;
+    Ok(respond(members))
 }
 
 /// `DELETE /v1/cluster/members/{id}`, also with `?force=true`.
@@ -72,12 +73,9 @@ pub async fn remove(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
     };
     let force = call.parameters()?.strict_flag("force")?;
     let change = MemberChange::Remove { id };
-    Ok(respond(
-        groups
-            .request(&call, &ChangeRequest { change, force })
-            .await?
-            .1,
-    ))
+    let removal = ChangeRequest { change, force };
+    let (_, members) = groups.request(&call, &removal).await?;
+    Ok(respond(members))
 }
 
 impl Operation for ChangeRequest {
@@ -113,9 +111,8 @@ pub async fn transfer(
         let detail = format!(r#"this is not a transfer: {error}. Example: {{"to":2}}"#);
         ApiError::new(ErrorKind::BadTransfer, detail)
     })?;
-    Ok(respond(
-        groups.request(&call, &Transfer(&ranges, to)).await?.1,
-    ))
+    let (_, transferred) = groups.request(&call, &Transfer(&ranges, to)).await?;
+    Ok(respond(transferred))
 }
 
 /// Transfers a group's leadership to the node with the given ID or, without one, to any other
@@ -126,9 +123,10 @@ impl Operation for Transfer<'_> {
     type Reply = Served<Transferred>;
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let Transfer(ranges, target) = *self;
         match cx.group.range {
-            Some(_) => self.0.transfer(cx.group, cx.origin, self.1).await,
-            None => transfer_leadership(cx.group, cx.origin, self.1).await,
+            Some(_) => ranges.transfer(cx.group, cx.origin, target).await,
+            None => transfer_leadership(cx.group, cx.origin, target).await,
         }
     }
 }
@@ -174,8 +172,9 @@ pub async fn make_change(
         return Box::pin(urls::add(main, origin, requested, *id, &url)).await;
     }
     check_removal(&main.node, requested)?;
-    let leads = main.leader.borrow().leader == Some(main.node.id);
-    if leads
+    let is_leader = main.leader.borrow().leader == Some(main.node.id);
+    // Record the used IDs before a member leaves, so that every node knows not to reuse its ID.
+    if is_leader
         && matches!(
             requested.change,
             MemberChange::Remove { .. } | MemberChange::Replace { .. }

@@ -65,7 +65,7 @@ pub async fn handle(
     next: Next,
 ) -> Response<Body> {
     let is_api = request.uri().path().starts_with("/v1/");
-    let names_cluster = CLUSTER_ID_ROUTES
+    let returns_cluster_id = CLUSTER_ID_ROUTES
         .iter()
         .any(|path| request.uri().path().starts_with(path));
     let started = stats::is_client_request(&state.node, &request).then(Instant::now);
@@ -74,12 +74,13 @@ pub async fn handle(
     let authorization = request.headers().get(header::AUTHORIZATION);
     let has_token =
         authorization.is_some_and(|authorization| authorization.as_bytes().starts_with(b"Bearer"));
-    // Nor must the console, which offers the sign-in form itself.
+    // The console's own requests must not trigger that dialog either, because it has a sign-in
+    // form.
     let is_script = request.headers().contains_key("x-requested-with");
-    let checked = state.guard.check(request.method(), request.headers());
+    let host_check = state.guard.check(request.method(), request.headers());
     let visit = Visit::of(&request);
-    let challenge = checked.is_ok() && sign_in::wants_challenge(&request);
-    let result = match checked.and_then(|()| check_cluster(&state.node, &request)) {
+    let wants_challenge = host_check.is_ok() && sign_in::wants_challenge(&request);
+    let result = match host_check.and_then(|()| check_cluster(&state.node, &request)) {
         Err(error) => Err(error),
         Ok(()) if cors_origin.is_some() && request.method() == Method::OPTIONS => {
             Ok(Response::default())
@@ -91,7 +92,7 @@ pub async fn handle(
         Some(_) => sign_in::error_page(&error),
         None => error.into_response(),
     });
-    if challenge && response.status() == StatusCode::FORBIDDEN {
+    if wants_challenge && response.status() == StatusCode::FORBIDDEN {
         *response.status_mut() = StatusCode::UNAUTHORIZED;
     }
     if response.status() == StatusCode::UNAUTHORIZED {
@@ -111,7 +112,7 @@ pub async fn handle(
     headers
         .entry(HeaderName::from_static(HEADER_NODE))
         .or_insert_with(|| HeaderValue::from(state.node.id));
-    if names_cluster && let Ok(id) = HeaderValue::from_str(&state.node.cluster) {
+    if returns_cluster_id && let Ok(id) = HeaderValue::from_str(&state.node.cluster) {
         headers.insert(HEADER_CLUSTER, id);
     }
     if is_api {

@@ -84,9 +84,10 @@ impl Operation for PlanChange<'_> {
     }
 
     async fn execute(&self, _: &Context<'_>) -> Result<Self::Reply, ApiError> {
-        let change = prepare(self.0, self.1.clone()).await?;
+        let PlanChange(ranges, requested) = self;
+        let change = prepare(ranges, requested.clone()).await?;
         Ok(RangePlan {
-            migration: plan::plan(self.0, &change).await?,
+            migration: plan::plan(ranges, &change).await?,
         })
     }
 }
@@ -111,9 +112,10 @@ impl Operation for ChangeRanges<'_> {
     }
 
     async fn execute(&self, _: &Context<'_>) -> Result<Self::Reply, ApiError> {
-        let ranges = self.0;
-        let change = prepare(ranges, self.1.clone()).await?;
-        // A merge validates itself as it runs, except for the storage quota. Planning checks that.
+        let ChangeRanges(ranges, requested) = self;
+        let change = prepare(ranges, requested.clone()).await?;
+        // A running merge checks everything except the storage quota. Planning the merge checks the
+        // quota too, so do that first if there is one.
         let is_merge = matches!(
             change,
             RangeChange::Merge { .. } | RangeChange::Remove { .. }

@@ -106,9 +106,10 @@ impl Operation for Import<'_> {
         let entry = entry(self.id, step.clone())?;
         group.check_alarms(&entry).await?;
         let mut origin = cx.origin;
-        // A restore derives its revision from the wall clock. `lead` is how far this one ends up
-        // ahead of the clock, which later restores must allow for.
-        let lead = match *step {
+        // A restore derives the store's new revision from the wall clock, but the revision may end
+        // up ahead of that clock. The difference (the lead) is recorded below, so that a later
+        // restore still chooses a higher revision.
+        let revision_lead = match *step {
             ImportStep::Finish { revision, .. } => {
                 let now = RevisionClock::covering(revision).now();
                 revision.saturating_sub(now).max(preamble.header.lead)
@@ -141,8 +142,8 @@ impl Operation for Import<'_> {
             _ => {}
         }
         let done = propose(group, origin, &entry).await?;
-        if lead > 0 {
-            record_lead(&groups.main, lead).await?;
+        if revision_lead > 0 {
+            record_lead(&groups.main, revision_lead).await?;
         }
         Ok(done)
     }

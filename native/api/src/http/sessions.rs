@@ -25,7 +25,7 @@ pub async fn open(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
         Stored::SessionOpened { session: id } => {
             let session = encrypt_session_id(&group.node.settings().access, &call.caller, id);
             let response = json(StatusCode::CREATED, &SessionOpened { session });
-            group.with_range(Ok(with_revision_headers(
+            group.with_range_header(Ok(with_revision_headers(
                 response,
                 applied.leader,
                 applied.term,
@@ -49,7 +49,7 @@ pub async fn close(State(groups): State<Arc<GroupRouter>>, request: Request<Body
     let write = Write::new(Command::CloseSession { session }, Detail::Unbounded);
     let (group, applied) = groups.request(&call, &write).await?;
     match applied.result {
-        Stored::SessionClosed => group.with_range(Ok(no_content(applied.leader))),
+        Stored::SessionClosed => group.with_range_header(Ok(no_content(applied.leader))),
         Stored::UnknownSession => {
             let message = "there is no such session; it may already be closed";
             Err(ApiError::new(ErrorKind::NoSuchSession, message))

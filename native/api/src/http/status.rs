@@ -64,7 +64,12 @@ pub async fn metrics(
     }
     let help = "1 while this node is near its memory limit and rejects new data";
     gauges.push(("memory_full", help, main.node.is_memory_full().into()));
-    gauges.extend(main.node.backups.as_ref().map(|backups| backups.age()));
+    gauges.extend(
+        main.node
+            .backups
+            .as_ref()
+            .map(|backups| backups.age_metric()),
+    );
     if let Some(tls) = main.node.peers.client.certificates() {
         let help = "Number of certificate files that are due for renewal. Requires TLS";
         gauges.push(("certificates_expiring", help, tls.expiring().len()));

@@ -82,7 +82,7 @@ pub async fn txn(
                 results,
             };
             let response = json(StatusCode::OK, &result);
-            group.with_range(Ok(with_revision_headers(
+            group.with_range_header(Ok(with_revision_headers(
                 response,
                 applied.leader,
                 applied.term,
@@ -209,14 +209,14 @@ fn compare(condition: &Condition) -> Result<Compare, ApiError> {
             base64.as_deref(),
         )?),
     };
-    let parts = [
+    let targets = [
         value.map(Target::Value),
         create_revision.map(Target::CreateRevision),
         mod_revision.map(Target::ModRevision),
         version.map(Target::Version),
     ];
-    let mut parts = parts.into_iter().flatten();
-    let (Some(target), None) = (parts.next(), parts.next()) else {
+    let mut targets = targets.into_iter().flatten();
+    let (Some(target), None) = (targets.next(), targets.next()) else {
         let message = "a condition needs exactly one of value, create_revision, mod_revision and \
                    version. Nothing was done";
         return Err(ApiError::new(ErrorKind::BadTxn, message));
@@ -303,13 +303,13 @@ fn results_json_bound(results: &[OperationResult]) -> usize {
     results.iter().map(bound).sum()
 }
 
-/// The JSON results. `left` is the remaining response size for keys and values.
-fn step_results(results: &[OperationResult], left: &mut usize) -> Vec<StepResult> {
+/// The JSON results. `bytes_left` is the remaining response size for keys and values.
+fn step_results(results: &[OperationResult], bytes_left: &mut usize) -> Vec<StepResult> {
     let result = |operation_result: &OperationResult| match operation_result {
         OperationResult::Put { .. } => StepResult::Put,
         OperationResult::Deleted { count, .. } => StepResult::Delete { deleted: *count },
         OperationResult::Range { found, .. } => {
-            let items = take_fitting(&found.items, left);
+            let items = take_fitting(&found.items, bytes_left);
             StepResult::Read {
                 more: found.more || items.len() < found.items.len(),
                 items,
@@ -317,7 +317,7 @@ fn step_results(results: &[OperationResult], left: &mut usize) -> Vec<StepResult
         }
         OperationResult::Transaction { succeeded, results } => StepResult::Txn {
             succeeded: *succeeded,
-            results: step_results(results, left),
+            results: step_results(results, bytes_left),
         },
     };
     results.iter().map(result).collect()

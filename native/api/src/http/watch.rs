@@ -63,7 +63,8 @@ pub async fn serve(groups: &Arc<GroupRouter>, call: &HttpCall) -> HttpResult {
             with_revision_headers(response, groups.node.id, term, revision)
         }
     };
-    // An event is charged once, for all of its watchers.
+    // Each event is charged to the memory budget when it is encoded, once for all of its watchers,
+    // so the response as a whole is exempt.
     response.extensions_mut().insert(Exempt);
     Ok(response)
 }
@@ -83,29 +84,34 @@ impl Operation for OpenStream<'_> {
         let groups = self.groups;
         let call = self.call;
         let keys = &self.keys;
-        // `parts` names the groups whose events must be merged, and is empty if one group serves
-        // the watch directly.
-        let parts = cx.parts(keys, self.linearizable).await?;
-        if !parts.is_empty() {
-            return merged::open(Arc::clone(groups), call.clone(), keys.clone(), parts)
+        let group_names = cx.groups_to_merge(keys, self.linearizable).await?;
+        if !group_names.is_empty() {
+            return merged::open(Arc::clone(groups), call.clone(), keys.clone(), group_names)
                 .await
                 .map(Opened::Encoded);
         }
-        // An event ID such as `main:7,users:3` means that the watch used to span several ranges.
-        // Either this node's range map is outdated, or one of those ranges was removed.
-        let id = call.headers.get(HEADER_LAST_EVENT);
-        if id.is_some_and(|id| id.as_bytes().contains(&b':')) {
+        // An event ID with a colon, such as `main:7,users:3`, comes from a watch that was merged
+        // from ranges, although the local range map says that this watch needs no merging.
+        let last_event_id = call.headers.get(HEADER_LAST_EVENT);
+        if last_event_id.is_some_and(|id| id.as_bytes().contains(&b':')) {
             groups.main.fetch_latest_settings().await?;
-            cx.check_parts(keys, /* linearizable */ false, &[]).await?;
+            // The map may have been outdated. If the updated map has groups to merge, this fails
+            // and the request is routed again.
+            cx.check_same_groups(keys, /* linearizable */ false, &[])
+                .await?;
+            // The map is current, so `main` owns all the keys unless the client selected a group.
+            // If keys have ever migrated, the ranges in the event ID have handed these keys back to
+            // `main`, and their revisions can no longer be resumed.
             if groups.node.settings().ranges.migration_count > 0 && !call.names_range() {
                 return Err(range_is_gone());
             }
         }
         // A proxying node sends the generation of its range map. If the local map is older, update
         // it, or the watch could miss keys.
-        let routed = call.headers.get(HEADER_ROUTED);
-        let routed = routed.and_then(|generation| generation.to_str().ok()?.parse().ok());
-        if routed > Some(groups.node.settings().ranges.generation) {
+        let proxy_generation = call.headers.get(HEADER_ROUTED);
+        let proxy_generation =
+            proxy_generation.and_then(|generation| generation.to_str().ok()?.parse().ok());
+        if proxy_generation > Some(groups.node.settings().ranges.generation) {
             groups.main.fetch_latest_settings().await?;
         }
         open(groups, call).await
@@ -122,10 +128,11 @@ enum Opened {
     Encoded(Response<Body>),
 }
 
-/// Opens the watch of the range that the request names, or else of `main`.
+/// Opens the watch in one group: the range that the request names, or else `main`. Without a local
+/// replica, the watch is proxied to a node that has one.
 async fn open(groups: &GroupRouter, call: &HttpCall) -> Result<Opened, ApiError> {
     let group = groups.selected(call).await?;
-    if !group.has_store() {
+    if !group.has_local_replica() {
         let response = group.proxy_get(call).await?;
         let closing = async move { group.closed().await };
         let until_closed =
@@ -139,7 +146,7 @@ async fn open(groups: &GroupRouter, call: &HttpCall) -> Result<Opened, ApiError>
     let after = after(call, &query)?;
     let follow = follows(&query)?;
     let mut watch = parse_watch(&query, after.unwrap_or(0))?;
-    watch.keys = group.visible(origin, keys);
+    watch.keys = group.visible_keys(origin, keys);
     let range_check = if call.names_range() {
         RangeCheck::None
     } else {
@@ -147,12 +154,12 @@ async fn open(groups: &GroupRouter, call: &HttpCall) -> Result<Opened, ApiError>
     };
     let subscribe = Subscribe {
         path,
-        checks: path,
+        permission_path: path,
         watch,
         from_now: after.is_none(),
         range_check,
     };
-    let (subscription, found) = subscribe
+    let (subscription, served) = subscribe
         .execute(&Context {
             groups,
             group: &group,
@@ -161,14 +168,14 @@ async fn open(groups: &GroupRouter, call: &HttpCall) -> Result<Opened, ApiError>
         .await?
         .split();
     let until = match path {
-        _ if !follow => Until::Revision(found.revision),
+        _ if !follow => Until::Revision(served.revision),
         Some(_) => Until::LeaderIsLost,
         None => Until::NodeStops,
     };
     Ok(Opened::Local {
         feed: Box::new(Feed::new(group, subscription.map_err(compacted)?, until)),
-        term: found.term,
-        revision: found.revision,
+        term: served.term,
+        revision: served.revision,
     })
 }
 
@@ -185,11 +192,13 @@ fn after(call: &HttpCall, query: &QueryParams) -> Result<Option<u64>, ApiError> 
         .ok_or_else(|| ApiError::new(ErrorKind::BadParameter, message))
 }
 
+/// Whether the watch stays open for future changes, which is the default.
 fn follows(query: &QueryParams) -> Result<bool, ApiError> {
     Ok(query.bytes("follow").is_none() || query.flag("follow")?)
 }
 
-/// Builds the watch from the query parameters.
+/// Builds the watch from the query parameters. It starts after the revision `after`, so a caller
+/// that needs only the keys can pass any value.
 fn parse_watch(query: &QueryParams, after: u64) -> Result<Watch, ApiError> {
     let check = |key| {
         Command::delete(key)

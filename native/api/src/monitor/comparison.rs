@@ -184,7 +184,8 @@ async fn step_down(groups: &GroupRouter, ranges: &Ranges) {
                 continue;
             };
             let transferred = match group.range {
-                // This also updates the map, because placement would move the leadership back.
+                // For a range, also record the new leader in the range map. Otherwise automatic
+                // placement would move the leadership back.
                 Some(_) => {
                     ranges
                         .transfer(&group, RequestContext::NODE, Some(to))
@@ -243,11 +244,12 @@ impl Round<'_> {
             Ok(())
         };
         let settings = node.settings();
-        let found = updated(&settings);
+        let divergence = updated(&settings);
         let mut unrecorded = Vec::new();
-        if found != recorded(&settings) && self.main.change_settings(record).await.is_err() {
-            unrecorded = describe(node, number, &found);
+        if divergence != recorded(&settings) && self.main.change_settings(record).await.is_err() {
+            unrecorded = describe(node, number, &divergence);
         }
+        // Count the comparison as completed only if every replica that was asked has responded.
         if digests.len() > 1 && self.missed.iter().all(|(missed, _)| *missed != number) {
             group.local().metrics.comparisons.inc();
         }

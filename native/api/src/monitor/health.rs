@@ -198,7 +198,7 @@ fn detect(main: &GroupHandle) -> Vec<HealthProblem> {
     }
     if let Some(backups) = &node.backups
         && backups
-            .is_unrestored
+            .uses_unrestored_dir
             .load(std::sync::atomic::Ordering::Relaxed)
     {
         let message = format!(

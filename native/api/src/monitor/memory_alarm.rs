@@ -109,14 +109,16 @@ fn unmeasured() -> HealthProblem {
     Severity::Warning.problem("memory_unmeasured", message, remedy)
 }
 
-/// A leader sizes the history by its own memory, so a follower that has less must request compactions.
+/// Proposes compactions when this node's history uses too much of its memory. A leader limits the
+/// history only by its own free memory, which may be more than a follower has.
 async fn compact_as_follower(
     groups: &GroupRouter,
     mut usage: watch::Receiver<Option<MemoryUsage>>,
 ) {
     while usage.changed().await.is_ok() {
         // A leader limits the history to half of its free memory (`headroom`). A follower acts only
-        // above all of its own, so one with as much memory as the leader never has to.
+        // once the history exceeds all of its own free memory, so a follower with as much memory as
+        // the leader never has to.
         let Some(usage) = usage
             .borrow()
             .filter(|latest| latest.history > latest.headroom)
@@ -135,7 +137,7 @@ async fn compact_as_follower(
 async fn compact(groups: &GroupRouter, name: &str, usage: MemoryUsage) -> Result<(), ApiError> {
     let group = groups.named(name.as_bytes(), /* forwarded */ false).await?;
     let leader = group.leader.borrow().leader;
-    if !group.has_store() || leader.is_none_or(|id| id == groups.node.id) {
+    if !group.has_local_replica() || leader.is_none_or(|id| id == groups.node.id) {
         return Ok(());
     }
     let store = group.stale_store().await?;

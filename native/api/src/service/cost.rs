@@ -126,17 +126,18 @@ pub fn response_memory(
     store: &Store,
     is_remote: bool,
 ) -> Result<usize, TooExpensive> {
-    let keys: usize = reads.iter().map(|range| store.keys_read(range)).sum();
-    let everything = Range {
+    let key_count: usize = reads.iter().map(|range| store.keys_read(range)).sum();
+    // Only the cost of this read is used, as the cost of one scan of the whole store.
+    let full_scan = Range {
         revision: 1,
         ..Range::of(Keys::all())
     };
-    if keys > TRANSACTION_KEYS && keys > 2 * store.keys_read(&everything) {
+    if key_count > TRANSACTION_KEYS && key_count > 2 * store.keys_read(&full_scan) {
         let message = "this transaction would scan the store more than twice. Nothing was done; \
                    set limits on its reads";
         return Err(TooExpensive(message.into()));
     }
-    let mut bytes = KEY_BYTES * keys;
+    let mut bytes = KEY_BYTES * key_count;
     if is_remote {
         let mut lengths = reads.iter().flat_map(|range| store.lengths_read(range));
         bytes += lengths.by_ref().take(COUNTED_KEYS).sum::<usize>();

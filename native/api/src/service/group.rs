@@ -162,7 +162,7 @@ impl GroupHandle {
     }
 
     /// Whether it has a replica on this node.
-    pub fn has_store(&self) -> bool {
+    pub fn has_local_replica(&self) -> bool {
         self.replica.is_some()
     }
 

@@ -75,10 +75,10 @@ impl HttpCall {
     }
 
     /// A copy of the request, routed to one range.
-    pub fn part(&self, range: &str) -> HttpCall {
-        let mut part = self.clone();
-        set_routed_range(&mut part.headers, range);
-        part
+    pub fn routed_to(&self, range: &str) -> HttpCall {
+        let mut call = self.clone();
+        set_routed_range(&mut call.headers, range);
+        call
     }
 }
 
@@ -114,6 +114,7 @@ impl GroupRouter {
             .filter(|_| is_serving || forwarded);
         let key = (range.group, replica.is_some());
         let mut cache = self.ranges.lock().unwrap_or_else(PoisonError::into_inner);
+        // A cached handle is outdated once the range's bounds or its local replica have changed.
         if let Some(cached) = cache.get(&key)
             && cached.has_bounds_of(range)
             && replica
@@ -139,7 +140,7 @@ impl GroupRouter {
             self.node.settings().ranges.group(number)?,
             /* forwarded */ true,
         );
-        group.has_store().then_some(group)
+        group.has_local_replica().then_some(group)
     }
 
     /// The group with this name.
@@ -180,6 +181,7 @@ impl GroupRouter {
     ) -> Result<Arc<GroupHandle>, ApiError> {
         let settings = self.node.settings();
         let map = &settings.ranges;
+        // Without ranges, `main` owns everything, so skip the work of collecting the keys.
         let keys = if map.ranges.is_empty() {
             Vec::new()
         } else {
@@ -187,6 +189,8 @@ impl GroupRouter {
         };
         match map.route(&keys) {
             Ok(None) => Ok(Arc::clone(&self.main)),
+            // `main` does not own the keys. A forwarded request must not be passed on again, so its
+            // sender has to reroute it.
             _ if forwarded => Err(old_map()),
             Ok(Some(range)) => Ok(self.for_range(range, /* forwarded */ false)),
             Err((first, second)) => Err(across_ranges(first, second)),
@@ -194,7 +198,7 @@ impl GroupRouter {
     }
 
     /// The group with this number in `map`, or `main` if there is none.
-    pub fn numbered(&self, map: &RangeMap, number: u32) -> Arc<GroupHandle> {
+    pub fn group_by_number(&self, map: &RangeMap, number: u32) -> Arc<GroupHandle> {
         let range = map
             .group(number)
             .map(|range| self.for_range(range, /* forwarded */ false));
@@ -204,12 +208,13 @@ impl GroupRouter {
 
 /// For operations that may span groups.
 impl Context<'_> {
+    /// Whether the request is bound to one group: the client named it, or it was routed to a range.
     fn is_selected(&self) -> bool {
         self.origin.has_explicit_range || self.group.range.is_some()
     }
 
     /// The selected group, or else the one that owns all of these keys.
-    pub fn single(&self, keys: &Keys) -> Result<Arc<GroupHandle>, ApiError> {
+    pub fn sole_group(&self, keys: &Keys) -> Result<Arc<GroupHandle>, ApiError> {
         if self.is_selected() {
             return Ok(Arc::clone(self.group));
         }
@@ -217,9 +222,9 @@ impl Context<'_> {
             .owner(self.origin.forwarded, &|| vec![keys.clone()])
     }
 
-    /// The group with this name, which is one of [`Context::parts`], and the request context for
-    /// reading its share of the keys.
-    pub async fn part(
+    /// Resolves one name from [`Context::groups_to_merge`]. Returns the group, and the request
+    /// context for reading its share of the keys.
+    pub async fn group_to_read(
         &self,
         name: &str,
     ) -> Result<(Arc<GroupHandle>, RequestContext<'_>), ApiError> {
@@ -227,7 +232,8 @@ impl Context<'_> {
             .groups
             .named(name.as_bytes(), /* forwarded */ false)
             .await?;
-        // Select `main` explicitly, or it would reject an interval that overlaps a range.
+        // `main` rejects a routed read of an interval that overlaps a range, which this interval
+        // may do. So read `main` as if the client had selected it.
         let is_main = group.range.is_none();
         Ok((
             group,
@@ -238,20 +244,25 @@ impl Context<'_> {
         ))
     }
 
-    /// Checks after a read of several groups that the groups named in `parts` still own the keys.
-    pub async fn check_parts(
+    /// Fails with [`old_map`], so that the request is routed again, unless
+    /// [`Context::groups_to_merge`] still returns `expected_names`.
+    pub async fn check_same_groups(
         &self,
         keys: &Keys,
         linearizable: bool,
-        parts: &[String],
+        expected_names: &[String],
     ) -> Result<(), ApiError> {
-        let is_unchanged = self.parts(keys, linearizable).await? == parts;
+        let is_unchanged = self.groups_to_merge(keys, linearizable).await? == expected_names;
         is_unchanged.then_some(()).ok_or_else(old_map)
     }
 
-    /// The names of the groups whose results a list or watch of `keys` has to merge. Empty if the
-    /// request stays in its current group. If `linearizable` is set, updates the range map when necessary.
-    pub async fn parts(&self, keys: &Keys, linearizable: bool) -> Result<Vec<String>, ApiError> {
+    /// The names of the groups whose results a list or watch of `keys` has to merge, with `main`
+    /// first if it is among them. Empty if the request stays in its current group.
+    pub async fn groups_to_merge(
+        &self,
+        keys: &Keys,
+        linearizable: bool,
+    ) -> Result<Vec<String>, ApiError> {
         let owners = || -> Vec<String> {
             self.groups
                 .node
@@ -265,7 +276,8 @@ impl Context<'_> {
         if self.is_selected() || self.origin.forwarded || owners() == [MAIN] {
             return Ok(Vec::new());
         }
-        // A range that this node does not know yet may have taken some of `main`'s keys.
+        // If `main` owns some of the keys, a range that this node does not know yet may have taken
+        // them. A linearizable request must not miss that range, so it updates the range map.
         if linearizable && owners()[0] == MAIN {
             self.groups.main.fetch_latest_settings().await?;
         }

@@ -26,8 +26,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// A lease has a copy in each group to which some of its keys have migrated. This is the time to
-/// wait for each copy during a renewal, which must finish well within the shortest TTL.
+/// The timeout for each copy during a renewal, which must finish well within the shortest TTL.
 const RENEWAL_SCOPE: SearchScope = SearchScope::Within(Duration::from_millis(500));
 /// The timeout for each copy when root revokes a lease.
 const ROOT_SCOPE: SearchScope = SearchScope::Within(Duration::from_secs(2));
@@ -50,9 +49,12 @@ pub struct Revoked {
 }
 
 impl GroupRouter {
-    /// Checks permissions for the keys that the leases of a write have in other groups. Returns the ticket
-    /// for the write, if it needs one.
-    pub async fn check_copies(
+    /// Prepares a write whose leases may have copies in other groups. For each such lease, this
+    /// checks that the caller may write the keys of every copy, and reserves the lease in `group`.
+    ///
+    /// Returns the ticket that the write must carry to prove its reservations, or `None` if the
+    /// write has no leases, authentication is disabled or the cluster never had ranges.
+    pub async fn prepare_lease_ticket(
         &self,
         group: &GroupHandle,
         caller: &Caller,
@@ -66,24 +68,27 @@ impl GroupRouter {
             return Ok(None);
         }
         let ticket = new_ticket(caller);
-        let mut first_term = None;
+        let mut reservation_term = None;
         for lease in leases {
             if Box::pin(self.has_copies(group, lease)).await? {
                 let term = Box::pin(self.prepare_attachment(group, &ticket, lease)).await?;
-                first_term.get_or_insert(term);
+                reservation_term.get_or_insert(term);
             }
         }
         // The write gets a ticket even if no lease has copies yet. The ticket makes it fail if a
         // migration copies one of the leases before the write is applied.
-        let term = first_term.unwrap_or_default();
+        let term = reservation_term.unwrap_or_default();
         Ok(Some(Box::new(
             ticket.with_step(TicketStep::Attach { term }),
         )))
     }
 
-    /// Prepares attaching a key to a lease that has copies in several groups: reserves it in `group`,
-    /// and checks permissions in the others. The ticket orders this with concurrent revocations.
-    /// Returns the reservation's term.
+    /// Prepares attaching a key to a lease that has copies in several groups.
+    ///
+    /// This reserves the lease at the leader of `group`, and then cancels other users' reservations
+    /// in `main` and, unless the caller is root, at each copy. A concurrent revocation does the
+    /// same in the other direction, so the two cannot both succeed without seeing each other.
+    /// Returns the leader term in which the reservation is valid.
     async fn prepare_attachment(
         &self,
         group: &GroupHandle,
@@ -98,18 +103,20 @@ impl GroupRouter {
             self.search(group, as_user(&ticket.user), query, SearchScope::All)
                 .await?;
         }
-        let reserved = take_step(group, &ticket.with_step(TicketStep::Reserve), id).await?;
+        let reserved = run_ticket_step(group, &ticket.with_step(TicketStep::Reserve), id).await?;
         if !is_root {
             self.check_all_copies(group, ticket, id).await?;
         }
-        take_step(&self.main, &ticket.with_step(TicketStep::Check), id).await?;
+        // A revocation reserves the lease in `main`. Cancel that reservation, and then look for a
+        // revocation that has already been written.
+        run_ticket_step(&self.main, &ticket.with_step(TicketStep::Check), id).await?;
         let main = self.main.linearizable_store().await?;
         if let Some(lease) = reserved.result.and_then(|lease| lease.shared())
             && main.lease_log().is_some_and(|log| log.has_ended(lease))
         {
             // The lease has ended, so delete this group's copy now. The write then finds no lease,
             // instead of attaching a key that is about to be deleted.
-            let release = shared_entry(LeaseStep::Release, lease);
+            let release = shared_lease_entry(LeaseStep::Release, lease);
             let released = group
                 .write_despite_alarms(RequestContext::NODE, release)
                 .await;
@@ -118,7 +125,8 @@ impl GroupRouter {
         Ok(reserved.term)
     }
 
-    /// Runs the ticket's `Check` step at the leader of each copy.
+    /// Checks at the leader of each copy that the ticket's user may write the copy's keys, and
+    /// cancels other users' reservations of the lease there.
     async fn check_all_copies(
         &self,
         group: &GroupHandle,
@@ -131,15 +139,16 @@ impl GroupRouter {
         };
         let query = ReadQuery::LeaseToChange(id);
         let (search, map) = self.search(group, origin, query, SearchScope::All).await?;
-        // A migration may have moved keys to a group that was already checked, or made another copy.
+        // A migration during the search may have moved keys to a group that was already checked, or
+        // made another copy. Retry if one has started or advanced.
         self.main.fetch_latest_settings().await?;
-        let progress = |map: &RangeMap| {
+        let migration_state = |map: &RangeMap| {
             (
                 map.migration_count,
                 map.migration.as_ref().map(|state| state.phase),
             )
         };
-        if progress(&self.node.settings().ranges) != progress(&map) {
+        if migration_state(&self.node.settings().ranges) != migration_state(&map) {
             return Err(old_map());
         }
         Ok((search, map))
@@ -147,26 +156,27 @@ impl GroupRouter {
 
     /// Chooses the group in which to renew or revoke a lease. That is `group`, unless it has no
     /// leader and another group has a copy of the lease.
-    pub async fn serving_lease(&self, group: &Arc<GroupHandle>, lease: i64) -> Arc<GroupHandle> {
+    pub async fn group_for_lease(&self, group: &Arc<GroupHandle>, lease: i64) -> Arc<GroupHandle> {
         let query = ReadQuery::LeaseToChange(lease);
         if self.is_leaderless(group)
             && let Ok((search, map)) =
                 Box::pin(self.search(group, RequestContext::NODE, query, RENEWAL_SCOPE)).await
             && let Some(other) = search.found().first()
         {
-            return self.numbered(&map, *other);
+            return self.group_by_number(&map, *other);
         }
         Arc::clone(group)
     }
 
-    /// Whether a renewal has to check other groups before it restarts the TTL. To save ordinary leases a
-    /// round trip, this trusts a local replica that knows of no copies.
-    pub async fn may_lack_copy(&self, group: &GroupHandle, id: i64) -> Result<bool, ApiError> {
+    /// Whether the lease may have copies in other groups, which a renewal must visit before it
+    /// restarts the TTL. If the local replica knows of no copies, this returns false without asking
+    /// the leader, which saves ordinary leases a round trip.
+    pub async fn may_have_copies(&self, group: &GroupHandle, id: i64) -> Result<bool, ApiError> {
         if self.was_never_sharded() {
             return Ok(false);
         }
-        if group.has_store()
-            && let Some(store) = Box::pin(group.store_now()).await
+        if group.has_local_replica()
+            && let Some(store) = Box::pin(group.try_stale_store()).await
             && store.shared_lease(id).is_none()
         {
             return Ok(false);
@@ -189,10 +199,12 @@ impl GroupRouter {
         // If no copy was found, the lease has just ended. `old_map` causes a retry, which reports
         // that.
         let lease = search.lease().ok_or_else(old_map)?;
+        // A gap means that a group which should have a copy of the lease has none.
+        //
         // During an upgrade, `main` may refuse to log a copy's expiry, and that copy's group then
-        // revokes it directly. So until the lease appears in the lease log, also renew each copy,
-        // which fails if one is being revoked.
-        if !search.has_gap() && !Box::pin(self.is_logged(lease)).await {
+        // revokes it directly. So until the lease appears in the lease log, also renew each copy. A
+        // copy that is being revoked then shows up as a gap.
+        if !search.has_gap() && !Box::pin(self.is_in_lease_log(lease)).await {
             let renewal = self.search(
                 group,
                 RequestContext::NODE,
@@ -201,13 +213,16 @@ impl GroupRouter {
             );
             (search, map) = Box::pin(renewal).await?;
         }
-        // A gap means that a group which should have a copy no longer has one.
         if !search.has_gap() {
-            match self.log(caller, LeaseStep::Renew, lease).await? {
-                // `Some` tells whether the lease was alive. `None` means that a member is too old
-                // for the lease log.
+            match self
+                .write_lease_log(caller, LeaseStep::Renew, lease)
+                .await?
+            {
+                // The lease was alive, and is now renewed.
                 Some(true) => return Ok(true),
+                // The lease has ended. Its copies are deleted below.
                 Some(false) => {}
+                // A member is too old for the lease log, so renew every copy directly.
                 None => {
                     (search, map) = self
                         .search(
@@ -217,6 +232,7 @@ impl GroupRouter {
                             SearchScope::All,
                         )
                         .await?;
+                    // The target of a migration may have responded before it activated its copy.
                     if search.awaits_activation(&map) {
                         return Err(old_map());
                     }
@@ -236,6 +252,8 @@ impl GroupRouter {
                 return Err(old_map());
             }
             let main = self.main.linearizable_store().await?;
+            // The lease has lost a copy but has not ended. It cannot be renewed, but its other
+            // copies stay until their TTL expires, because the holder may rely on their keys.
             if !main.lease_log().is_some_and(|log| log.has_ended(lease)) {
                 return Ok(false);
             }
@@ -277,8 +295,8 @@ impl GroupRouter {
             }
             Ok((search, map))
         };
-        // Only root may skip a copy whose group is unavailable, because that copy may have keys
-        // that another user must not delete.
+        // An unavailable group's copy may have keys that the caller must not delete. So only root,
+        // who may delete any key, can skip such a group.
         let is_root = self.node.is_root(caller);
         let (mut search, mut map) = find(if is_root {
             ROOT_SCOPE
@@ -287,16 +305,18 @@ impl GroupRouter {
         })
         .await?;
         let lease = search.lease().ok_or_else(old_map)?;
-        let entry = shared_entry(LeaseStep::Release, lease);
-        group.check_alarms(&entry).await?;
+        let release_entry = shared_lease_entry(LeaseStep::Release, lease);
+        group.check_alarms(&release_entry).await?;
         // Record the revocation in the lease log in `main`. A user other than root needs a ticket,
         // which ensures that no key is attached between the permission check and the revocation.
         // The result is `None` if a member is too old for the lease log.
         let was_alive = if is_root {
-            self.log(caller, LeaseStep::Revoke, lease).await?
+            self.write_lease_log(caller, LeaseStep::Revoke, lease)
+                .await?
         } else {
             let ticket = new_ticket(caller);
-            let term = take_step(&self.main, &ticket, id).await?.term;
+            // A new ticket's step is `Reserve`, so this reserves the lease in `main`.
+            let term = run_ticket_step(&self.main, &ticket, id).await?.term;
             (search, map) = Box::pin(self.check_all_copies(group, &ticket, id)).await?;
             if search.lease() != Some(lease) || search.overlaps_migration(&map) {
                 return Err(old_map());
@@ -305,7 +325,9 @@ impl GroupRouter {
                 .await?
         };
         if let Some(was_alive) = was_alive {
-            let revoked = self.delete_ended_copies(&search, &map, entry).await?;
+            let revoked = self
+                .delete_ended_copies(&search, &map, release_entry)
+                .await?;
             return Ok(was_alive.then_some(revoked));
         }
         // A member is too old for the lease log, so delete every copy directly.
@@ -313,32 +335,38 @@ impl GroupRouter {
         Box::pin(self.release_copies(&search, &map, caller, lease)).await
     }
 
-    /// Deletes the copies of a lease whose end is logged, without waiting for them to read the lease log.
+    /// Deletes the copies of a lease that the lease log has ended, by writing `release_entry` in
+    /// each group. The groups would also delete them on reading the lease log, but the keys should
+    /// be gone before the response.
     async fn delete_ended_copies(
         &self,
         search: &CopySearch,
         map: &RangeMap,
-        entry: Payload,
+        release_entry: Payload,
     ) -> Result<Revoked, ApiError> {
         // Delete the copy in the client's group last. A retry needs that copy to find the others,
         // and the response carries that group's revision.
-        let mut last = Err(old_map());
+        let mut last_result = Err(old_map());
         for number in search.found().iter().rev() {
-            let group = self.numbered(map, *number);
-            last = match Box::pin(group.write_despite_alarms(RequestContext::NODE, entry.clone()))
-                .await
+            let group = self.group_by_number(map, *number);
+            last_result = match Box::pin(
+                group.write_despite_alarms(RequestContext::NODE, release_entry.clone()),
+            )
+            .await
             {
-                Ok(applied) => outcome(&applied),
+                Ok(applied) => revocation_result(&applied),
                 // The group deletes its copy when it next reads the lease log.
                 Err(_) => Err(ApiError::new(ErrorKind::OutcomeUnknown, KEYS_REMAIN)),
             };
             group.catch_up().await;
         }
-        Ok(last?.1)
+        let (_existed, revoked) = last_result?;
+        Ok(revoked)
     }
 
-    /// Deletes each copy with the caller's permissions, because a member is too old for the lease log. The
-    /// end is logged too if that member has been upgraded meanwhile.
+    /// Revokes a lease while a member is too old for the lease log, by deleting each copy with the
+    /// caller's permissions. Afterwards this tries the lease log again, in case that member has
+    /// been upgraded meanwhile.
     async fn release_copies(
         &self,
         search: &CopySearch,
@@ -347,18 +375,18 @@ impl GroupRouter {
         lease: SharedLease,
     ) -> Result<Option<Revoked>, ApiError> {
         // Delete the copy in the client's group last, because a retry needs it to find the others.
-        let mut last = None;
+        let mut last_released = None;
         for number in search.found().iter().rev() {
-            let group = self.numbered(map, *number);
+            let group = self.group_by_number(map, *number);
             match Box::pin(self.release_copy(&group, caller, lease)).await {
-                Ok(released) => last = Some(released),
-                Err(error) if last.is_none() => return Err(error),
+                Ok(released) => last_released = Some(released),
+                Err(error) if last_released.is_none() => return Err(error),
                 Err(error) => return Err(partly_revoked(&error)),
             }
             group.catch_up().await;
         }
-        let (existed, revoked) = last.ok_or_else(old_map)?;
-        let end = async {
+        let (existed, revoked) = last_released.ok_or_else(old_map)?;
+        let log_revocation = async {
             // A migration may have made another copy, whose keys nobody has checked.
             self.main.fetch_latest_settings().await?;
             let settings = self.node.settings();
@@ -368,13 +396,16 @@ impl GroupRouter {
                 return Err(old_map());
             }
             // The copies are gone, so the end is logged even if the caller has lost access.
-            self.log(RequestContext::NODE.caller, LeaseStep::Revoke, lease)
+            self.write_lease_log(RequestContext::NODE.caller, LeaseStep::Revoke, lease)
                 .await
         };
-        let was_alive = end.await.map_err(|error| partly_revoked(&error))?;
+        let was_alive = log_revocation
+            .await
+            .map_err(|error| partly_revoked(&error))?;
         Ok(was_alive.unwrap_or(existed).then_some(revoked))
     }
 
+    /// Deletes one group's copy of a lease. Also returns whether the group had that copy.
     async fn release_copy(
         &self,
         group: &GroupHandle,
@@ -394,6 +425,7 @@ impl GroupRouter {
             leases: vec![lease],
         };
         match write(group, origin, &release).await {
+            // A member of the group cannot read a release, so use a plain revocation.
             Err(error) if error.kind() == ErrorKind::TooOld => {
                 write(group, origin, &revocation(lease.id)).await
             }
@@ -406,17 +438,17 @@ impl GroupRouter {
     ///
     /// The caller's permissions have been checked, but an anonymous one is rejected if authentication
     /// has been enabled since.
-    async fn log(
+    async fn write_lease_log(
         &self,
         caller: &Caller,
         step: LeaseStep,
         lease: SharedLease,
     ) -> Result<Option<bool>, ApiError> {
-        let entry = shared_entry(step, lease);
+        let entry = shared_lease_entry(step, lease);
         log_result(Box::pin(self.main.write_despite_alarms(as_user(caller), entry)).await)
     }
 
-    /// Records a revocation like [`GroupRouter::log`], but fails if a concurrent request has
+    /// Records a revocation like [`GroupRouter::write_lease_log`], but fails if a concurrent request has
     /// cancelled the ticket's reservation of the lease.
     async fn log_revocation(
         &self,
@@ -431,15 +463,15 @@ impl GroupRouter {
             step: LeaseStep::Revoke,
             leases: vec![lease],
         };
-        let entry = shared_entry(LeaseStep::Revoke, lease);
+        let entry = shared_lease_entry(LeaseStep::Revoke, lease);
         let write = self
             .main
             .write_command(origin, &command, entry, TrafficClass::Small);
         log_result(write.await)
     }
 
-    async fn is_logged(&self, lease: SharedLease) -> bool {
-        let main = self.main.store_now().await;
+    async fn is_in_lease_log(&self, lease: SharedLease) -> bool {
+        let main = self.main.try_stale_store().await;
         main.is_some_and(|main| main.lease_log().is_some_and(|log| log.contains(lease)))
     }
 
@@ -447,7 +479,7 @@ impl GroupRouter {
         // A cluster that never had ranges can only have got a shared lease from a restore, so the
         // local store is enough to tell.
         if self.was_never_sharded() {
-            let store = self.main.store_now().await;
+            let store = self.main.try_stale_store().await;
             return Ok(store.is_some_and(|store| store.shared_lease(lease).is_some()));
         }
         Ok(group
@@ -456,7 +488,9 @@ impl GroupRouter {
             .has_copies)
     }
 
-    /// Sends a query to each group that has a copy, where the caller's permissions are checked.
+    /// Finds the copies of a lease, by sending `query` to the leader of `first` and then of each
+    /// group that a copy points to. Each leader checks the caller's permissions. Returns the
+    /// finished search, and the range map that it used.
     async fn search(
         &self,
         first: &GroupHandle,
@@ -467,7 +501,7 @@ impl GroupRouter {
         self.main.fetch_latest_settings().await?;
         let map = self.node.settings().ranges.clone();
         let origin = RequestContext {
-            skips_confirmation: true,
+            skips_settings_sync: true,
             ..origin
         };
         // A user other than root needs permission for the keys of every copy, so no group may be
@@ -479,23 +513,27 @@ impl GroupRouter {
             if map.is_retired(number) {
                 return Err(old_map());
             }
-            let group = self.numbered(&map, number);
+            let group = self.group_by_number(&map, number);
             let read =
                 || Box::pin(group.read_checked(origin, Some(ReadPath::Leader), query.clone()));
-            // `None` skips an unavailable group, which only a search with a timeout may do.
-            let found = match scope {
+            // The response is `None` if the group is skipped. Only a search with a timeout skips
+            // groups: those without a leader and, except for the first, those that time out or
+            // return a server error.
+            let response = match scope {
                 SearchScope::Within(_) if self.is_leaderless(&group) => None,
                 SearchScope::Within(limit) if number != first.number() => {
-                    let found = timeout(limit, read()).await.ok();
-                    found.filter(|found| {
-                        !found.as_ref().is_err_and(|err| err.kind().status() >= 500)
+                    let response = timeout(limit, read()).await.ok();
+                    response.filter(|response| {
+                        !response
+                            .as_ref()
+                            .is_err_and(|err| err.kind().status() >= 500)
                     })
                 }
                 _ => Some(read().await.map_err(pre_write_error)),
             };
-            match found {
-                Some(found) => {
-                    search.on_response(&map, found?.typed::<Option<Lease>>().result.as_ref())
+            match response {
+                Some(response) => {
+                    search.on_response(&map, response?.typed::<Option<Lease>>().result.as_ref())
                 }
                 None => search.skip(&map),
             }
@@ -531,7 +569,7 @@ fn new_ticket(user: &Caller) -> LeaseTicket {
 
 /// Executes the ticket's current step for lease `id` at the leader of `group`. This checks no key
 /// permissions, because in `main` the ID may belong to an unrelated lease.
-async fn take_step(
+async fn run_ticket_step(
     group: &GroupHandle,
     ticket: &LeaseTicket,
     id: i64,
@@ -555,7 +593,7 @@ fn log_result(applied: Result<AppliedWrite, ApiError>) -> Result<Option<bool>, A
     }
 }
 
-fn shared_entry(step: LeaseStep, lease: SharedLease) -> Payload {
+fn shared_lease_entry(step: LeaseStep, lease: SharedLease) -> Payload {
     let leases = vec![lease];
     Request::from(Command::SharedLeases { step, leases })
         .encode()
@@ -574,7 +612,9 @@ async fn write(
     command: &Command,
 ) -> Result<(bool, Revoked), ApiError> {
     let entry = Request::from(command.clone()).encode().into();
-    outcome(&Box::pin(group.write_command(origin, command, entry, TrafficClass::Small)).await?)
+    revocation_result(
+        &Box::pin(group.write_command(origin, command, entry, TrafficClass::Small)).await?,
+    )
 }
 
 /// The error once a copy has been deleted. It must not tell the client that nothing was done.
@@ -588,7 +628,7 @@ fn partly_revoked(cause: &ApiError) -> ApiError {
 }
 
 /// The result of a revocation, and whether the group had the lease.
-fn outcome(applied: &AppliedWrite) -> Result<(bool, Revoked), ApiError> {
+fn revocation_result(applied: &AppliedWrite) -> Result<(bool, Revoked), ApiError> {
     let CommandResult::LeasesRevoked { count, revision } = applied.result else {
         return Err(ApiError::unexpected_result());
     };

@@ -17,11 +17,11 @@ impl Operation for RenewLease {
     type Reply = Served<Option<Lease>>;
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
-        let group = cx.groups.serving_lease(cx.group, self.0).await;
+        let group = cx.groups.group_for_lease(cx.group, self.0).await;
         let renew_copies = || Box::pin(cx.groups.renew_copies(&group, cx.origin.caller, self.0));
-        // Key migrations can copy a lease to other groups. If one of those copies may have ended,
-        // renew them first. `is_alive` is the result, or `None` if they were not renewed yet.
-        let is_alive = match cx.groups.may_lack_copy(&group, self.0).await? {
+        // Key migrations can copy a lease to other groups. If it may have such copies, renew them
+        // first. `is_alive` is the result, or `None` if they were not renewed yet.
+        let is_alive = match cx.groups.may_have_copies(&group, self.0).await? {
             true => Some(renew_copies().await?),
             false => None,
         };
@@ -43,7 +43,7 @@ impl Operation for RenewLease {
                 }
             }
             // A client that learns of the expiry must not find the keys at this node afterwards.
-            None if group.has_store() && renewed.node != group.node.id => {
+            None if group.has_local_replica() && renewed.node != group.node.id => {
                 group.barrier(cx.origin).await?
             }
             _ => {}
@@ -59,7 +59,7 @@ impl Operation for RevokeLease {
     type Reply = Option<Revoked>;
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
-        let group = cx.groups.serving_lease(cx.group, self.0).await;
+        let group = cx.groups.group_for_lease(cx.group, self.0).await;
         group.node.authorize(cx.origin.caller, |_| Ok(()))?;
         cx.groups.revoke_lease(&group, cx.origin, self.0).await
     }

@@ -103,38 +103,47 @@ pub(super) trait AnyOperation: Send {
 }
 
 /// An operation, and the slot that receives its reply.
-struct WithReply<'a, O, R>(&'a O, Option<R>);
+struct WithReply<'a, O, R> {
+    operation: &'a O,
+    reply: Option<R>,
+}
 
 impl<O: Operation> AnyOperation for WithReply<'_, O, O::Reply> {
     fn keys(&self) -> Vec<Keys> {
-        self.0.keys()
+        self.operation.keys()
     }
 
     fn is_cluster_wide(&self) -> bool {
-        self.0.is_cluster_wide()
+        self.operation.is_cluster_wide()
     }
 
     fn confirmation(&self) -> Confirmation {
-        self.0.confirmation()
+        self.operation.confirmation()
     }
 
     fn execute<'a>(&'a mut self, cx: &'a Context<'a>) -> BoxFuture<'a, Result<usize, ApiError>> {
         Box::pin(async move {
-            let reply = self.0.execute(cx).await?;
-            Ok(O::response_bytes(self.1.insert(reply)))
+            let reply = self.operation.execute(cx).await?;
+            Ok(O::response_bytes(self.reply.insert(reply)))
         })
     }
 }
 
 impl GroupRouter {
-    /// Calls [`GroupRouter::submit`] with a typed slot for the reply.
+    /// Executes an operation for a client. Returns the group that served it, and the reply.
     pub async fn request<O: Operation>(
         &self,
         client: &dyn Requester,
         operation: &O,
     ) -> Result<(Arc<GroupHandle>, O::Reply), ApiError> {
-        let mut slot = WithReply(operation, None::<O::Reply>);
+        let mut slot = WithReply {
+            operation,
+            reply: None::<O::Reply>,
+        };
         let group = self.submit(client, &mut slot).await?;
-        Ok((group, slot.1.expect("a successful operation has a reply")))
+        Ok((
+            group,
+            slot.reply.expect("a successful operation has a reply"),
+        ))
     }
 }

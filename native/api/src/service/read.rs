@@ -40,6 +40,7 @@ impl Operation for Get {
             .read_checked(cx.origin, self.path, query)
             .await?
             .typed();
+        // An empty result would be misleading if a split has given the keys to another range.
         if found.result.as_ref().is_ok_and(|found| found.count == 0) {
             group.check_sibling_read(&self.range.keys).await?;
         }
@@ -98,6 +99,8 @@ pub async fn read_keys(
     range: Range,
 ) -> Result<Result<RangeResult, StoreError>, ApiError> {
     response::reserve(KEY_BYTES * store.keys_read(&range)).await?;
+    // Read on this thread only if that is certain to be fast: one key, or at most a page of current
+    // keys.
     let found = if matches!(range.keys, Keys::One(_))
         || (range.revision == 0 && count_keys(&store, &range.keys) <= LIST_MAX as u64)
     {
@@ -187,8 +190,9 @@ impl<T: FromResult> Lookup<T> {
         group: &GroupHandle,
         origin: RequestContext<'_>,
     ) -> Result<Served<T>, ApiError> {
+        let Lookup(path, query, _) = self;
         Ok(group
-            .read_checked(origin, self.0, self.1.clone())
+            .read_checked(origin, *path, query.clone())
             .await?
             .typed())
     }

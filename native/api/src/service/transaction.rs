@@ -31,7 +31,8 @@ impl Operation for ReadTransaction {
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let store = self.scan.execute(cx).await?;
-        match cost::response_memory(&cost::reads(&self.transaction), &store, false) {
+        let reads = cost::reads(&self.transaction);
+        match cost::response_memory(&reads, &store, /* is_remote */ false) {
             Ok(bytes) => response::reserve(bytes).await?,
             Err(err) => return Ok(Err(err)),
         }
@@ -64,6 +65,8 @@ impl<'a> LargeWrite<'a> {
         };
         let reads = cost::reads(transaction);
         let is_remote = !group.is_leader();
+        // The cost depends on the data if there are many reads, if a read covers an interval or its
+        // values must be copied from the leader, or if a comparison covers an interval.
         let may_be_large = reads.len() > MAX_OPERATIONS
             || reads
                 .iter()
@@ -77,13 +80,15 @@ impl<'a> LargeWrite<'a> {
         })
     }
 
-    /// Estimates the memory for the response.
+    /// Estimates the memory for the response, from a possibly stale copy of the store. The inner
+    /// error rejects a transaction that would do too much work or return too much data.
     async fn measure(&self, cx: &Context<'_>) -> Result<Result<usize, TooExpensive>, ApiError> {
         let store = cx.group.copy(cx.origin, None).await?.result;
         let estimate = cost::check_work(self.transaction, &store)
             .and_then(|()| cost::response_memory(&self.reads, &store, self.is_remote));
         let limit = cost::max_response_bytes(self.is_remote);
         match estimate {
+            // There are enough keys to exceed the response limit, so measure their actual sizes.
             Ok(bytes) if cost::may_exceed(self.transaction, &store, limit) => {
                 response::reserve(bytes).await?;
                 let transaction = self.transaction.clone();

@@ -22,7 +22,7 @@ pub struct Subscribe {
     pub path: Option<ReadPath>,
     pub watch: Watch,
     /// The consistency of the permission checks for its events. `None` allows stale permissions.
-    pub checks: Option<ReadPath>,
+    pub permission_path: Option<ReadPath>,
     /// Skip all events up to the current revision.
     pub from_now: bool,
     pub range_check: RangeCheck,
@@ -61,7 +61,7 @@ impl Operation for Subscribe {
                 caller: cx.origin.caller.clone(),
                 watcher,
                 range_check,
-                checks: self.checks,
+                permission_path: self.permission_path,
                 unchecked: None,
             }),
             Err(OpenWatchError::Compacted(compacted)) => Err(compacted),
@@ -102,7 +102,7 @@ pub struct Subscription {
     caller: Caller,
     watcher: Watcher,
     range_check: RangeCheck,
-    checks: Option<ReadPath>,
+    permission_path: Option<ReadPath>,
     /// An update that was read, and waits for its permission check.
     unchecked: Option<Update>,
 }
@@ -143,10 +143,10 @@ impl Subscription {
     }
 
     /// Reads the events that are ready, up to the batch limits. A large revision first waits for memory,
-    /// and is split only if the client accepts `fragments`.
+    /// and is split only if `allows_fragments` is set.
     pub async fn next_batch<T>(
         &mut self,
-        fragments: bool,
+        allows_fragments: bool,
         convert: fn(Event) -> T,
     ) -> Result<Batch<T>, WatchError> {
         let mut batch = Batch {
@@ -156,18 +156,18 @@ impl Subscription {
             is_full: false,
             compacted: None,
         };
-        // `complete` is the number of events in the batch whose revision has been read to its end.
         let mut bytes = 0;
-        let mut complete = 0;
+        // The number of events in the batch whose revision has been read to its end.
+        let mut complete_events = 0;
         while !batch.is_full {
             // In the middle of a large revision, reserve memory for its remaining events first.
             if batch.fragment && !response::is_reserved() {
-                let mut rest = self.watcher.rest_of_revision();
-                if fragments {
-                    rest = rest.min(WATCH_BATCH_BYTES / EVENT_BYTES);
+                let mut remaining_events = self.watcher.rest_of_revision();
+                if allows_fragments {
+                    remaining_events = remaining_events.min(WATCH_BATCH_BYTES / EVENT_BYTES);
                 }
                 // An event may carry both the new and the previous version of its key.
-                response::wait(2 * KEY_BYTES * (batch.events.len() + rest)).await;
+                response::wait(2 * KEY_BYTES * (batch.events.len() + remaining_events)).await;
             } else if batch.fragment {
                 // Yield now and then, because the Raft event loop runs on this thread.
                 consume_budget().await;
@@ -175,10 +175,12 @@ impl Subscription {
             let update = match self.watcher.try_next() {
                 Ok(Some(update)) => update,
                 Ok(None) => break,
-                Err(compacted) if complete == 0 => return Err(WatchError::Compacted(compacted)),
+                Err(compacted) if complete_events == 0 => {
+                    return Err(WatchError::Compacted(compacted));
+                }
                 // Return the complete revisions, and drop the partial one.
                 Err(compacted) => {
-                    batch.events.truncate(complete);
+                    batch.events.truncate(complete_events);
                     batch.fragment = false;
                     batch.compacted = Some(compacted);
                     break;
@@ -188,12 +190,14 @@ impl Subscription {
             batch.events.extend(update.events.into_iter().map(convert));
             batch.revision = update.revision;
             batch.fragment = update.fragment;
+            // In the middle of a revision, the batch may end only if the client accepts fragments.
+            // At the end of a revision, any limit ends it, as does holding a memory reservation.
             batch.is_full = if batch.fragment {
-                fragments && bytes >= WATCH_BATCH_BYTES
+                allows_fragments && bytes >= WATCH_BATCH_BYTES
             } else {
-                complete = batch.events.len();
+                complete_events = batch.events.len();
                 bytes >= WATCH_BATCH_BYTES
-                    || complete >= WATCH_BATCH_EVENTS
+                    || complete_events >= WATCH_BATCH_EVENTS
                     || response::is_reserved()
             };
         }
@@ -223,7 +227,9 @@ impl Subscription {
     async fn check(&self, revision: u64) -> Result<(), WatchError> {
         let group = &self.group;
         let caller = &self.caller;
-        let confirmed = group.confirm_events(caller, self.checks, revision).await;
+        let confirmed = group
+            .confirm_events(caller, self.permission_path, revision)
+            .await;
         confirmed
             .and_then(|()| check(group, caller, self.range_check, self.watcher.keys()))
             .map_err(WatchError::Rejected)

@@ -52,14 +52,16 @@ impl Write {
             Box::pin(self.void_sequence(&cx.groups.main)).await?;
             return Err(error);
         }
-        // This wait can be long, so permissions are checked both before and after it.
+        // Waiting for the response's memory can take long, so permissions are checked both before
+        // and after the wait.
         if response_bytes > BUDGET_SMALL {
             self.authorize(cx)?;
             response::reserve(response_bytes).await?;
         }
         response::mark_write();
         self.authorize(cx)?;
-        // The same applies to keys that a split has given to another range.
+        // If a split has given the keys to another range, the client will retry there. As above,
+        // use up the session sequence number first.
         if let Err(error) = group.check_sibling_write(command).await {
             if error.kind() == ErrorKind::WrongRange {
                 Box::pin(self.void_sequence(group)).await?;
@@ -67,9 +69,11 @@ impl Write {
             return Err(error);
         }
         group.announce_authentication(cx.origin).await?;
-        // If the write attaches a key to a lease that has copies in other groups, it needs a
-        // ticket, which orders it with concurrent revocations of that lease.
-        let ticket = cx.groups.check_copies(group, cx.origin.caller, command);
+        // The write may attach a key to a lease that has copies in other groups. The ticket makes
+        // the write fail if another user changes that lease after the permission check.
+        let ticket = cx
+            .groups
+            .prepare_lease_ticket(group, cx.origin.caller, command);
         let ticket = ticket.await?;
         let origin = RequestContext {
             ticket: ticket.as_deref(),
@@ -90,6 +94,8 @@ impl Write {
         let group = cx.group;
         let origin = &cx.origin;
         group.check_command(origin.caller, &self.request.command)?;
+        // A response with more than revisions reveals the previous value, so the caller must also
+        // be allowed to read the key.
         if let Command::Put { key, .. } | Command::Delete { key } = &self.request.command
             && self.detail != Detail::Revisions
         {
@@ -100,13 +106,18 @@ impl Write {
         Ok(())
     }
 
-    /// Each group numbers its own sessions and leases, so a client that uses one must select the range.
+    /// Fails with `wrong_range` if the client has to select another group: it selected `main` for
+    /// keys that a range owns, or it selected nothing although the write uses a session or lease in
+    /// a range. Each group numbers its own sessions and leases, so their IDs are ambiguous without
+    /// a group.
     fn check_scope(&self, group: &GroupHandle, origin: RequestContext) -> Result<(), ApiError> {
         let Request { session, command } = &self.request;
-        let has_ids = || session.is_some() || !leases_of(command).is_empty();
+        let uses_session_or_lease = || session.is_some() || !leases_of(command).is_empty();
         match &group.range {
-            None if origin.has_explicit_range => group.check_claims(|| keys_of(command)),
-            Some(range) if !origin.has_explicit_range && has_ids() => Err(wrong_range(&range.name)),
+            None if origin.has_explicit_range => group.check_main_owns(|| keys_of(command)),
+            Some(range) if !origin.has_explicit_range && uses_session_or_lease() => {
+                Err(wrong_range(&range.name))
+            }
             _ => Ok(()),
         }
     }
@@ -120,6 +131,7 @@ impl Write {
         let Some(tag) = self.request.session else {
             return Ok(());
         };
+        // If the session does not belong to `main`, the write cannot execute in `main`.
         if group.range.is_none() && !is_session_of(&group.linearizable_store().await?, tag) {
             return Ok(());
         }
@@ -132,8 +144,10 @@ impl Write {
             // The no-op always fails with `NoSuchMigration`, so that error means it was applied.
             CommandResult::Rejected(StoreError::NoSuchMigration)
             | CommandResult::UnknownSession => Ok(()),
-            // No key has ever moved, so the cached result belongs to another write.
+            // Any other result means that the sequence number was already used. If no key has ever
+            // migrated, this write cannot have executed here, so another write used the number.
             _ if group.node.settings().ranges.migration_count == 0 => Ok(()),
+            // The session is past this number, so the store also rejects a delayed attempt.
             CommandResult::StaleSequence { last } if last != tag.sequence => Ok(()),
             _ => {
                 let message = "this write was already processed before its keys migrated. Nothing was \

@@ -54,6 +54,8 @@ impl Window {
     /// The offset and length of the next chunk, if the window allows one. An empty chunk is a probe
     /// for the peer's offset.
     pub fn next_chunk(&self, total: u64) -> Option<(u64, usize)> {
+        // Data is sent only once the peer has reported its offset. Before that, and after the last
+        // chunk, send a probe whenever nothing is in flight.
         let has_more = self.acked.is_some() && self.next < total;
         if has_more {
             (self.in_flight.len() < self.size).then_some((self.next, SNAPSHOT_CHUNK_BYTES))

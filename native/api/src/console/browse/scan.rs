@@ -233,13 +233,14 @@ pub fn versions(
         (limit, PREVIEW_BYTES)
     };
     let mut revision = from.unwrap_or(u64::MAX).min(store.revision());
-    let mut deleted = None;
+    // The key's deletions, which are loaded only when one is needed.
+    let mut deletions = None;
     while !page.more {
         // Step back one version at a time. If the key is absent, find the deletion that removed it.
-        let (entry, written) = if let Some(item) = get_at_revision(store, key, revision) {
+        let (entry, changed_at) = if let Some(item) = get_at_revision(store, key, revision) {
             (Entry::from_item(&item, max_bytes), item.mod_revision)
         } else {
-            let all = deleted.get_or_insert_with(|| store.deletions(&Keys::One(key.clone())));
+            let all = deletions.get_or_insert_with(|| store.deletions(&Keys::One(key.clone())));
             let Some(&(_, deleted_at)) =
                 all.iter().rfind(|(_, deleted_at)| *deleted_at <= revision)
             else {
@@ -255,7 +256,7 @@ pub fn versions(
         if !page.more {
             page.items.push(entry);
         }
-        revision = written - 1;
+        revision = changed_at - 1;
     }
     page
 }

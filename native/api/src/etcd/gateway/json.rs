@@ -54,6 +54,8 @@ impl JsonEncoder {
         Some(b"{".into())
     }
 
+    /// Encodes the next chunk of a `bytes` field that has `left` bytes to go. The last chunk ends
+    /// with the closing quote.
     fn base64(&mut self, left: usize) -> Option<Vec<u8>> {
         let bytes = self.input.take(left.min(BASE64_BYTES))?;
         let mut text = BASE64_STANDARD.encode(&bytes).into_bytes();
@@ -71,13 +73,14 @@ impl JsonEncoder {
             self.open.pop();
             return Some(if in_list { "]}" } else { "}" }.into());
         }
-        // etcd's messages use only two wire types: varint (0) and length-delimited (2). The low
-        // three bits of the key are the wire type, and the rest is the field number. The varint
-        // after the key is the field's value for type 0, and its length for type 2.
-        let key = self.input.number()?;
-        let number = self.input.number()?;
-        let length = if key & 7 == 2 { number as usize } else { 0 };
-        let Some(field) = object.message.get_field((key >> 3) as u32) else {
+        // The low three bits of a field's tag are its wire type, and the rest is its number. etcd's
+        // messages use only two wire types. The varint after the tag is the field's value for type
+        // 0, and the length of its contents for type 2.
+        let tag = self.input.number()?;
+        let varint = self.input.number()?;
+        let length = if tag & 7 == 2 { varint as usize } else { 0 };
+        // Skip an unknown field.
+        let Some(field) = object.message.get_field((tag >> 3) as u32) else {
             return self.input.take(length).map(|_| Vec::new());
         };
         let name = format!(
@@ -103,8 +106,8 @@ impl JsonEncoder {
                 // Let the library format a scalar: convert a message with only this field, and cut
                 // out its value.
                 let mut single_field = Vec::new();
-                encode_varint(key, &mut single_field);
-                encode_varint(number, &mut single_field);
+                encode_varint(tag, &mut single_field);
+                encode_varint(varint, &mut single_field);
                 single_field.extend(self.input.take(length)?);
                 let json = to_json(single_field.into(), field.parent_message().clone());
                 // `json` is `{"name":VALUE}`, or `{"name":[VALUE]}` for a list.

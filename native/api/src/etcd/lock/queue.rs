@@ -61,7 +61,7 @@ pub async fn acquire(
     // The node's lock state machine sends the reads and writes to execute, until it grants the
     // lock.
     let (steps, mut next) = mpsc::unbounded_channel();
-    let number = call.etcd.last_lock_call.fetch_add(1, Relaxed);
+    let number = call.etcd.next_lock_call.fetch_add(1, Relaxed);
     node.send(NodeInput::WaitForLock {
         number,
         replica: (call.group.number(), call.group.local().id),
@@ -73,6 +73,7 @@ pub async fn acquire(
         number,
         is_queued: false,
     };
+    // The request is kept only for the memory reservation of its value.
     let mut request = Some(request);
     loop {
         match next.recv().await.ok_or(STOPPED)? {
@@ -80,6 +81,8 @@ pub async fn acquire(
                 Ok((revision, found)) => {
                     node.send(NodeInput::LockReadDone(number, revision, found.items))
                 }
+                // Until the call has written its key, errors use the code `Unknown`, like those of
+                // etcd's lock service. Afterwards they keep their own code.
                 Err(status) if guard.is_queued => return Err(status),
                 Err(status) => return Err(unknown(status)),
             },

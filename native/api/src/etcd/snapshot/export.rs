@@ -192,8 +192,9 @@ struct HashingWriter<W>(W, Context);
 
 impl<W: Write> Write for HashingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let written = self.0.write(bytes)?;
-        self.1.update(&bytes[..written]);
+        let HashingWriter(output, hash) = self;
+        let written = output.write(bytes)?;
+        hash.update(&bytes[..written]);
         Ok(written)
     }
 

@@ -110,6 +110,8 @@ pub fn replies(
                 tokio::select! {
                     biased;
                     Some(Ok(ended)) = streams.tasks.join_next() => drop(streams.open.remove(&ended)),
+                    // The node is stopping. Tell the peer once, and end when the last stream has
+                    // ended.
                     () = handlers.closed(), if is_idle || !streams.is_stopping => {
                         if is_idle {
                             return None;
@@ -148,6 +150,7 @@ impl Streams {
         let step = request.step();
         let max_bytes = request.max_bytes as usize;
         let payload = request.payload.clone();
+        // A step with a head opens a new stream.
         if !request.head.is_empty()
             && let Err(err) = self.begin(handlers, request)
         {
@@ -224,27 +227,30 @@ async fn respond(opened: Opened, mut pulls: mpsc::Receiver<PendingStep<usize>>) 
     } = opened;
     let mut unsent = Unsent::default();
     // The peer's outstanding request for a chunk: its size limit and reply channel.
-    let mut pull = None;
+    let mut pending_pull = None;
     // The final reply, once the handler has finished or failed.
-    let mut last = None;
+    let mut final_reply = None;
     loop {
-        let has_capacity = last.is_none() && unsent.has_capacity(pull.is_some());
-        let has_output = !unsent.small.is_empty() || unsent.large.is_some() || last.is_some();
+        let has_capacity = final_reply.is_none() && unsent.has_capacity(pending_pull.is_some());
+        let has_output =
+            !unsent.small.is_empty() || unsent.large.is_some() || final_reply.is_some();
         let delivery = unsent.large.as_mut().map(|large| &large.delivery);
         tokio::select! {
             biased;
             // Poll this before the source, so that a handler cannot mistake a closed stream for a
             // finished one.
-            next = pulls.recv() => pull = Some(next?),
+            next = pulls.recv() => pending_pull = Some(next?),
             response = source.next(), if has_capacity => match response {
                 Some(Ok(response)) => unsent.add(response),
-                Some(Err(err)) => last = Some(err.into_reply()),
-                None => last = Some(ForwardedResponse::default()),
+                Some(Err(err)) => final_reply = Some(err.into_reply()),
+                None => final_reply = Some(ForwardedResponse::default()),
             },
-            Some((max_bytes, waiter)) = async { pull.take() }, if has_output => {
+            // The peer has requested a chunk, and there is something to send. The last chunk
+            // carries the final reply.
+            Some((max_bytes, waiter)) = async { pending_pull.take() }, if has_output => {
                 let result = unsent.next_chunk(max_bytes)?;
-                if let Some(last) = last.take_if(|_| unsent.small.is_empty()) {
-                    return waiter.send(ForwardedResponse { result, ..last }).ok();
+                if let Some(final_reply) = final_reply.take_if(|_| unsent.small.is_empty()) {
+                    return waiter.send(ForwardedResponse { result, ..final_reply }).ok();
                 }
                 let more = true;
                 waiter.send(ForwardedResponse { result, more, ..ForwardedResponse::default() }).ok()?;
@@ -267,7 +273,7 @@ struct Large {
     /// The unsent part of the current chunk.
     chunk: Bytes,
     /// The unsent bytes of the whole response.
-    left: usize,
+    unsent_bytes: usize,
     delivery: Delivery,
 }
 
@@ -285,16 +291,16 @@ impl Unsent {
     }
 
     fn add(&mut self, response: Outgoing) {
-        let left = response.length();
-        self.small.put_u32(left as u32);
-        if left <= BUDGET_SMALL {
+        let unsent_bytes = response.length();
+        self.small.put_u32(unsent_bytes as u32);
+        if unsent_bytes <= BUDGET_SMALL {
             return self.small.extend(response);
         }
         self.large = Some(Large {
             delivery: Delivery::new(response.reservation.clone(), Instant::now()),
             response,
             chunk: Bytes::new(),
-            left,
+            unsent_bytes,
         });
     }
 
@@ -314,8 +320,8 @@ impl Unsent {
             let length = large.chunk.len().min(max_bytes - chunk.len());
             chunk.extend_from_slice(&large.chunk.split_to(length));
             large.delivery.advance(length);
-            large.left -= length;
-            self.large.take_if(|large| large.left == 0);
+            large.unsent_bytes -= length;
+            self.large.take_if(|large| large.unsent_bytes == 0);
         }
         if self.small.is_empty() {
             // Free the buffer, so that an idle stream holds no memory.

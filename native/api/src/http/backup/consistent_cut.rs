@@ -87,11 +87,11 @@ impl ConsistentCut {
 
         // Prepare the ranges first, because the header of `main` lists their revisions and key
         // counts.
-        let parts = pins.iter().zip(&all_groups).skip(1);
-        let parts = parts.map(|(pin, group)| {
+        let range_downloads = pins.iter().zip(&all_groups).skip(1);
+        let range_downloads = range_downloads.map(|(pin, group)| {
             coordinator.prepare_download(*pin, base_header(group), &rounds, map)
         });
-        let mut sizes = try_join_all(Vec::from_iter(parts)).await?;
+        let mut sizes = try_join_all(Vec::from_iter(range_downloads)).await?;
         let head = BackupHeader {
             ranges: ranges
                 .iter()

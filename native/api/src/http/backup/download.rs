@@ -107,37 +107,41 @@ impl Operation for Download<'_> {
         }
         let mut group = match migration_id {
             Some(id) => source_of(groups, id)?,
-            None => cx.single(&Keys::prefix(&prefix))?,
+            None => cx.sole_group(&Keys::prefix(&prefix))?,
         };
-        // A replica that is arriving or leaving may be the only one left with an acknowledged write.
+        // Routing ignores a local replica that is being added or removed. Use it anyway for a
+        // backup with uncommitted entries, because it may be the only replica left that has an
+        // acknowledged write.
         if uncommitted && let Some(local) = groups.with_replica(group.number()) {
             group = local;
         }
-        if !group.has_store() {
+        if !group.has_local_replica() {
             return group.proxy_get(call).await.map(Backup::Proxied);
         }
         let permit = permit()?;
-        let query = source_query(path.is_some());
+        let query = source_query(/* linearizable */ path.is_some());
         let (found, served) = group.read_checked(cx.origin, path, query).await?.split();
         let mut source = source_from(found)?;
         match migration_id {
+            // A backup of a migration's source includes the keys that are being moved. Any other
+            // backup must cover only keys that still belong to this group.
             Some(id) => source.include_migration(id),
-            None => group.check_map(cx.origin, || Some(Keys::prefix(&prefix)))?,
+            None => group.check_routing(cx.origin, || Some(Keys::prefix(&prefix)))?,
         }
         if !prefix.is_empty() {
             group.check_store(cx.origin, &source.store, &Keys::prefix(&prefix))?;
         }
         if uncommitted {
-            source = with_uncommitted(source, group.range.is_none()).await?;
+            source = with_uncommitted(source, /* is_main */ group.range.is_none()).await?;
         }
         let omitted = source.unapplied.count();
-        let mut copy = copy(&group, source, prefix).await?;
+        let mut backup = copy(&group, source, prefix).await?;
         if !accepts_leases_and_users(call) {
-            copy = copy.in_format_1();
+            backup = backup.in_format_1();
         }
-        let length = copy.length();
-        let revision = copy.store().revision();
-        let write: Writer = Box::new(move |to| copy.write(to));
+        let length = backup.length();
+        let revision = backup.store().revision();
+        let write: Writer = Box::new(move |to| backup.write(to));
         Ok(Backup::Local(Served {
             revision,
             ..served.with(File {

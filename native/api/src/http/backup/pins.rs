@@ -112,8 +112,9 @@ impl Pins {
         let mut pause = self.pause.lock().unwrap_or_else(PoisonError::into_inner);
         let (_, expiry) = *pause;
         if expiry <= clock::now() {
-            *pause = (id, clock::now() + Span(MAX_WRITE_PAUSE.as_micros() as u64));
-            self.node.send(NodeInput::PauseWrites(pause.1));
+            let new_expiry = clock::now() + Span(MAX_WRITE_PAUSE.as_micros() as u64);
+            *pause = (id, new_expiry);
+            self.node.send(NodeInput::PauseWrites(new_expiry));
         }
     }
 
@@ -190,7 +191,9 @@ impl Pins {
     }
 }
 
-/// Performs [`BackupStep::Pin`] at the group's leader. Returns the revision of its copy.
+/// Makes the group's leader keep (pin) a copy of its store for backup `id`, and returns the copy's
+/// revision. With `pause_writes`, the leader first pauses writes, so that its revision stops
+/// changing.
 pub async fn pin(
     group: &GroupHandle,
     origin: RequestContext<'_>,
@@ -238,7 +241,8 @@ pub async fn execute_step(
             let Some(Pinned::Store(mut store)) = pins.take(id, group)? else {
                 return Err(released_error());
             };
-            // An abandoned attempt may have arrived late and replaced the copy.
+            // A delayed pin request from an earlier round may have replaced the copy with one of
+            // another revision, which is not part of the consistent cut.
             if store.revision() != head.revision {
                 return Err(released_error());
             }

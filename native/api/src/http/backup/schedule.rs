@@ -57,7 +57,7 @@ pub struct Backups {
     cluster: String,
     node: u64,
     /// Whether the last backup went to [`Backups::unrestored_dir`].
-    pub is_unrestored: AtomicBool,
+    pub uses_unrestored_dir: AtomicBool,
     /// When the data directory was created. Older backups are of data that was lost, and are never removed.
     created: SystemTime,
     /// The Unix time of the newest backup, or of the node's start if there is none.
@@ -94,14 +94,14 @@ impl Backups {
             schedule,
             cluster: cluster.trim_start_matches('0').to_string(),
             node,
-            is_unrestored: AtomicBool::new(false),
+            uses_unrestored_dir: AtomicBool::new(false),
             newest: AtomicU64::new(now()),
             failure: watch::Sender::default(),
         }
     }
 
     /// The name, help text and value of the backup age metric.
-    pub fn age(&self) -> (&'static str, &'static str, usize) {
+    pub fn age_metric(&self) -> (&'static str, &'static str, usize) {
         let help = "Age of the newest scheduled backup, or the uptime if there is none. Requires \
                     --backup-dir";
         let age = now().saturating_sub(self.newest.load(Relaxed));
@@ -123,13 +123,15 @@ impl Backups {
             .filter(|file| file.is_complete)
             .max();
         newest
-            .filter(|file| self.predates(file))
+            .filter(|file| self.is_older_than_data_dir(file))
             .is_some_and(|newest| {
-                // A wiped cluster may keep its ID, and in time pass the old revision. The
-                // subdirectory shows that its revision was once lower, which never happens if only
-                // one node was replaced.
-                let is_new = newest.cluster != self.cluster || self.unrestored_dir().exists();
-                !is_restored && (is_new || revision < newest.revision)
+                // The backup is older than this node's data, so either the whole cluster or only
+                // this node was replaced. A new cluster has another ID or a lower revision. A wiped
+                // cluster may keep its ID and later pass the old revision, so the subdirectory
+                // serves as a marker: `save` creates it when it first detects a new cluster.
+                let is_new_cluster =
+                    newest.cluster != self.cluster || self.unrestored_dir().exists();
+                !is_restored && (is_new_cluster || revision < newest.revision)
             })
     }
 
@@ -156,7 +158,7 @@ impl Backups {
         if revision <= 1 {
             return Ok(None);
         }
-        self.is_unrestored.store(would_shadow, Relaxed);
+        self.uses_unrestored_dir.store(would_shadow, Relaxed);
         let path = dir.join(format!(
             "{}-node{}-{time}-r{revision}.backup",
             self.cluster, self.node
@@ -183,8 +185,11 @@ impl Backups {
         }
     }
 
-    /// The files to delete. Backups of a later revision are kept: the cluster has lost its data,
-    /// and its new backups must not displace those needed to restore it.
+    /// The files to delete: this node's backups beyond `--backup-keep`, and abandoned partial
+    /// files.
+    ///
+    /// A backup with a revision above the current `revision` shows that the cluster has lost data.
+    /// It is needed for the restore, so it is always kept.
     fn expired_files(&self, revision: u64) -> Vec<PathBuf> {
         let mut expired_files =
             Vec::from_iter(self.saved().filter(|file| file.revision <= revision));
@@ -210,8 +215,9 @@ impl Backups {
 
     /// The complete backups written from this data directory.
     fn saved(&self) -> impl Iterator<Item = BackupFile> {
-        self.files()
-            .filter(|file| file.is_complete && self.is_own(file) && !self.predates(file))
+        self.files().filter(|file| {
+            file.is_complete && self.is_own(file) && !self.is_older_than_data_dir(file)
+        })
     }
 
     fn files(&self) -> impl Iterator<Item = BackupFile> {
@@ -223,7 +229,7 @@ impl Backups {
     }
 
     /// Whether a file is older than the data directory.
-    fn predates(&self, file: &BackupFile) -> bool {
+    fn is_older_than_data_dir(&self, file: &BackupFile) -> bool {
         let created = self.created.duration_since(SystemTime::UNIX_EPOCH);
         // Names survive copying, but have a resolution of only one second.
         match file.time.cmp(&created.unwrap_or_default().as_secs()) {
@@ -263,16 +269,16 @@ pub async fn run_schedule(groups: &GroupRouter) {
     };
     let interval = backups.schedule.interval;
     let scanner = Arc::clone(backups);
-    let saved = spawn_blocking(move || scanner.saved().max())
+    let newest_backup = spawn_blocking(move || scanner.saved().max())
         .await
         .unwrap_or_default();
-    let mut wait = 0;
-    if let Some(newest) = saved {
+    let mut wait_seconds = 0;
+    if let Some(newest) = newest_backup {
         backups.newest.store(newest.time, Relaxed);
-        wait = interval.saturating_sub(now().saturating_sub(newest.time));
+        wait_seconds = interval.saturating_sub(now().saturating_sub(newest.time));
     }
     loop {
-        sleep(Duration::from_secs(wait)).await;
+        sleep(Duration::from_secs(wait_seconds)).await;
         let mut leader = main.leader.clone();
         drop(leader.wait_for(|known| known.leader.is_some()).await);
         let started_at = now();
@@ -280,7 +286,7 @@ pub async fn run_schedule(groups: &GroupRouter) {
         backups
             .failure
             .send_replace(outcome.as_ref().err().map(ToString::to_string));
-        wait = match outcome {
+        wait_seconds = match outcome {
             // The cluster has no data yet, so no file was written.
             Ok(None) => {
                 backups.newest.store(started_at, Relaxed);
@@ -341,8 +347,8 @@ async fn back_up(
     saved.await?
 }
 
-/// Whether a store comes from a full restore or from `raftwerk recover`, which skips far more revisions
-/// than a key migration.
+/// Whether a store comes from a full restore or from `raftwerk recover`. Both a recovery and a key
+/// migration make the store skip revisions, but only a recovery skips more than [`LOST_REVISIONS`].
 fn is_restored(store: &Store) -> bool {
     store.has_imported() || store.origin() > LOST_REVISIONS
 }

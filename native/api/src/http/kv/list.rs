@@ -62,7 +62,7 @@ pub async fn list(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
                 ..=BUDGET_MEDIUM => json(StatusCode::OK, &to_json_page(&page)),
                 _ => large_page::respond(page).await?,
             };
-            group.with_range(Ok(served.add_headers(response, path)))
+            group.with_range_header(Ok(served.add_headers(response, path)))
         }
     }
 }
@@ -78,15 +78,19 @@ impl Operation for Listing {
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let keys = Keys::prefix(&self.prefix);
-        match &cx.parts(&keys, /* linearizable */ false).await?[..] {
+        match &cx.groups_to_merge(&keys, /* linearizable */ false).await?[..] {
             [first, second, ..] if self.at_revision.is_some() => Err(across_ranges(first, second)),
-            parts @ [_, _, ..] => {
-                let page = merged::page(cx, self, parts).await;
-                cx.check_parts(&keys, self.path.is_some(), parts).await?;
+            group_names @ [_, _, ..] => {
+                let page = merged::page(cx, self, group_names).await;
+                // Check the range map even if the read has failed, so that a change of the map reroutes
+                // the request instead of failing it.
+                let linearizable = self.path.is_some();
+                cx.check_same_groups(&keys, linearizable, group_names)
+                    .await?;
                 page.map(Listed::Merged)
             }
             _ => {
-                let group = cx.single(&keys)?;
+                let group = cx.sole_group(&keys)?;
                 let page = read(&group, cx.origin, self).await?;
                 Ok(Listed::Single(group, page))
             }
@@ -120,7 +124,7 @@ pub async fn read(
     let range = Range {
         revision: listing.at_revision.unwrap_or(0),
         limit: listing.limit as u64,
-        ..Range::of(group.visible(origin, listing.remaining()))
+        ..Range::of(group.visible_keys(origin, listing.remaining()))
     };
     let (found, mut served) = Lookup::page(listing.path, range)
         .run_in(group, origin)

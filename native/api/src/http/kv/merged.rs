@@ -66,20 +66,22 @@ impl Merger {
 pub async fn page(
     cx: &Context<'_>,
     listing: &Listing,
-    parts: &[String],
+    group_names: &[String],
 ) -> Result<Merged, ApiError> {
     let mut merger = Merger::default();
     let mut revisions = Vec::new();
     let settings = cx.groups.node.settings();
     let mut permit = None;
-    for name in parts {
+    for name in group_names {
+        // Skip a range that starts after the end of the page, or lies outside the keys left to
+        // list.
         if let Some(range) = settings.ranges.named(name)
             && (merger.is_beyond(range.from.as_bytes())
                 || range.keys().overlap(&listing.remaining()).is_none())
         {
             continue;
         }
-        let (group, origin) = cx.part(name).await?;
+        let (group, origin) = cx.group_to_read(name).await?;
         let found = list::read(&group, origin, listing).await?.result;
         let bytes: usize = found
             .items

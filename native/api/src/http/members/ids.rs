@@ -62,13 +62,13 @@ pub async fn sync_used_ids(main: &GroupHandle) {
         && let Ok(status) = main.status().await
     {
         let members = status.members.iter().map(|member| member.id);
-        let mut initial = UsedIds::default();
-        initial.add(
+        let mut remaining_initial_ids = UsedIds::default();
+        remaining_initial_ids.add(
             members
                 .filter(|id| status.initial_members.contains(id))
                 .map(|id| [id, id]),
         );
-        if main.node.peers.roster.used_ids() != initial {
+        if main.node.peers.roster.used_ids() != remaining_initial_ids {
             record_used_ids(main).await;
         }
     }

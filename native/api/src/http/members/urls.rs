@@ -63,14 +63,17 @@ pub async fn add(
     let mut added = match submit(main, origin, request).await {
         Ok(added) => added,
         Err(err) => {
-            // The next leader may be executing a retry of this request.
+            // Release the reservation only if the addition has failed for good. Otherwise it may
+            // have committed, or the next leader may be executing a retry that relies on the
+            // reservation.
             if !err.kind().may_have_executed() && !err.kind().is_retryable_at_next_leader() {
                 let _ = timeout(RELEASE_TIMEOUT, Box::pin(release(main, id, &text))).await;
             }
             return Err(err);
         }
     };
-    // The reservation may have expired during a pause, or an identical request may have released it.
+    // If this node executed the addition, make sure that the URL is still recorded. The reservation
+    // may have expired during a pause, or an identical request may have released it.
     if added.node == node.id
         && node.settings().member_urls.get(&id) != Some(&text)
         && let Err(err) = reserve(main, id, url).await
@@ -82,6 +85,7 @@ pub async fn add(
     }
     // The new node also announces its address, so a full address table does not fail the addition.
     let _ = node.peers.add_peer(id, url);
+    // The member list was built before this node knew the new member's URL, so fill it in.
     if let Some(member) = added
         .result
         .members
@@ -118,12 +122,15 @@ async fn reserve(main: &GroupHandle, id: u64, url: &PeerUrl) -> Result<(), ApiEr
         };
         let written = main.update_settings(&mut update).await;
         match written {
+            // The cluster cannot write its settings, so continue without a reservation.
             Err(err) if rejects_settings(main, &err) => {}
-            // Only the reservation is in doubt. The members have not changed.
+            // Only the reservation is in doubt, and the members have not changed. So return an
+            // error that tells the client that it is safe to retry.
             Err(err) if err.kind().may_have_executed() => return Err(ApiError::no_leader()),
             written => written?,
         }
         match decision {
+            // Another addition holds a conflicting reservation, so wait for its outcome.
             Err(err) if err.kind() == ErrorKind::ChangePending && Instant::now() < deadline => {}
             // Retry any conflict once, because the member list may have been slightly older than
             // the settings.
@@ -153,24 +160,26 @@ fn claim(
         return Err(rejection_error(MembershipError::UsedId(id)));
     }
     let urls = &mut settings.member_urls;
-    let text = url.to_string();
+    let url_text = url.to_string();
     urls.retain(|id, _| !is_removed(*id));
     let pending = |id: u64, url: &str| {
         let change = format!("node {id} is being added at {url}");
         rejection_error(MembershipError::Pending(change))
     };
-    // A member that has restarted at another address is known by that one.
+    // A member may have restarted at a URL other than the recorded one. Its current URL is no
+    // conflict.
     let has_moved_here = members.contains(&id) && node.address(id).as_ref() == Some(url);
-    if let Some(first) = urls
+    if let Some(recorded_url) = urls
         .get(&id)
-        .filter(|reserved| **reserved != text && !has_moved_here)
+        .filter(|reserved| **reserved != url_text && !has_moved_here)
     {
         return Err(match members.contains(&id) {
-            true => id_in_use(id, first),
-            false => pending(id, first),
+            true => id_in_use(id, recorded_url),
+            false => pending(id, recorded_url),
         });
     }
-    // With --expect, new nodes reuse the addresses of dead ones, which the leader then removes.
+    // Reject a URL that another member or reservation has. With --expect this is allowed, because
+    // new nodes reuse the addresses of dead ones, which the leader then removes.
     if !node.autoscales {
         let entry = |id: u64, url: String| MemberStatus {
             id,
@@ -180,14 +189,14 @@ fn claim(
         let current = members
             .iter()
             .map(|id| entry(*id, node.url(*id).unwrap_or_default()));
-        check_url(Some(id), &text, &Vec::from_iter(current)).map_err(|err| {
+        check_url(Some(id), &url_text, &Vec::from_iter(current)).map_err(|err| {
             ApiError::new(ErrorKind::UrlInUse, format!("{err}. Nothing was changed"))
         })?;
         let reserved = urls.iter().filter(|(id, _)| !members.contains(*id));
         let reserved = Vec::from_iter(reserved.map(|(id, url)| entry(*id, url.clone())));
-        check_url(Some(id), &text, &reserved).map_err(|err| pending(err.owner, &err.url))?;
+        check_url(Some(id), &url_text, &reserved).map_err(|err| pending(err.owner, &err.url))?;
     }
-    urls.insert(id, text);
+    urls.insert(id, url_text);
     Ok(())
 }
 
@@ -213,12 +222,12 @@ impl Reservations {
     /// Called periodically. The leader deletes the abandoned and obsolete entries.
     pub async fn expire(&mut self, main: &GroupHandle) {
         let members = main.node.peers.roster.members().unwrap_or_default();
-        let mut entries = main.node.settings().member_urls.clone();
-        entries.retain(|id, _| !members.contains(id));
-        let seen = &mut self.0;
-        seen.retain(|(id, url), _| entries.get(id) == Some(url));
-        for (id, url) in entries {
-            let age = seen
+        let mut reservations = main.node.settings().member_urls.clone();
+        reservations.retain(|id, _| !members.contains(id));
+        let first_seen = &mut self.0;
+        first_seen.retain(|(id, url), _| reservations.get(id) == Some(url));
+        for (id, url) in reservations {
+            let age = first_seen
                 .entry((id, url.clone()))
                 .or_insert_with(Instant::now)
                 .elapsed();

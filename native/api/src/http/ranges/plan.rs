@@ -48,17 +48,17 @@ impl Amount {
     }
 }
 
-/// Measures a group on one of its replicas.
+/// Measures a group's keys inside and outside `intervals`, on one of its replicas.
 pub async fn usage(
     group: &GroupHandle,
     origin: RequestContext<'_>,
-    parts: Vec<Keys>,
+    intervals: Vec<Keys>,
 ) -> Result<Served<Usage>, ApiError> {
-    let operation = ForwardedOperation::Usage(parts.clone());
+    let operation = ForwardedOperation::Usage(intervals.clone());
     let quota = group.node.quota_bytes;
     let measure = move |store: &Store| Usage {
-        outside: Amount::of(store, subtract(&[Keys::all()], &parts)),
-        inside: Amount::of(store, parts),
+        outside: Amount::of(store, subtract(&[Keys::all()], &intervals)),
+        inside: Amount::of(store, intervals),
         quota,
     };
     group.compute(origin, &operation, measure).await
@@ -71,17 +71,22 @@ pub async fn plan(ranges: &Ranges, change: &RangeChange) -> Result<Option<Migrat
         return Ok(None);
     };
     migration.size = match checked_size(ranges, &migration).await {
+        // A node of an older version cannot measure its keys, so the plan has no size.
         Err(error) if error.kind() == ErrorKind::TooOld => None,
         size => Some(size?),
     };
     Ok(Some(migration))
 }
 
+/// Measures the keys that a migration would move. For a merge, fails if it would lose keys or
+/// exceed the quota.
 async fn checked_size(ranges: &Ranges, migration: &Migration) -> Result<MigrationSize, ApiError> {
     let source = usage_of(ranges, &migration.source, migration).await?;
     let mut target = Usage::default();
     if migration.is_merge() {
         target = usage_of(ranges, &migration.target, migration).await?;
+        // Apply the lower of two quotas: that of the node that measured the target, and this
+        // node's.
         target.quota = target
             .quota
             .into_iter()
@@ -149,25 +154,29 @@ impl fmt::Display for MergeError {
 }
 
 fn check_merge(migration: &Migration, source: &Usage, target: &Usage) -> Result<(), MergeError> {
-    for (name, blocking) in [
+    // A merge would lose the source's keys outside the migrated interval, and the target's keys
+    // inside it.
+    for (name, lost) in [
         (&migration.source, &source.outside),
         (&migration.target, &target.inside),
     ] {
-        if let Some(key) = &blocking.first_key {
+        if let Some(key) = &lost.first_key {
             return Err(MergeError::KeysOutsideBounds {
                 range: name.clone(),
                 example: key.clone(),
-                count: blocking.keys,
+                count: lost.keys,
             });
         }
     }
-    let merged = target.outside.bytes + source.inside.bytes;
+    let merged_bytes = target.outside.bytes + source.inside.bytes;
     match target.quota {
-        Some(quota) if merged >= quota && source.inside.keys > 0 => Err(MergeError::OverQuota {
-            range: migration.target.clone(),
-            bytes: merged,
-            quota,
-        }),
+        Some(quota) if merged_bytes >= quota && source.inside.keys > 0 => {
+            Err(MergeError::OverQuota {
+                range: migration.target.clone(),
+                bytes: merged_bytes,
+                quota,
+            })
+        }
         _ => Ok(()),
     }
 }

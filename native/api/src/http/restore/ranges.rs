@@ -24,43 +24,47 @@ use raftwerk_wire::ranges::RangeChange;
 /// Failing here lets the client write the keys individually, even while an older member is present.
 pub async fn prepare(
     groups: &GroupRouter,
-    map: &Ranges,
+    ranges: &Ranges,
     saved: &[SavedRange],
 ) -> Result<(), ApiError> {
     let main = groups.main.linearizable_store().await?;
-    let present = groups.node.settings().ranges.ranges.clone();
-    let mut is_empty = main.keys() == 0;
-    for range in &present {
-        is_empty = is_empty
+    let existing = groups.node.settings().ranges.ranges.clone();
+    let mut is_restorable = main.keys() == 0;
+    // Each existing range must be in the backup, and be empty. A count of `None`, for a range that
+    // is waiting for its keys, also passes the comparison.
+    for range in &existing {
+        is_restorable = is_restorable
             && saved.iter().any(|saved_range| saved_range.matches(range))
             && count_keys(&groups.for_range(range, /* forwarded */ false)).await? <= Some(0);
     }
-    if !is_empty && main.is_importing() {
+    if !is_restorable && main.is_importing() {
         let message = "an interrupted restore left keys or other ranges behind. Nothing was done. \
                    Complete it with the original backup, restore to a new cluster, or run \
                    `raftwerk restore --abort` and then restore only keys and values";
         return Err(ApiError::new(ErrorKind::NotPossible, message));
     }
-    if !is_empty {
+    if !is_restorable {
         let message =
             "the cluster has keys, or ranges that are not in the backup. Nothing was done";
         return Err(ApiError::new(ErrorKind::NotEmpty, message));
     }
-    if saved.len() > present.len() {
+    if saved.len() > existing.len() {
         // An abort fails if any member is too old for a restore. Find that out now, because the
         // ranges added below would remain after a failure.
         abort_in(&groups.main).await?;
     }
     for range in saved {
-        // Placement may change the map at the same time.
+        // Replica placement may change the range map at the same time. Submitting this as a request
+        // retries it after such a conflict.
         groups
-            .request(&Internal(Scope::ByKeys), &AddRange(map, range))
+            .request(&Internal(Scope::ByKeys), &AddRange(ranges, range))
             .await?;
     }
     Ok(())
 }
 
-/// Adds a range from a backup unless it exists, and restores its `span` field.
+/// Adds a range from a backup unless it exists. Also restores its `span`: the interval that it was
+/// split from.
 struct AddRange<'a>(&'a Ranges, &'a SavedRange);
 
 impl Operation for AddRange<'_> {
@@ -68,15 +72,17 @@ impl Operation for AddRange<'_> {
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let groups = cx.groups;
-        let AddRange(map, saved) = self;
+        let AddRange(ranges, saved) = self;
         let SavedRange { name, from, to, .. } = SavedRange::clone(saved);
         let change = RangeChange::Add { name, from, to };
-        // A new cluster has no revisions to preserve, so it needs no migration.
+        // If `main` has ever been written, add the range through a key migration, which preserves
+        // its revisions. A new cluster (revision 1) has none to preserve, so the range is added
+        // directly to the map below.
         if groups.main.linearizable_store().await?.revision() > 1 {
-            map.change(change.clone()).await?;
-            map.await_migration().await;
+            ranges.change(change.clone()).await?;
+            ranges.await_migration().await;
         }
-        let view = map.view().await?;
+        let view = ranges.view().await?;
         if view.map.migration.is_some() {
             return Err(old_map());
         }
@@ -86,18 +92,22 @@ impl Operation for AddRange<'_> {
                 format!("{err}. No keys were restored"),
             )
         };
-        let mut next = view.map.clone();
+        let mut next_map = view.map.clone();
         if let Some(decision) = view.request(&change).map_err(impossible)? {
-            next.apply(&decision);
+            next_map.apply(&decision);
         }
-        for range in next.ranges.iter_mut().filter(|range| saved.matches(range)) {
+        for range in next_map
+            .ranges
+            .iter_mut()
+            .filter(|range| saved.matches(range))
+        {
             range.span = saved.span.clone().or(range.span.take());
         }
-        if next == view.map {
+        if next_map == view.map {
             return Ok(());
         }
-        next.generation = view.map.generation + 1;
-        map.propose(next).await
+        next_map.generation = view.map.generation + 1;
+        ranges.propose(next_map).await
     }
 }
 
@@ -126,6 +136,8 @@ pub async fn prepare_range(
         );
         return Err(ApiError::new(ErrorKind::NotPossible, message));
     }
+    // A recovered range starts with an empty store, which has to learn which keys have migrated
+    // away.
     match map.after_recovery(range) {
         Some(command) => group.execute(command).await.map(drop),
         None => Ok(()),
@@ -148,7 +160,9 @@ pub async fn finish(groups: &GroupRouter, id: u64, ranges: &[SavedRange]) -> Res
     try_join_all(Vec::from_iter(finished)).await.map(drop)
 }
 
-/// Aborts the imports of all ranges, except where that would make a recovered range appear empty.
+/// Aborts the imports of all ranges that have no visible keys. A range that was recovered and is
+/// waiting for its keys is skipped, because an abort would make it appear empty instead of
+/// unavailable.
 pub async fn abort(groups: &GroupRouter) -> Result<(), ApiError> {
     groups.main.fetch_latest_settings().await?;
     for range in &groups.node.settings().ranges.ranges {
@@ -185,13 +199,13 @@ impl Operation for Recover<'_> {
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let groups = cx.groups;
         let group = cx.group;
-        let map = self.0;
+        let ranges = self.0;
         let impossible = |reason: &str| {
             let message = format!("{reason}. Nothing was changed");
             ApiError::new(ErrorKind::NotPossible, message)
         };
         let main = groups.main.linearizable_store().await?;
-        let view = map.view().await?;
+        let view = ranges.view().await?;
         let range = view.map.group(group.number());
         let range = range.ok_or_else(|| {
             impossible(
@@ -206,7 +220,7 @@ impl Operation for Recover<'_> {
                 Some(_) => Err(impossible(&format!("range {} has a majority", range.name))),
             };
         }
-        let next = view
+        let next_map = view
             .recover(range)
             .map_err(|err| impossible(&err.to_string()))?;
         if !main.is_importing() {
@@ -215,6 +229,6 @@ impl Operation for Recover<'_> {
             // map.
             abort_in(&groups.main).await?;
         }
-        map.propose(next).await
+        ranges.propose(next_map).await
     }
 }

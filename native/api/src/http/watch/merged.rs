@@ -39,18 +39,21 @@ struct GroupWatch {
     source: Option<Source>,
 }
 
-/// A group whose next event has started, or `None` if its watch has ended.
-type Started = Result<Option<(Start, GroupWatch)>, ApiError>;
+/// The result of waiting for one group: the start of its next event, with the watch that supplies
+/// the rest. `Ok(None)` means that a watch with `follow=false` has sent all of its events.
+type NextEvent = Result<Option<(Start, GroupWatch)>, ApiError>;
 
+/// The merged response. Each group's watch is either in `waiting` or, for one event, in `sending`.
 struct Merged {
     groups: Arc<GroupRouter>,
     keys: Keys,
-    parts: FuturesUnordered<BoxFuture<'static, Started>>,
+    /// The watches that are waiting for their next event.
+    waiting: FuturesUnordered<BoxFuture<'static, NextEvent>>,
     /// The group whose event is being sent. The others wait until it is complete.
     sending: Option<GroupWatch>,
     has_ended: bool,
     /// The revision up to which each group's events have been sent. This forms the event ID.
-    covered: Positions,
+    positions: Positions,
 }
 
 /// Opens the watches of these groups.
@@ -62,16 +65,18 @@ pub async fn open(
 ) -> HttpResult {
     let query = call.parameters()?;
     // A reconnecting client sends the revision that it has reached in each group.
-    let resumed = call.headers.get(HEADER_LAST_EVENT).map(|id| {
+    let resumed_id = call.headers.get(HEADER_LAST_EVENT).map(|id| {
         let reason = "the Last-Event-ID header must be an event ID, such as main:7,users:3";
         id.to_str()
             .ok()
             .and_then(parse)
             .ok_or_else(|| ApiError::new(ErrorKind::BadParameter, reason))
     });
-    let resumed = resumed.transpose()?;
+    let resumed_id = resumed_id.transpose()?;
     let follows = follows(&query)?;
-    for name in resumed.iter().flat_map(Positions::keys) {
+    for name in resumed_id.iter().flat_map(Positions::keys) {
+        // The event ID may name a range that no longer exists. A range can disappear only if keys
+        // have migrated. Otherwise the name is simply wrong.
         let found = groups.named(name.as_bytes(), /* forwarded */ false).await;
         let may_be_gone = groups.node.settings().ranges.migration_count > 0;
         found.map_err(|reason| match reason.kind() {
@@ -79,24 +84,25 @@ pub async fn open(
             _ => reason,
         })?;
     }
-    match (&resumed, &names[..]) {
+    match (&resumed_id, &names[..]) {
         // Each group has its own revisions, so a watch of several groups cannot start at a given
         // one. The exception is `from=1`, which is the beginning of every group.
         (None, [first_name, second_name, ..]) if query.number("from")? > Some(1) => {
             return Err(across_ranges(first_name, second_name));
         }
-        // The keys used to be in `main`, which may still have undelivered changes for them.
-        (Some(covered), [first, ..]) if covered.contains_key(MAIN) && first != MAIN => {
+        // The client used to watch `main`, which no longer owns any of the keys (`names` would list
+        // it first). Watch it anyway, because it may have changes from before the keys moved.
+        (Some(positions), [first, ..]) if positions.contains_key(MAIN) && first != MAIN => {
             names.push(MAIN.into())
         }
         _ => {}
     }
-    let parts = names.into_iter().map(|name| {
-        let mut call = call.part(&name);
-        if let Some(covered) = &resumed {
+    let opening = names.into_iter().map(|name| {
+        let mut call = call.routed_to(&name);
+        if let Some(positions) = &resumed_id {
             call.headers.insert(
                 HEADER_LAST_EVENT,
-                covered.get(&name).copied().unwrap_or(0).into(),
+                positions.get(&name).copied().unwrap_or(0).into(),
             );
         }
         GroupWatch {
@@ -109,20 +115,20 @@ pub async fn open(
         .next()
     });
     // Each group's first event gives its starting revision.
-    let started_parts = try_join_all(parts).await?;
+    let first_events = try_join_all(opening).await?;
     let mut merged = Merged {
         groups,
         keys,
-        parts: FuturesUnordered::new(),
+        waiting: FuturesUnordered::new(),
         sending: None,
         has_ended: false,
-        covered: Positions::new(),
+        positions: Positions::new(),
     };
     let mut first = Bytes::new();
-    // Each call returns a progress event. Only the last is sent, because it has the starting
-    // revisions of all groups.
-    for (start, part) in started_parts.into_iter().flatten() {
-        first = merged.begin(start, part);
+    // Each group starts with a progress event, whose ID lists the groups seen so far. Only the last
+    // one is sent, because its ID has the starting revisions of all groups.
+    for (start, watch) in first_events.into_iter().flatten() {
+        first = merged.begin_event(start, watch);
     }
     let rest = stream::try_unfold(merged, |mut merged| async {
         io::Result::Ok(merged.next().await?.map(|chunk| (chunk, merged)))
@@ -148,53 +154,67 @@ fn parse(id: &str) -> Option<Positions> {
 }
 
 impl Merged {
-    /// The next chunk of the response. An error in the middle of an event breaks the stream.
+    /// The next chunk of the response, or `None` at its end.
+    ///
+    /// Events are sent one at a time: this finishes the current event, and then starts the event of
+    /// whichever group is ready first. An error between events is sent as an `end` event. An error
+    /// in the middle of an event is returned, so that the client sees a broken connection instead
+    /// of a truncated event.
     async fn next(&mut self) -> io::Result<Option<Bytes>> {
-        if let Some(source) = self.sending.as_mut().and_then(|part| part.source.as_mut())
+        if let Some(source) = self
+            .sending
+            .as_mut()
+            .and_then(|watch| watch.source.as_mut())
             && let Some(chunk) = source.next_chunk().await?
         {
             return Ok(Some(chunk));
         }
-        if let Some(part) = self.sending.take() {
-            self.parts.push(part.next().boxed());
+        // The current event is complete, so its group waits for the next one.
+        if let Some(watch) = self.sending.take() {
+            self.waiting.push(watch.next().boxed());
         }
         while !self.has_ended {
-            let started = tokio::select! {
+            let next_event = tokio::select! {
                 biased;
                 () = self.groups.main.closed() => Some(Err(ApiError::stopping())),
-                started = self.parts.next() => started,
+                next_event = self.waiting.next() => next_event,
             };
             let settings = self.groups.node.settings();
             let owners = settings.ranges.owners(&self.keys);
-            let covers_all_keys = owners.iter().all(|name| self.covered.contains_key(*name));
-            let last = match started {
+            let watches_all_owners = owners.iter().all(|name| self.positions.contains_key(*name));
+            let final_event = match next_event {
                 Some(Err(err)) => end(&err),
-                _ if !covers_all_keys => end(&old_map()),
-                Some(Ok(Some((start, part)))) => return Ok(Some(self.begin(start, part))),
+                // Some keys have moved to a group that is not watched. End the stream with an error
+                // about the outdated range map, so that the client can resume with that group.
+                _ if !watches_all_owners => end(&old_map()),
+                Some(Ok(Some((start, watch)))) => return Ok(Some(self.begin_event(start, watch))),
+                // With `follow=false`, one group has sent all of its events.
                 Some(Ok(None)) => continue,
-                None => self.progress(None, 0),
+                // All groups have finished, so send the final event ID.
+                None => self.progress(/* range */ None, /* revision */ 0),
             };
             self.has_ended = true;
-            return Ok(Some(last));
+            return Ok(Some(final_event));
         }
         Ok(None)
     }
 
     /// Starts an event: returns its text up to the first change, or a complete progress event.
-    fn begin(&mut self, start: Start, part: GroupWatch) -> Bytes {
-        let name = part.name.clone();
+    fn begin_event(&mut self, start: Start, watch: GroupWatch) -> Bytes {
+        let name = watch.name.clone();
         let revision = start.revision;
-        self.covered.insert(name.clone(), revision);
+        self.positions.insert(name.clone(), revision);
         if !start.has_changes {
-            self.parts.push(part.next().boxed());
+            self.waiting.push(watch.next().boxed());
             return self.progress(Some(name), revision);
         }
-        self.sending = Some(part);
+        self.sending = Some(watch);
         let id = self.id();
         let position = format!("\"range\":{},\"covered\":{}", json!(name), json!(id));
         format!("id: {id}\ndata: {{\"revision\":{revision},{position},\"changes\":[").into()
     }
 
+    /// A progress event, which reports that `range` has reached `revision` without changes.
     fn progress(&self, range: Option<String>, revision: u64) -> Bytes {
         let id = self.id();
         let update = WatchUpdate {
@@ -207,15 +227,16 @@ impl Merged {
         format!("event: progress\nid: {id}\ndata: {data}\n\n").into()
     }
 
+    /// The current event ID, such as `main:7,users:3`.
     fn id(&self) -> String {
-        let pairs = self.covered.iter();
+        let pairs = self.positions.iter();
         Vec::from_iter(pairs.map(|(name, revision)| format!("{name}:{revision}"))).join(",")
     }
 }
 
 impl GroupWatch {
     /// Waits for the group's next event, reopening the watch after transient failures.
-    async fn next(mut self) -> Started {
+    async fn next(mut self) -> NextEvent {
         let mut failing_since = None;
         loop {
             match self.read().await {
@@ -235,6 +256,7 @@ impl GroupWatch {
                         _ => err,
                     });
                 }
+                // Drop the source, so that the next `read` reopens the watch.
                 Err(_) => self.source = None,
             }
             sleep(RETRY_DELAY / 2).await;
@@ -249,10 +271,13 @@ impl GroupWatch {
         };
         let start = source.start().await?;
         if let Some(start) = start {
+            // If the watch has to be reopened, it resumes after this event.
             self.call
                 .headers
                 .insert(HEADER_LAST_EVENT, start.revision.into());
         } else if self.follows {
+            // The stream ended although the client wants more. This error is transient, so `next`
+            // reopens the watch.
             return Err(ApiError::no_leader());
         }
         Ok(start)

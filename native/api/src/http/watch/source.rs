@@ -41,25 +41,25 @@ impl Source {
 
     /// Waits for the next event. Returns `None` at the end of the stream.
     pub async fn start(&mut self) -> Result<Option<Start>, ApiError> {
-        let (stream, first) = match self {
-            Source::Local(stream, first) => (stream, first),
+        let (stream, pending_update) = match self {
+            Source::Local(stream, pending_update) => (stream, pending_update),
             Source::Remote(events) => return events.start().await,
         };
         let revision = match stream.feed.next().await? {
             None => return Ok(None),
             Some(Item::Progress(revision)) => revision,
-            Some(Item::Changes(update)) => first.insert(update).revision,
+            Some(Item::Changes(update)) => pending_update.insert(update).revision,
         };
         Ok(Some(Start {
             revision,
-            has_changes: first.is_some(),
+            has_changes: pending_update.is_some(),
         }))
     }
 
     /// The next chunk of the event after its [`head`]. Returns `None` when the event is complete.
     pub async fn next_chunk(&mut self) -> io::Result<Option<Bytes>> {
         match self {
-            Source::Local(stream, first) => match first.take() {
+            Source::Local(stream, pending_update) => match pending_update.take() {
                 Some(update) => {
                     let skipped = head(update.revision).len();
                     Ok(Some(stream.text(update).await?.slice(skipped..)))
@@ -79,7 +79,7 @@ pub struct Events {
     body: BodyDataStream,
     unread: Bytes,
     /// Line breaks until the end of the current event. Its JSON contains none.
-    open_lines: u8,
+    line_breaks_left: u8,
 }
 
 impl Events {
@@ -87,7 +87,7 @@ impl Events {
         Events {
             body: body.into_data_stream(),
             unread: Bytes::new(),
-            open_lines: 0,
+            line_breaks_left: 0,
         }
     }
 
@@ -104,7 +104,7 @@ impl Events {
             }
             if let Some(revision) = revision_in(&text) {
                 // An event ends after its data line and a blank line.
-                self.open_lines = 2;
+                self.line_breaks_left = 2;
                 return Ok(Some(Start {
                     revision,
                     has_changes: true,
@@ -134,7 +134,7 @@ impl Events {
     }
 
     async fn next_chunk(&mut self) -> io::Result<Option<Bytes>> {
-        if self.open_lines == 0 {
+        if self.line_breaks_left == 0 {
             return Ok(None);
         }
         if !self.fill().await? {
@@ -142,10 +142,10 @@ impl Events {
         }
         let mut rest = &self.unread[..];
         let mut length = 0;
-        while self.open_lines > 0 && !rest.is_empty() {
+        while self.line_breaks_left > 0 && !rest.is_empty() {
             length += rest.skip_until(b'\n')?;
             if self.unread[length - 1] == b'\n' {
-                self.open_lines -= 1;
+                self.line_breaks_left -= 1;
             }
         }
         Ok(Some(self.unread.split_to(length)))

@@ -1,7 +1,7 @@
 //! Tests the disk while the WAL is idle. A hung or failed disk would otherwise go unnoticed until the node
 //! has to vote.
 
-use super::lag::SECONDS;
+use super::lag::OVERDUE_SECONDS;
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -14,11 +14,11 @@ const FILE_NAME: &str = ".disk-probe";
 /// ENFILE and EMFILE, which have no [`ErrorKind`].
 const TOO_MANY_OPEN_FILES: [i32; 2] = [23, 24];
 
-/// Writes and syncs one byte every [`SECONDS`] ticks.
+/// Writes and syncs one byte every [`OVERDUE_SECONDS`] ticks.
 #[derive(Default)]
 pub struct DiskProbe {
     running: Option<JoinHandle<io::Result<()>>>,
-    /// Ticks since the last write was due. It only exceeds [`SECONDS`] while a write is hanging.
+    /// Ticks since the last write was due. It only exceeds [`OVERDUE_SECONDS`] while a write is hanging.
     seconds: usize,
     /// Why the last write failed, if the disk is at fault.
     pub error: Option<String>,
@@ -32,7 +32,7 @@ impl DiskProbe {
             let err = finished.await.ok().and_then(Result::err);
             self.error = err.filter(is_disk_fault).map(|err| err.to_string());
         }
-        if self.seconds >= SECONDS && self.running.is_none() {
+        if self.seconds >= OVERDUE_SECONDS && self.running.is_none() {
             self.seconds = 0;
             // Only a successful write clears an error.
             if is_idle || self.error.is_some() {
@@ -40,7 +40,7 @@ impl DiskProbe {
                 self.running = Some(spawn_blocking(move || write(&path)));
             }
         }
-        self.seconds >= SECONDS
+        self.seconds >= OVERDUE_SECONDS
     }
 }
 
@@ -74,7 +74,7 @@ mod tests {
         assert!(create.arg(&fifo).status().unwrap().success());
         let mut probe = DiskProbe::default();
         let mut overdue = Vec::new();
-        for _ in 0..2 * SECONDS {
+        for _ in 0..2 * OVERDUE_SECONDS {
             overdue.push(probe.tick(directory.path(), true).await);
         }
         assert_eq!(std::fs::read(&fifo).unwrap(), b"\n");

@@ -1,6 +1,6 @@
 //! Detects a disk, a store or a follower that has stopped keeping up.
 //!
-//! Each is sampled once per second. It is overdue if it has not reached its target from [`SECONDS`]
+//! Each is sampled once per second. It is overdue if it has not reached its target from [`OVERDUE_SECONDS`]
 //! samples ago.
 //! Nothing is sent to other nodes.
 
@@ -18,15 +18,15 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// How long progress may be overdue before it is reported.
-pub(super) const SECONDS: usize = 3;
+pub(super) const OVERDUE_SECONDS: usize = 3;
 
 /// One sample per second of a counter that something else must catch up with, oldest first. For
 /// example, the applied index must catch up with the commit index.
 #[derive(Default)]
-struct Targets([u64; SECONDS]);
+struct Targets([u64; OVERDUE_SECONDS]);
 
 impl Targets {
-    /// Adds a sample. Returns the one from [`SECONDS`] ago, which should have been reached by now.
+    /// Adds a sample. Returns the one from [`OVERDUE_SECONDS`] ago, which should have been reached by now.
     fn sample(&mut self, target: u64) -> u64 {
         let due = std::mem::replace(&mut self.0[0], target);
         self.0.rotate_left(1);
@@ -68,7 +68,7 @@ pub async fn run(groups: &GroupRouter, data: &Path) {
         }
         // The WAL is idle if no write was queued during the sampled period.
         let is_idle =
-            |targets: &ReplicaTargets| targets.writes.0[0] == targets.writes.0[SECONDS - 1];
+            |targets: &ReplicaTargets| targets.writes.0[0] == targets.writes.0[OVERDUE_SECONDS - 1];
         let is_idle = replicas.values().all(is_idle);
         overdue.fsync |= probe.tick(data, is_idle).await;
         overdue.disk_error.clone_from(&probe.error);
@@ -81,8 +81,10 @@ impl ReplicaTargets {
         let peers = &group.node.peers;
         let progress = group.local().inbox.progress();
         overdue.fsync |= self.writes.sample(progress.written()) > progress.synced();
-        let due = self.commit.sample(progress.commit());
-        if progress.applied() < due {
+        // The commit index from a few seconds ago. By now, this replica should have applied it, and
+        // the followers should have stored it.
+        let due_index = self.commit.sample(progress.commit());
+        if progress.applied() < due_index {
             overdue.stores.push(name_of(group).to_string());
         }
         let led_term = progress.is_leader().then(|| progress.term());
@@ -98,7 +100,8 @@ impl ReplicaTargets {
         {
             let host = peers.groups.node_of(group.number(), NodeId(member.id));
             // A broken link is already a problem of its own.
-            if member.is_voter && member.match_index < due && group.node.is_connected_to(host) {
+            if member.is_voter && member.match_index < due_index && group.node.is_connected_to(host)
+            {
                 let names = overdue.followers.entry(host).or_default();
                 names.push(name_of(group).to_string());
             }
@@ -112,14 +115,14 @@ impl Overdue {
         if self.fsync || self.disk_error.is_some() {
             let message = match &self.disk_error {
                 Some(err) => format!("a test write to its data directory failed: {err}"),
-                None => format!("an fsync has been pending for over {SECONDS} seconds"),
+                None => format!("an fsync has been pending for over {OVERDUE_SECONDS} seconds"),
             };
             let remedy = "Check its disk, and replace the node if the disk has failed.";
             problems.push(Degraded.problem(DISK_STALLED, &message, remedy));
         }
         if !self.stores.is_empty() {
             let message = format!(
-                "it is over {SECONDS} seconds behind in applying the log of {}",
+                "it is over {OVERDUE_SECONDS} seconds behind in applying the log of {}",
                 self.stores.join(", ")
             );
             let remedy = "Let it catch up before you stop another node, or check its CPU load.";
@@ -127,7 +130,7 @@ impl Overdue {
         }
         for (follower, names) in &self.followers {
             let message = format!(
-                "its follower on node {follower} is over {SECONDS} seconds behind in {}",
+                "its follower on node {follower} is over {OVERDUE_SECONDS} seconds behind in {}",
                 names.join(", ")
             );
             let remedy = "Let that node catch up before you stop another, or check its disk and \

@@ -51,15 +51,19 @@ impl Startup {
     /// up at any time since it started. `map` may be outdated.
     pub fn is_behind(&self, node: u64, map: &RangeMap, reports: &[LeaderReport]) -> bool {
         let replicas = Replicas::on(node, map, reports);
-        let newest = reports.iter().map(|report| report.generation).max();
-        let is_current = newest.is_some_and(|newest| newest <= map.generation);
-        if is_current && replicas == Replicas::CaughtUp {
+        let newest_generation = reports.iter().map(|report| report.generation).max();
+        // An outdated map may lack replicas that are behind, so only a map that is as new as the
+        // leaders' reports can show that the node has caught up.
+        let is_map_current = newest_generation.is_some_and(|newest| newest <= map.generation);
+        if is_map_current && replicas == Replicas::CaughtUp {
             self.has_caught_up.store(true, Relaxed);
         }
         replicas == Replicas::Behind && !self.has_caught_up.load(Relaxed)
     }
 
-    /// Whether the range replicas on `node` let it be ready. `map` must have been read after a barrier.
+    /// Whether the range replicas on `node` let it be ready: they have caught up at some time, or
+    /// the only obstacle is a range whose leader has not reported for [`REPORT_WAIT`]. `map` must
+    /// be up to date.
     pub fn are_replicas_ready(
         &self,
         now: Instant,

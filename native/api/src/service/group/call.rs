@@ -21,7 +21,7 @@ impl GroupHandle {
         let mut call = Call::new(self.number(), request, origin.retry_window);
         // A forwarded request is never forwarded again, and a local read needs a local replica.
         call.policy.executor = match call.policy.executor {
-            Executor::Local if self.has_store() => Executor::Local,
+            Executor::Local if self.has_local_replica() => Executor::Local,
             _ if origin.forwarded => Executor::LocalLeader,
             Executor::Local => Executor::Any,
             leader => leader,
@@ -41,7 +41,8 @@ impl GroupHandle {
             ..
         } = call.request
         {
-            // The node rejects an anonymous change if authentication is enabled while it waits.
+            // Lets the node reject an anonymous change if authentication becomes enabled while the
+            // change waits in a queue.
             call.auth_epoch = origin.auth_epoch;
         }
         // The guard makes the leader check that the caller may write the keys of these leases. The

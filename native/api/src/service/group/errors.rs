@@ -53,6 +53,8 @@ impl GroupHandle {
                 ApiError::not_leader().leader(leader.and_then(|id| self.node.url(id)))
             }
         };
+        // The range has been removed, so retrying in its group cannot succeed. `old_map` makes the
+        // service route the request again.
         if error.kind().status() == 503 && self.node.settings().ranges.is_retired(self.number()) {
             return old_map();
         }

@@ -22,7 +22,7 @@ const GUARD_RETRY: Duration = Duration::from_millis(10);
 impl GroupHandle {
     /// Whether the caller is subject to permission checks: authentication may be enabled, and the
     /// caller is not the node itself or its supervisor.
-    pub fn is_checked(&self, caller: &Caller) -> bool {
+    pub fn needs_permission_checks(&self, caller: &Caller) -> bool {
         self.node.local_settings.may_require_auth() && *caller != Caller::Supervisor
     }
 
@@ -45,9 +45,10 @@ impl GroupHandle {
     /// Runs a write, renewal or membership change. If the caller is anonymous, it runs only while
     /// authentication is disabled.
     ///
-    /// `attempt` may wait for memory, a queue or a leader, so it gets a
-    /// [`RequestContext::auth_epoch`]. The node rejects the request if that is outdated when it
-    /// reaches the replica, and the check is then repeated.
+    /// Authentication may become enabled while `attempt` waits for memory, a queue or a leader. So
+    /// `attempt` gets the current [`RequestContext::auth_epoch`], a counter that rises in that
+    /// case. If the counter has risen when the request reaches the replica, the node rejects the
+    /// request, and this function checks the caller again.
     pub(super) async fn with_anonymous_check<T, F: Future<Output = Result<T, ApiError>>>(
         &self,
         origin: RequestContext<'_>,
@@ -84,6 +85,8 @@ impl GroupHandle {
             return Ok(());
         };
         let settings = self.node.settings();
+        // Enabling authentication generates a new token secret. If the secret is the one that was
+        // last announced, the range already has this notice.
         let secret = Some(settings.access.secret.clone());
         if *range.announced.lock().await == secret {
             return Ok(());
@@ -108,32 +111,37 @@ impl GroupHandle {
         self.range.as_ref().map(|_| self.node.settings())
     }
 
-    /// Makes the settings at least as new as the result of a read.
+    /// Runs after a read in a range: updates the users and roles from `main`, so that they are at
+    /// least as new as the result.
     ///
-    /// `server` is the node that served the read, and `before` holds the local settings from before
-    /// the read. Another node has checked permissions with settings no older than those. If the
-    /// caller's permissions have changed since, this fails so that the read is repeated.
+    /// If another node served the read, that node has checked permissions, with settings no older
+    /// than `settings_before`. If the caller's permissions have changed since then, the check may
+    /// have been wrong. This then fails, so that the read is repeated.
     pub(super) async fn confirm_read(
         &self,
         origin: RequestContext<'_>,
         path: Option<ReadPath>,
-        server: u64,
-        before: Option<Arc<Settings>>,
+        serving_node: u64,
+        settings_before: Option<Arc<Settings>>,
     ) -> Result<(), ApiError> {
-        let Some(path) = self.settings_read(origin.caller, path, origin.skips_confirmation) else {
+        let Some(path) = self.settings_read(origin.caller, path, origin.skips_settings_sync) else {
             return Ok(());
         };
         self.main().read_settings(origin, path).await?;
         self.check_settings(origin)?;
-        match before.filter(|_| server != self.node.id) {
-            Some(before) if permissions_changed(origin.caller, &before, &self.node.settings()) => {
+        match settings_before.filter(|_| serving_node != self.node.id) {
+            Some(settings_before)
+                if permissions_changed(origin.caller, &settings_before, &self.node.settings()) =>
+            {
                 Err(stale_settings())
             }
             _ => Ok(()),
         }
     }
 
-    /// Makes the settings at least as new as the events up to `revision`, for a watch of this `path`.
+    /// Runs before a watch in a range sends its events up to `revision`: updates the users and
+    /// roles from `main`, so that they are at least as new as those events. `path` is the watch's
+    /// read consistency.
     pub async fn confirm_events(
         &self,
         caller: &Caller,
@@ -153,6 +161,8 @@ impl GroupHandle {
         let confirm = async {
             let _guard = range.confirming.lock().await;
             if !is_confirmed() {
+                // The read of `main` covers every event that the replica has applied before it
+                // starts, so record that revision for other watches.
                 let newest = revision.max(self.local().inbox.progress().revision());
                 range.main.read_settings(RequestContext::NODE, path).await?;
                 range.confirmed_revision.store(newest, Relaxed);
@@ -179,31 +189,38 @@ impl GroupHandle {
     ///
     /// The leader also rejects the request when it cannot tell yet. So a rejection is retried until
     /// a linearizable read shows that the caller really lacks permission.
-    pub(super) async fn guarded<T, F: Future<Output = Result<T, ApiError>>>(
+    pub(super) async fn with_lease_guard<T, F: Future<Output = Result<T, ApiError>>>(
         &self,
         origin: RequestContext<'_>,
         attempt: impl Fn() -> F,
     ) -> Result<T, ApiError> {
         // Without a replica, the request is always forwarded.
-        if !self.has_store() {
+        if !self.has_local_replica() {
             return attempt().await;
         }
         // An older leader checks only the entries that it has applied, which are few after an election.
         let leader = self.leader.borrow().leader;
         let is_old = |node| self.node.peers.levels.of(node) < Some(LEASE_GUARD_LEVEL);
+        // A leader of an older version checks only the entries that it has applied, and may be far
+        // behind after an election. So check here first, with a linearizable read.
         if leader.is_some_and(is_old) && !self.node.is_root(origin.caller) {
             self.check_leases(origin).await?;
         }
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         loop {
             match attempt().await {
-                // An unconfirmed caller has to be authenticated again first.
+                // The leader could not confirm the permission, so check it below and retry. But if
+                // outdated settings may have identified the caller, return the error: the service
+                // then authenticates the caller again.
                 Err(error)
                     if error.kind() == ErrorKind::StaleSettings
                         && origin.unconfirmed_settings.is_none() => {}
                 result => return result,
             }
             let store = self.check_leases(origin).await?;
+            // The caller has permission. If the request needed a reservation of a shared lease,
+            // that reservation may be gone, and only a restart of the whole request makes a new
+            // one.
             if let Some(ticket) = origin.ticket
                 && (origin.leases.iter()).any(|lease| ticket.needs_reservation(*lease, &store))
             {
@@ -218,6 +235,8 @@ impl GroupHandle {
         }
     }
 
+    /// Checks with a linearizable read that the caller may write the keys of the request's leases.
+    /// Returns the store that was read.
     async fn check_leases(&self, origin: RequestContext<'_>) -> Result<Store, ApiError> {
         let copy = self.copy(origin, Some(ReadPath::Follower)).await;
         let store = copy.map_err(pre_write_error)?.result;

@@ -13,7 +13,7 @@ use raftwerk_wire::ranges::HEADER_RANGE;
 /// How `main` treats a read or watch of keys that belong to a range.
 #[derive(Clone, Copy)]
 pub enum RangeCheck {
-    /// No check beyond [`GroupHandle::check_map`].
+    /// No check beyond [`GroupHandle::check_routing`].
     None,
     /// It fails with `old_map`, and is rerouted.
     Reroute,
@@ -53,7 +53,7 @@ impl RequestContext<'_> {
 impl GroupHandle {
     /// Rejects a read or watch of `keys` that another range owns, with the error that `range_check` selects.
     pub fn check_range(&self, range_check: RangeCheck, keys: &Keys) -> Result<(), ApiError> {
-        let check = || self.check_claims(|| vec![keys.clone()]);
+        let check = || self.check_main_owns(|| vec![keys.clone()]);
         match range_check {
             RangeCheck::None => Ok(()),
             RangeCheck::Reroute => check().map_err(|_| old_map()),
@@ -66,7 +66,7 @@ impl GroupHandle {
 
     /// If this group is `main`, fails with `wrong_range` when the range map assigns any of the keys
     /// to a range. Other groups always pass.
-    pub fn check_claims(&self, keys: impl FnOnce() -> Vec<Keys>) -> Result<(), ApiError> {
+    pub fn check_main_owns(&self, keys: impl FnOnce() -> Vec<Keys>) -> Result<(), ApiError> {
         let settings = self.node.settings();
         if self.range.is_some() || settings.ranges.ranges.is_empty() {
             return Ok(());
@@ -77,22 +77,26 @@ impl GroupHandle {
             .map_or(Ok(()), |range| Err(wrong_range(range)))
     }
 
-    /// Checks that keys routed to `main` still belong there. A client that selects `main` must not
-    /// mistake a migrated key for a missing one.
-    pub fn check_map<K: IntoIterator<Item = Keys>>(
+    /// Checks, for a request in `main`, that its keys do not belong to a range. Other groups always
+    /// pass.
+    pub fn check_routing<K: IntoIterator<Item = Keys>>(
         &self,
         origin: RequestContext,
         keys: impl FnOnce() -> K,
     ) -> Result<(), ApiError> {
+        // The node routed the request here by its keys, so it can route the request again.
         if !origin.has_explicit_range {
-            let routed = || keys().into_iter().collect();
-            return self.check_claims(routed).map_err(|_| old_map());
+            let all_keys = || keys().into_iter().collect();
+            return self.check_main_owns(all_keys).map_err(|_| old_map());
         }
         if self.node.settings().ranges.migration_count == 0 {
             return Ok(());
         }
+        // The client selected `main`, and keys may have migrated out of it. Reject a single key
+        // that a range owns, because the client would mistake it for a missing key. An interval is
+        // allowed, and returns the keys that `main` still has.
         let is_single = |keys: &Keys| matches!(keys, Keys::One(_));
-        self.check_claims(|| keys().into_iter().filter(is_single).collect())
+        self.check_main_owns(|| keys().into_iter().filter(is_single).collect())
     }
 
     /// Checks that `keys` still belong to the store that was read. The local range map must be at
@@ -103,12 +107,14 @@ impl GroupHandle {
         store: &Store,
         keys: &Keys,
     ) -> Result<(), ApiError> {
-        self.check_map(origin, || Some(keys.clone()))?;
+        self.check_routing(origin, || Some(keys.clone()))?;
         origin.check_read(store.check_keys(keys).err(), keys)
     }
 
-    /// The part of these keys that a request may see here.
-    pub fn visible(&self, origin: RequestContext, keys: Keys) -> Keys {
+    /// The part of `keys` that a request may see in this group. A request that a node routed to a
+    /// range is limited to the range's bounds. A client that selects the range sees its whole
+    /// store.
+    pub fn visible_keys(&self, origin: RequestContext, keys: Keys) -> Keys {
         match &self.range {
             Some(range) if !origin.has_explicit_range => {
                 let nothing = || Keys::Between(Default::default(), Default::default());
@@ -119,7 +125,7 @@ impl GroupHandle {
     }
 
     /// Adds the header that names the range to which the response's revision belongs.
-    pub fn with_range(&self, result: HttpResult) -> HttpResult {
+    pub fn with_range_header(&self, result: HttpResult) -> HttpResult {
         let mut response: Response<Body> = result?;
         if let Some(name) = self
             .range

@@ -31,15 +31,19 @@ pub struct RequestContext<'a> {
     /// The revision of the settings (users and roles) that authenticated the caller, if they may be
     /// outdated. `None` once they are known to be current.
     pub unconfirmed_settings: Option<u64>,
-    /// Lets the node reject an anonymous change if authentication is enabled while it waits. See
-    /// [`raftwerk_node::node::Call::auth_epoch`].
+    /// For a change by an anonymous caller: the value of the node's authentication counter when the
+    /// caller was checked. Authentication may become enabled while the change waits in a queue. The
+    /// counter then rises, and the node rejects the change.
     pub auth_epoch: Option<u64>,
-    /// A read of a range is normally followed by a check that the settings are current. This skips
-    /// the check, because another step of the request makes it.
-    pub skips_confirmation: bool,
+    /// Users and roles are stored in `main`, so a read in another group is normally followed by a
+    /// read of `main` that updates them. This skips that read, because another step of the request
+    /// makes it.
+    pub skips_settings_sync: bool,
     /// The leases that the request changes. The leader checks that the caller may write their keys.
     pub leases: &'a [i64],
-    /// If other groups have copies of those leases, orders this request with changes made there.
+    /// Identifies this request to the leaders of a lease that has copies in several groups. With
+    /// it, they make the request fail if another user's concurrent change of the lease could
+    /// invalidate its permission check.
     pub ticket: Option<&'a LeaseTicket>,
     /// The client's deadline, if it sent one.
     pub deadline: Option<Instant>,
@@ -55,7 +59,7 @@ impl RequestContext<'static> {
         has_session: false,
         unconfirmed_settings: None,
         auth_epoch: None,
-        skips_confirmation: false,
+        skips_settings_sync: false,
         leases: &[],
         ticket: None,
         deadline: None,
@@ -74,10 +78,12 @@ impl RequestContext<'_> {
         }
     }
 
-    /// How long the request may wait in a queue. If it has a deadline, the deadline ends it first.
+    /// How long the request may wait in a queue before it is rejected as overloaded.
     pub(super) fn queue_timeout(self) -> Duration {
         match self.deadline {
             _ if self.forwarded => FORWARDED_QUEUE_WAIT,
+            // This is later than the client's deadline on purpose, so that only the deadline ends
+            // the wait.
             Some(deadline) => deadline - Instant::now() + QUEUE_WAIT,
             None => QUEUE_WAIT,
         }
@@ -100,8 +106,8 @@ impl Requester for HttpCall {
             caller: &self.caller,
             forwarded: self.forwarded(),
             has_explicit_range: self.names_range() && !self.is_routed_to_range(),
-            // Routes without sessions reject the header, and the others also require the sequence
-            // number.
+            // The session header alone is enough to tell: a request that has it without a sequence
+            // number, or on a route without sessions, is rejected.
             has_session: self.headers.contains_key(HEADER_SESSION),
             unconfirmed_settings: self.unconfirmed,
             ..RequestContext::NODE

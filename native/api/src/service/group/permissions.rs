@@ -45,25 +45,29 @@ impl GroupHandle {
             })?;
         }
         let found = match query {
-            ReadQuery::KeepAlive(id) if self.is_checked(origin.caller) => {
+            ReadQuery::KeepAlive(id) if self.needs_permission_checks(origin.caller) => {
                 Box::pin(self.renew_checked(origin, path, id)).await?
             }
             ReadQuery::KeepAlive(id) => Box::pin(self.renew(origin, path, id)).await?,
+            // With a ticket, this read reserves the lease or cancels other users' reservations. So
+            // the leader must check permissions before it runs the read.
             ReadQuery::LeaseToChange(id) if origin.ticket.is_some() => {
                 let leases = &[id];
                 let origin = RequestContext { leases, ..origin };
-                Box::pin(self.guarded(origin, || self.read(origin, path, &query))).await?
+                Box::pin(self.with_lease_guard(origin, || self.read(origin, path, &query))).await?
             }
             _ => self.read(origin, path, &query).await?,
         };
-        // Another node has made these checks itself.
+        // If the query was forwarded, the node that served it has made these checks.
         if found.node == self.node.id {
             self.check_settings(origin)?;
             self.check_result(origin.caller, &query, &found.result)
                 .await?;
-            self.check_map(origin, || query.keys())?;
+            self.check_routing(origin, || query.keys())?;
         }
         match (query, found.split()) {
+            // For an interval at a past revision, the event loop returns a copy of the store
+            // instead of the keys. Read them here, on a background thread.
             (ReadQuery::Range(range), (QueryResult::All(store), served)) => {
                 let found = background::run(move || store.read(&range)).await;
                 Ok(served.with(QueryResult::Range(found.map_err(|_| ApiError::stopping())?)))
@@ -81,15 +85,15 @@ impl GroupHandle {
         lease: i64,
     ) -> Result<Served<QueryResult>, ApiError> {
         // Permissions may have changed since a keep-alive stream was opened, so update them.
-        if self.range.is_some() && !origin.skips_confirmation {
+        if self.range.is_some() && !origin.skips_settings_sync {
             self.main().sync_settings(origin).await?;
         }
         let origin = RequestContext {
-            skips_confirmation: true,
+            skips_settings_sync: true,
             leases: &[lease],
             ..origin
         };
-        self.guarded(origin, || self.renew(origin, path, lease))
+        self.with_lease_guard(origin, || self.renew(origin, path, lease))
             .await
     }
 
@@ -112,7 +116,8 @@ impl GroupHandle {
         self.with_anonymous_check(origin, attempt).await
     }
 
-    /// After a linearizable read of `main`: checks that the caller was identified by current settings.
+    /// Fails if the users and roles have changed since they identified the caller. Call this after
+    /// a linearizable read of `main`, which brings the local settings up to date.
     pub fn check_settings(&self, origin: RequestContext) -> Result<(), ApiError> {
         match origin.unconfirmed_settings {
             Some(revision) if revision != self.node.local_settings.revision() => {
@@ -138,7 +143,8 @@ impl GroupHandle {
         let store = store.as_ref().unwrap_or(&NO_LEASES);
         Ok(self.node.authorize(caller, |permissions| {
             allows(&permissions, query, store)?;
-            // A key may have left the lease since it was read.
+            // `allows` checked the keys that the lease has now. The result may list a key that has
+            // been detached since the read, so check the listed keys too.
             match result {
                 QueryResult::Lease(Some(lease)) => {
                     permissions.lease_items(PermissionType::Read, &lease.items)

@@ -129,8 +129,10 @@ impl GroupHandle {
         {
             set_routed_range(&mut headers, &range.name);
         }
-        if let Some(routed) = headers.get_mut(HEADER_ROUTED) {
-            *routed = self.node.settings().ranges.generation.into();
+        // Send the generation of this node's range map, so that a receiver with an older map
+        // updates it.
+        if let Some(generation) = headers.get_mut(HEADER_ROUTED) {
+            *generation = self.node.settings().ranges.generation.into();
         }
         headers
     }

@@ -117,7 +117,7 @@ impl GroupHandle {
     }
 
     /// A possibly stale copy of the local store, which needs no leader.
-    pub async fn store_now(&self) -> Option<Store> {
+    pub async fn try_stale_store(&self) -> Option<Store> {
         Some(
             timeout(HEALTH_TIMEOUT, self.copy(RequestContext::NODE, None))
                 .await

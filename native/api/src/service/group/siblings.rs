@@ -37,17 +37,18 @@ impl GroupHandle {
         Ok(())
     }
 
-    /// Rejects keys that belong to a sibling range, unless the request only touches ones already
-    /// stored here.
+    /// Rejects a request for keys that belong to a sibling: a range on the other side of an earlier
+    /// split. Earlier releases stored such keys in this range. If some of them exist, the request
+    /// may still read or delete them, but may not put any.
     async fn reject_sibling(&self, keys: &Keys, is_put: bool) -> Result<(), ApiError> {
         // A merge may have just given these keys to this range.
         self.main().fetch_latest_settings().await?;
-        let parts = self.sibling_parts(keys);
-        let Some(first) = parts.first() else {
+        let intervals = self.sibling_parts(keys);
+        let Some(first) = intervals.first() else {
             return Ok(());
         };
-        for part in &parts {
-            if !is_put && self.count_keys(part.clone()).await? > 0 {
+        for interval in &intervals {
+            if !is_put && self.count_keys(interval.clone()).await? > 0 {
                 return Ok(());
             }
         }
@@ -78,13 +79,13 @@ impl GroupHandle {
             return Vec::new();
         }
         let map = &self.node.settings().ranges;
-        let siblings = map
+        let sibling_intervals = map
             .group(self.number())
             .map(|range| map.sibling_keys(range));
-        siblings
+        sibling_intervals
             .iter()
             .flatten()
-            .filter_map(|part| part.overlap(keys))
+            .filter_map(|interval| interval.overlap(keys))
             .collect()
     }
 }

@@ -40,7 +40,8 @@ impl GroupHandle {
             return self.write(origin, entry, traffic_class).await;
         }
         let origin = RequestContext { leases, ..origin };
-        Box::pin(self.guarded(origin, || self.write(origin, entry.clone(), traffic_class))).await
+        Box::pin(self.with_lease_guard(origin, || self.write(origin, entry.clone(), traffic_class)))
+            .await
     }
 
     /// Writes an entry regardless of alarms.
@@ -108,7 +109,9 @@ impl GroupHandle {
             // A write reads nothing, so it passes the empty query, `Barrier`.
             self.call(origin, call, ReadQuery::Barrier, envelope, memory)
         };
-        // Revision 1 in a recovered group means that its keys have not been restored yet.
+        // A range that was recreated after losing its quorum is empty, at revision 1, until its
+        // keys are restored. A deletion there must fail, because the restore will bring the keys
+        // back.
         match result.await? {
             Completion::Written(applied) => match applied.result {
                 CommandResult::Deleted { revision: 1, .. }
@@ -149,7 +152,7 @@ impl GroupHandle {
     /// and only a node with the store can check the quota.
     fn is_fully_checked(&self, origin: RequestContext) -> bool {
         let needs_no_store = || self.node.quota_bytes.is_none() && self.node.is_root(origin.caller);
-        origin.leases.is_empty() && (self.has_store() || needs_no_store())
+        origin.leases.is_empty() && (self.has_local_replica() || needs_no_store())
     }
 }
 
