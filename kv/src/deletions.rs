@@ -50,7 +50,7 @@ impl Deletion {
 impl Deletions {
     fn new(intervals: BTreeMap<Arc<[u8]>, Deletion>) -> Deletions {
         Deletions {
-            bytes: intervals.keys().map(|start| size(start)).sum(),
+            bytes: intervals.keys().map(|start| interval_cost(start)).sum(),
             intervals: Arc::new(intervals),
         }
     }
@@ -59,18 +59,21 @@ impl Deletions {
     pub fn overlapping(&self, keys: &Keys) -> impl Iterator<Item = (&Arc<[u8]>, &Deletion)> {
         let after = (Excluded(&keys.first()[..]), Unbounded);
         let after = self.intervals.range::<[u8], _>(after);
-        std::iter::once(self.at(keys.first()))
+        std::iter::once(self.interval_containing(keys.first()))
             .chain(after.take_while(|(start, _)| keys.contains(start)))
     }
 
-    fn at(&self, key: &[u8]) -> (&Arc<[u8]>, &Deletion) {
+    /// The start key and the last deletion of the interval that contains `key`.
+    fn interval_containing(&self, key: &[u8]) -> (&Arc<[u8]>, &Deletion) {
         let mut before = self.intervals.range::<[u8], _>((Unbounded, Included(key)));
         before
             .next_back()
             .expect("the empty key starts an interval")
     }
 
-    /// Records a deletion. Revisions must not decrease.
+    /// Records `deletion` as the last deletion of `keys`, which become one interval of the summary.
+    /// An interval is stored under its start key (a boundary), and ends at the next one. Revisions
+    /// must not decrease from call to call.
     pub fn record(&mut self, keys: &Keys, deletion: Deletion) {
         let first = &keys.first()[..];
         let end: Option<Arc<[u8]>> = match keys {
@@ -80,8 +83,12 @@ impl Deletions {
         };
         // Keys after the new interval keep their previous deletion, so they need their own
         // boundary.
-        let rest = end.map(|end| (Arc::clone(&end), *self.at(&end).1));
+        let following = end.map(|end| {
+            let (_, previous_deletion) = self.interval_containing(&end);
+            (Arc::clone(&end), *previous_deletion)
+        });
         let intervals = Arc::make_mut(&mut self.intervals);
+        // Remove the boundaries inside the new interval, which supersedes their deletions.
         while let Some((start, _)) = intervals
             .range::<[u8], _>((Excluded(first), Unbounded))
             .next()
@@ -89,10 +96,10 @@ impl Deletions {
         {
             let start = Arc::clone(start);
             intervals.remove(&start);
-            self.bytes -= size(&start);
+            self.bytes -= interval_cost(&start);
         }
-        for (start, deletion) in rest.into_iter().chain([(first.into(), deletion)]) {
-            let bytes = size(&start);
+        for (start, deletion) in following.into_iter().chain([(first.into(), deletion)]) {
+            let bytes = interval_cost(&start);
             if intervals.insert(start, deletion).is_none() {
                 self.bytes += bytes;
             }
@@ -106,36 +113,40 @@ impl Deletions {
     /// Long boundaries go first, as do those between keys with a long common prefix. Unrelated
     /// prefixes thus stay apart.
     fn coarsen(&mut self) {
-        let entries = Vec::from_iter(self.intervals.iter());
+        let (starts, deletions): (Vec<&Arc<[u8]>>, Vec<&Deletion>) = self.intervals.iter().unzip();
         // The indexes of the boundaries to keep. Boundary 0 is the empty key, which always stays.
-        let mut kept = Vec::from_iter(1..entries.len());
-        // Rank each boundary by its size plus the prefix that its two neighbors share, and keep the
-        // lowest ranks that fit in half of the limit.
-        kept.sort_by_cached_key(|at| {
-            let next = entries.get(at + 1).map_or(&[][..], |(start, _)| &start[..]);
-            let pairs = entries[at - 1].0.iter().zip(next);
-            pairs.take_while(|(below, above)| below == above).count() + size(entries[*at].0)
+        let mut kept = Vec::from_iter(1..starts.len());
+        // A boundary is worth keeping if it is short, and if its two neighbors share only a short
+        // prefix, because it then separates unrelated keys. Sort the best boundaries first.
+        kept.sort_by_cached_key(|index| {
+            let next_start = starts.get(index + 1).map_or(&[][..], |start| &start[..]);
+            let byte_pairs = starts[index - 1].iter().zip(next_start);
+            let shared_prefix_len = byte_pairs
+                .take_while(|(below, above)| below == above)
+                .count();
+            shared_prefix_len + interval_cost(starts[*index])
         });
-        let mut bytes = 0;
-        kept.retain(|at| {
-            bytes += size(entries[*at].0);
-            bytes <= MAX_BYTES / 2
+        // Keep as many as fit in half of the size limit.
+        let mut kept_bytes = 0;
+        kept.retain(|index| {
+            kept_bytes += interval_cost(starts[*index]);
+            kept_bytes <= MAX_BYTES / 2
         });
-        kept.extend([0, entries.len()]);
+        kept.extend([0, starts.len()]);
         kept.sort_unstable();
-        // Each pair of adjacent boundaries becomes one interval, with the latest revision inside
-        // it.
-        let merged = kept.windows(2).map(|kept| {
-            let deletion = match &entries[kept[0]..kept[1]] {
-                [(_, only)] => **only,
-                parts => Deletion::at_most(
-                    parts
-                        .iter()
-                        .map(|(_, deletion)| deletion.revision)
-                        .fold(0, u64::max),
-                ),
+        // The old intervals between two kept boundaries become one. It no longer tells which key
+        // was deleted when, so it gets their latest revision as an upper bound.
+        let merged = kept.windows(2).map(|pair| {
+            let first = pair[0];
+            let end = pair[1];
+            let deletion = match &deletions[first..end] {
+                [only] => **only,
+                several => {
+                    let revisions = several.iter().map(|deletion| deletion.revision);
+                    Deletion::at_most(revisions.fold(0, u64::max))
+                }
             };
-            (Arc::clone(entries[kept[0]].0), deletion)
+            (Arc::clone(starts[first]), deletion)
         });
         *self = Deletions::new(merged.collect());
     }
@@ -171,36 +182,41 @@ impl Deletions {
     }
 }
 
-fn size(start: &[u8]) -> usize {
+/// The bytes that an interval with this start key counts toward [`MAX_BYTES`].
+fn interval_cost(start: &[u8]) -> usize {
     start.len().max(MIN_INTERVAL_BYTES)
 }
 
+/// The smallest key above `key`.
 fn successor(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }
 
 impl Store {
-    /// Updates the summary before the history is discarded up to a revision. Stores below request format 7
-    /// have none, because their snapshots cannot hold it.
+    /// Adds the deletions up to revision `until` to the summary, before a compaction discards them.
+    /// The summary lets a watch prove that none of its keys was deleted in the compacted revisions.
     pub(crate) fn summarize_deletions(&mut self, until: u64) {
+        // Only a store of request format 7 or later has a lease log. An older store keeps no
+        // summary, because its snapshots cannot hold one.
         let (HistoryState::Mvcc(versions), Some(imports), Some(_)) =
             (&self.history, &mut self.imports, &self.lease_log)
         else {
             return;
         };
-        // The summary already covers the revisions up to the last compaction.
-        let mut recorded = versions.compacted();
-        let until = until.max(recorded);
+        // An existing summary already covers the revisions up to the last compaction.
+        let mut summarized_until = versions.oldest_revision();
+        let until = until.max(summarized_until);
         let summary = imports.deletions.get_or_insert_with(|| {
-            // The changes of the compaction revision itself are still known.
-            recorded = recorded.saturating_sub(1);
+            // A new summary must assume that any key was deleted in the discarded revisions. The
+            // history still has the changes of its oldest revision, so those are recorded below.
+            summarized_until = summarized_until.saturating_sub(1);
             Deletions::new(BTreeMap::from([(
                 Arc::default(),
-                Deletion::at_most(recorded),
+                Deletion::at_most(summarized_until),
             )]))
         });
         let discarded = versions
-            .after(recorded)
+            .after(summarized_until)
             .take_while(|revision| revision.number <= until);
         let mut deleted = discarded.flat_map(|revision| {
             let deleted = revision

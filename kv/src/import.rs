@@ -204,6 +204,7 @@ impl Store {
                 imports.id = 0;
                 imports.staged = None;
             }
+            // A duplicate of the step that began this import.
             (ImportStep::Begin, _) if imports.id == id => {}
             (ImportStep::Begin, _) if has_keys => return Err(StoreError::NotEmpty),
             (ImportStep::Begin, _) => {
@@ -211,7 +212,9 @@ impl Store {
                 imports.staged = Some(Staged::new());
                 self.leases = Leases::new();
                 replaced = true;
-                // The backup may contain leases that have ended since.
+                // Clear the lease log, which records the ends of shared leases. The backup may
+                // contain leases that have ended since it was taken, and they must be renewable
+                // again.
                 if let Some(log) = &mut self.lease_log {
                     *log = LeaseLog::starting_after(log.last_sequence());
                 }

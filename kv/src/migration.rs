@@ -184,8 +184,9 @@ impl Store {
         outcome
     }
 
-    /// The migration state machine. Steps are idempotent, and a step of a finished migration has no
-    /// effect.
+    /// The migration state machine. The source begins with `Seal`, and the target with `Receive`
+    /// and one `Add` per chunk. The store that keeps the keys ends with `Activate`, and the other
+    /// one with `Drop`. Steps are idempotent, and a step of a finished migration has no effect.
     fn take_step(
         &mut self,
         state: &mut MigrationState,
@@ -197,7 +198,7 @@ impl Store {
         match (step, state.open.as_mut().filter(|_| id == state.id)) {
             (MigrationStep::Activate { revision }, Some(open)) => {
                 let revision = revision.max(open.staged.max_revision + 1);
-                self.skip_for(&mut state.skip, &open.intervals, revision);
+                self.skip_past_history(&mut state.skip, &open.intervals, revision);
                 self.unstage(&open.staged);
                 if open.is_target {
                     state.received = id;
@@ -211,6 +212,7 @@ impl Store {
                 state.open = None;
             }
             (MigrationStep::Drop { fence }, Some(open)) => {
+                // With `fence`, the store keeps rejecting requests for the keys that have left it.
                 if fence {
                     state.moved_away.append(&mut open.intervals);
                 }
@@ -221,6 +223,7 @@ impl Store {
             (MigrationStep::Activate { .. } | MigrationStep::Drop { .. }, None) if is_new => {
                 state.id = id
             }
+            // A duplicate of the step that ended this migration.
             (MigrationStep::Activate { .. } | MigrationStep::Drop { .. }, None) => {}
             (
                 MigrationStep::Seal {
@@ -231,12 +234,15 @@ impl Store {
                 None,
             ) if is_new => {
                 let open = self.seal(parts, is_merge, &anchor)?;
-                self.skip_for(&mut state.skip, &open.intervals, 0);
+                // Any revision above the current one will do.
+                let min_revision = 0;
+                self.skip_past_history(&mut state.skip, &open.intervals, min_revision);
                 state.id = id;
                 state.open = Some(open);
             }
             (MigrationStep::Receive { parts }, None) if is_new => {
-                self.check_start(self.count_keys(&parts) == 0)?;
+                let is_interval_empty = self.count_keys(&parts) == 0;
+                self.check_start(is_interval_empty)?;
                 let open = ActiveMigration {
                     is_target: true,
                     intervals: parts,
@@ -245,11 +251,13 @@ impl Store {
                 state.id = id;
                 state.open = Some(open);
             }
+            // A duplicate of the step that started this migration.
             (MigrationStep::Seal { .. } | MigrationStep::Receive { .. }, Some(_)) => {}
             (MigrationStep::Recover { moved_away }, _) => {
-                // This step applies only while the lost keys are imported into an empty store
-                // (revision 1). Keep a higher ID: a later migration may have started and been
-                // aborted while this step was in flight.
+                // A range that lost its data is being restored from a backup, and has to learn
+                // again which keys had migrated away. This applies only until that import finishes,
+                // while the store is empty (revision 1). Keep a higher ID: a later migration may
+                // have started and been aborted while this step was in flight.
                 if self.is_importing() && self.revision == 1 && id > 0 {
                     state.id = id.max(state.id);
                     state.moved_away = moved_away;
@@ -270,6 +278,7 @@ impl Store {
             }
             _ => return Err(StoreError::NoSuchMigration),
         }
+        // A migration in progress reports its staged keys, and an ended one the store's revision.
         Ok(match state.open.as_ref().filter(|_| id == state.id) {
             Some(open) => CommandResult::Staged {
                 keys: open.staged.keys.len() as u64,
@@ -281,7 +290,9 @@ impl Store {
         })
     }
 
-    /// Checks that this store can begin its part of a migration.
+    /// Checks that this store can begin its part of a migration. `has_no_other_keys` is false if a
+    /// target already has keys in the intervals, or if a merge would leave keys behind in its
+    /// source.
     fn check_start(&self, has_no_other_keys: bool) -> Result<(), StoreError> {
         match self.revision {
             _ if self.is_importing() => Err(StoreError::Importing),

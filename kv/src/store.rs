@@ -366,11 +366,12 @@ impl Store {
                 .unwrap_or_else(CommandResult::Rejected),
         };
         self.finish_batch(batch);
-        // A position is a put's index within its revision. A store without settings writes a
-        // snapshot version that cannot hold the positions of compacted keys. Every replica must
-        // therefore forget them, or one that loaded a snapshot would differ.
+        // Each version of a key records its position: the index of its put among the changes of its
+        // revision. Until the store has settings, it writes an older snapshot format, which omits
+        // the positions of versions from compacted revisions. Every replica therefore forgets those
+        // positions, or a replica that loaded a snapshot would differ from the others.
         if let (None, HistoryState::Mvcc(versions)) = (&self.settings, &mut self.history) {
-            versions.positions_after = versions.compacted();
+            versions.positions_after = versions.oldest_revision();
         }
         outcome
     }
@@ -465,6 +466,7 @@ impl Store {
         keys.map(change).collect()
     }
 
+    /// Grants a lease in the entry at `index`. An `id` of 0 asks the store to choose one.
     fn grant(&mut self, index: u64, id: i64, seconds: u64) -> Result<CommandResult, StoreError> {
         let is_staged = |id| {
             self.migrating()
@@ -473,14 +475,16 @@ impl Store {
         let exists = |id| self.leases.get(id).is_some() || is_staged(id);
         let mut lease = id;
         if id == 0 {
-            // ID 0 asks the store to choose one. Start from the log index, with two offsets. The
-            // origin (the revision to which a restore skipped) avoids the IDs of leases that the
-            // restore lost and that clients still renew. The ID of the last received migration
-            // avoids the IDs that its source generated. A client may have chosen any ID, so then
-            // search for a free one.
-            let received = self.migrations().map_or(0, |state| state.received << 32);
-            let first = index.saturating_add(self.origin()).saturating_add(received);
-            lease = i64::try_from(first).unwrap_or(i64::MAX);
+            // Start from the log index, with two offsets. The origin (the revision to which a
+            // restore skipped) avoids the IDs of leases that the restore lost and that clients
+            // still renew. The ID of the last migration into this store avoids the IDs that its
+            // source generated.
+            let migration_offset = self.migrations().map_or(0, |state| state.received << 32);
+            let first_candidate = index
+                .saturating_add(self.origin())
+                .saturating_add(migration_offset);
+            lease = i64::try_from(first_candidate).unwrap_or(i64::MAX);
+            // A client may have chosen any ID for its own lease, so search for a free one.
             while exists(lease) {
                 lease = lease.checked_add(1).unwrap_or(1);
             }

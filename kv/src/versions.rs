@@ -216,7 +216,7 @@ impl Versions {
     }
 
     /// The oldest revision that can be read and watched, or 0 before the first compaction.
-    pub fn compacted(&self) -> u64 {
+    pub fn oldest_revision(&self) -> u64 {
         self.compacted
     }
 
@@ -238,7 +238,8 @@ impl Versions {
         self.bytes + CHANGE_BYTES * changes as u64
     }
 
-    /// See [`crate::Store::compaction_step`].
+    /// The revision within `revisions` at which to compact next. The step ends once it frees
+    /// `bytes`, and covers at most `max_changes` unless its first revision alone has more.
     pub fn step(&self, revisions: Range<u64>, bytes: u64, max_changes: usize) -> u64 {
         let first = self.replaced.rank(|(until, _)| *until <= revisions.start);
         let mut replaced = self.replaced.rows(first..self.replaced.len()).peekable();
@@ -376,18 +377,19 @@ impl Versions {
         self.revisions.get(&revision)
     }
 
-    /// The version of a key at a revision. `current` is its current version.
+    /// The version of a key at a revision. `current` is its current version. The search walks back
+    /// through the key's versions, from its first bookmark after `revision` or else from `current`.
     pub fn get(&self, key: &[u8], current: Option<&Record>, revision: u64) -> Option<Record> {
         match self.bookmark(key, revision) {
             Some((key, until)) => self.walk(key, *until, revision),
-            None => self.get_without_bookmark(current?, revision),
+            None => self.get_unless_bookmarked(current?, revision),
         }
     }
 
     /// The version at `revision` of a key that exists now. Returns `None` if the key did not exist
-    /// then, or if it has a later bookmark (a history index entry), in which case [`Versions::at`]
-    /// finds it.
-    pub fn get_without_bookmark(&self, current: &Record, revision: u64) -> Option<Record> {
+    /// then. Also returns `None` if the key has a bookmark after `revision`: [`Versions::at`]
+    /// yields those keys, and a range read that merges both results must not get a key twice.
+    pub fn get_unless_bookmarked(&self, current: &Record, revision: u64) -> Option<Record> {
         if current.mod_revision() <= revision {
             return Some(current.clone());
         }
@@ -397,7 +399,8 @@ impl Versions {
         self.walk(current.key(), current.mod_revision(), revision)
     }
 
-    /// The key's first bookmark after a revision.
+    /// The key's first bookmark after a revision: the key, and the revision at which the bookmarked
+    /// version was overwritten or deleted.
     fn bookmark(&self, key: &[u8], revision: u64) -> Option<&(Payload, u64)> {
         let index = self
             .bookmarks

@@ -124,17 +124,20 @@ impl Watch {
         if let Some(update) = self.read_rebuilt(bytes) {
             return Ok(Some(update));
         }
+        // A migration of other keys may have skipped revisions. They have no events for this watch.
         self.skip_to(store.position_after_skip(&self.keys, self.after));
-        let revision = store.compacted_revision_of(&self.keys);
-        if self.after < revision {
-            return Err(Compacted { revision });
+        let compacted = store.compacted_revision_of(&self.keys);
+        if self.after < compacted {
+            return Err(Compacted {
+                revision: compacted,
+            });
         }
         let mut events = Vec::new();
-        let mut current = 0;
+        let mut update_revision = 0;
         let mut size = 0;
         for (revision, position, key) in store.changed_keys(self.after, self.offset(store))? {
             // An update never spans two revisions.
-            if revision > current && !events.is_empty() {
+            if revision > update_revision && !events.is_empty() {
                 break;
             }
             let Some(event) = self.event(store, key, revision, position) else {
@@ -151,7 +154,7 @@ impl Watch {
                     fragment: true,
                 }));
             }
-            current = revision;
+            update_revision = revision;
             size += event.bytes();
             events.push(event);
         }
@@ -159,9 +162,9 @@ impl Watch {
             self.skip_to(store.revision());
             return Ok(None);
         }
-        self.skip_to(current);
+        self.skip_to(update_revision);
         Ok(Some(Update {
-            revision: current,
+            revision: update_revision,
             events,
             fragment: false,
         }))

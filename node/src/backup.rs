@@ -21,9 +21,17 @@ pub struct BackupRounds {
     deadline: Time,
     /// The revisions of the last round.
     last: Vec<u64>,
-    /// When the leaders last began to hold writes back, and whether a second round has run since.
-    /// Only two rounds under the same hold are likely to agree.
-    hold: Option<(Time, bool)>,
+    /// The latest period in which the leaders hold back new writes.
+    hold: Option<WriteHold>,
+}
+
+/// A period in which every leader holds back new writes, so that two rounds can agree.
+#[derive(Clone, Copy, Debug)]
+struct WriteHold {
+    started: Time,
+    /// Whether a second round was started under this hold. Only two rounds under the same hold are
+    /// likely to agree.
+    has_second_round: bool,
 }
 
 /// What the driver does next.
@@ -77,31 +85,43 @@ impl BackupRounds {
     #[must_use]
     pub fn owns_staged_keys(&self, group: u32) -> bool {
         let state = self.map.migration.as_ref();
-        state.is_some_and(|state| state.owner_and_other().0 == group)
+        let owner = state.map(|migration| migration.owner_and_other().0);
+        owner == Some(group)
     }
 
-    /// Takes a round's revisions, `main` first, and returns the next step.
+    /// Takes the revision at which each group was read in a round, `main` first, and returns the
+    /// next step. The backup is consistent once two consecutive rounds have read the same
+    /// revisions.
     pub fn after_round(&mut self, now: Time, revisions: Vec<u64>) -> RoundStep {
         if revisions == self.last {
             return RoundStep::Confirm;
         }
         self.last = revisions;
-        // Start holding writes after the first mismatch. If a hold has expired without agreement,
-        // let writes run for twice its duration before the next one.
+        // Another round is needed. Leaders hold back new writes, so that the revisions stop
+        // changing.
         let (pause, starts_hold) = match self.hold {
             None => (Span(0), true),
-            // The hold has had its second round, and has expired.
-            Some((since, true)) if now.since(since) > self.max_write_pause => {
+            // The hold has expired although it had two rounds. Let clients write for twice its
+            // maximum duration, and then start another hold.
+            Some(hold)
+                if hold.has_second_round && now.since(hold.started) > self.max_write_pause =>
+            {
                 (Span(2 * self.max_write_pause.0), true)
             }
             // Run another round under the current hold.
-            Some((since, _)) => {
-                self.hold = Some((since, true));
+            Some(hold) => {
+                self.hold = Some(WriteHold {
+                    has_second_round: true,
+                    ..hold
+                });
                 (Span(0), false)
             }
         };
         if starts_hold {
-            self.hold = Some((now + pause, false));
+            self.hold = Some(WriteHold {
+                started: now + pause,
+                has_second_round: false,
+            });
         }
         if now + pause >= self.deadline {
             return RoundStep::TimedOut;

@@ -34,13 +34,21 @@ pub(crate) struct Batcher<W> {
     urgent: bool,
     /// The queue is being drained by [`Batcher::pop`].
     flushing: bool,
+    /// When the queue is flushed even if the batch is still small.
     flush_at: Option<Time>,
-    /// The start time and write count of the round in flight.
-    in_flight: Option<(Time, usize)>,
-    /// The next round waits for this many writes.
-    expected: usize,
+    round_in_flight: Option<Round>,
+    /// The batch size that the next round waits for: the writes that were queued when the last
+    /// round ended, plus one for each write that the last round committed. 0 means no waiting.
+    awaited_writes: usize,
     /// The remaining [`BACKOFF_ROUNDS`].
     backoff_rounds: u8,
+}
+
+/// A replication round: the time from proposing a batch until the whole log is committed.
+#[derive(Clone, Debug)]
+struct Round {
+    started: Time,
+    write_count: usize,
 }
 
 impl<W> Batcher<W> {
@@ -50,8 +58,8 @@ impl<W> Batcher<W> {
             urgent: false,
             flushing: false,
             flush_at: None,
-            in_flight: None,
-            expected: 0,
+            round_in_flight: None,
+            awaited_writes: 0,
             backoff_rounds: 0,
         }
     }
@@ -66,28 +74,42 @@ impl<W> Batcher<W> {
         self.urgent = true;
     }
 
-    /// The next write to propose. Drain this after [`Batcher::decide`].
+    /// The next write to propose, or `None` while the writes have to wait for a larger batch. After
+    /// [`Batcher::decide`], call this until it returns `None`.
     pub fn pop(&mut self) -> Option<W> {
+        // A flush ends when the queue is empty, so that later writes wait for the next decision.
         self.flushing &= !self.writes.is_empty();
-        self.writes.pop_front_if(|_| self.flushing)
+        let may_release = self.flushing;
+        self.writes.pop_front_if(|_| may_release)
     }
 
-    /// Decides whether to flush now. `busy` means that a round is in flight.
-    pub fn decide(&mut self, busy: bool, now: Time) {
-        if let Some((started, completed)) = self.in_flight.take_if(|_| !busy) {
-            self.on_round_end(completed, now.since(started), now);
+    /// Decides whether the queued writes are proposed now (flushed), or wait for more writes to
+    /// share their replication round. They are flushed once the batch is large enough, a request is
+    /// urgent, or the deadline has passed.
+    pub fn decide(&mut self, is_round_in_flight: bool, now: Time) {
+        if let Some(ended) = self.round_in_flight.take_if(|_| !is_round_in_flight) {
+            self.on_round_end(ended.write_count, now.since(ended.started), now);
         }
-        let target = if busy { FULL_BATCH } else { self.expected };
-        if self.urgent || self.writes.len() >= target || now >= self.deadline() {
-            // The expected clients did not write again, so stop waiting for them for a few rounds.
-            if self.writes.len() < self.expected {
+        let min_batch = if is_round_in_flight {
+            FULL_BATCH
+        } else {
+            self.awaited_writes
+        };
+        if self.urgent || self.writes.len() >= min_batch || now >= self.deadline() {
+            // Too few clients of the last round wrote again in time. Waiting did not pay off, so
+            // the next few rounds start at once.
+            if self.writes.len() < self.awaited_writes {
                 self.backoff_rounds = BACKOFF_ROUNDS;
             }
             self.flush_at = None;
-            self.expected = 0;
+            self.awaited_writes = 0;
             if !self.writes.is_empty() {
-                // Writes that are flushed during a round count as part of it.
-                self.in_flight.get_or_insert((now, 0)).1 += self.writes.len();
+                // The writes start a new round, or count as part of the round in flight.
+                let round = self.round_in_flight.get_or_insert(Round {
+                    started: now,
+                    write_count: 0,
+                });
+                round.write_count += self.writes.len();
             }
             self.urgent = false;
             self.flushing = true;
@@ -101,17 +123,16 @@ impl<W> Batcher<W> {
         self.flush_at.unwrap_or(Time::NEVER)
     }
 
-    /// Starts waiting for the clients of the completed round. The wait is proportional to the
-    /// round's duration, which is all that batching can save.
-    fn on_round_end(&mut self, completed: usize, duration: Span, now: Time) {
+    /// Makes the next batch wait for the clients of the round that has just ended, because they
+    /// will probably write again as soon as they get their responses. The wait is proportional to
+    /// the round's duration, which is all that batching can save.
+    fn on_round_end(&mut self, write_count: usize, duration: Span, now: Time) {
         if self.backoff_rounds > 0 {
             self.backoff_rounds -= 1;
-        } else if completed >= MIN_BATCH_TO_AWAIT {
-            self.expected = FULL_BATCH.min(self.writes.len() + completed);
-            self.flush_at = Some(
-                self.deadline()
-                    .min(now + MAX_DELAY.min(Span(2 * duration.0))),
-            );
+        } else if write_count >= MIN_BATCH_TO_AWAIT {
+            self.awaited_writes = FULL_BATCH.min(self.writes.len() + write_count);
+            let max_wait = MAX_DELAY.min(Span(2 * duration.0));
+            self.flush_at = Some(self.deadline().min(now + max_wait));
         }
     }
 }
@@ -124,9 +145,9 @@ mod tests {
     /// writes flushed.
     fn batcher() -> impl FnMut(usize, bool, u64) -> usize {
         let mut batcher = Batcher::new();
-        move |count, busy, micros| {
+        move |count, is_round_in_flight, micros| {
             (0..count).for_each(|write| batcher.add(write));
-            batcher.decide(busy, Time(micros));
+            batcher.decide(is_round_in_flight, Time(micros));
             std::iter::from_fn(|| batcher.pop()).count()
         }
     }

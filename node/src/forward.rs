@@ -210,27 +210,29 @@ impl<E> Retry<E> {
     }
 
     /// The first step, or the step after a wait.
-    pub fn next(&mut self, now: Time, known: Leadership) -> RetryStep<E> {
-        if self.final_error.is_some() && now >= self.retry_deadline(known) {
+    pub fn next(&mut self, now: Time, leadership: Leadership) -> RetryStep<E> {
+        if self.final_error.is_some() && now >= self.retry_deadline(leadership) {
             return self.give_up();
         }
+        // A request that may wait through an election gets a full timeout for each attempt, until
+        // one of them may have been executed.
         if self.policy.retry_window != RetryWindow::Short && !self.may_be_executed {
             self.timeout_start = now;
         }
-        self.observe(known);
-        let is_remote = known.leader.is_some() && known.leader != self.local_id;
+        self.observe(leadership);
+        let is_remote = leadership.leader.is_some() && leadership.leader != self.local_id;
         // Forward at once if another node is known to lead. Trying the local replica first would
         // only return the same leader as a hint, one loop iteration later.
         if self.local_id.is_none() || (is_remote && self.policy.executor == Executor::Leader) {
-            return self.forward_to_leader(now, known);
+            return self.forward_to_leader(now, leadership);
         }
         self.was_forwarded = false;
-        let time = match self.policy.executor {
+        let timeout = match self.policy.executor {
             Executor::Direct => return RetryStep::Local { until: Time::NEVER },
             Executor::Local => FORWARD_TIMEOUT,
             Executor::Leader | Executor::LocalLeader | Executor::Any => REQUEST_TIMEOUT,
         };
-        let until = self.timeout_start + time;
+        let until = self.timeout_start + timeout;
         RetryStep::Local { until }
     }
 
@@ -238,19 +240,20 @@ impl<E> Retry<E> {
     pub fn after_queuing(
         &mut self,
         now: Time,
-        known: Leadership,
+        leadership: Leadership,
         queued_for: Span,
     ) -> RetryStep<E> {
         self.arrived = self.arrived + queued_for;
         self.timeout_start = self.timeout_start + queued_for;
-        self.next(now, known)
+        self.next(now, leadership)
     }
 
-    /// The step after a failed attempt.
+    /// The step after a failed attempt: retry now, wait and retry, or give up. `leadership` is the
+    /// group's leader as far as this node knows.
     pub fn after_failure(
         &mut self,
         now: Time,
-        known: Leadership,
+        leadership: Leadership,
         outcome: AttemptOutcome,
         error: E,
     ) -> RetryStep<E> {
@@ -264,50 +267,62 @@ impl<E> Retry<E> {
         // an unknown outcome.
         match outcome {
             _ if executor == Executor::Direct => RetryStep::GiveUp(error),
+            // The replica may be ready soon. Wait for that if the request has a long retry window.
             AttemptOutcome::Unready
                 if retry_window != RetryWindow::Short && !self.may_be_executed =>
             {
                 self.record_error(error);
-                self.wait(now, known, CATCH_UP_DELAY, IGNORE_NEW_LEADERS)
+                self.wait(now, leadership, CATCH_UP_DELAY, IGNORE_NEW_LEADERS)
             }
+            // A request without side effects reports its latest error.
             AttemptOutcome::Unready | AttemptOutcome::Rejected if effect == Effect::None => {
                 RetryStep::GiveUp(error)
             }
+            // A write reports the error of an earlier attempt if that one may have been executed.
             AttemptOutcome::Unready | AttemptOutcome::Rejected => {
                 self.record_error(error);
                 self.give_up()
             }
-            _ if executor == Executor::Local => self.retry_read(now, known, outcome, error),
+            _ if executor == Executor::Local => self.retry_read(now, leadership, outcome, error),
+            // Follow the local replica's leader hint at once. After a remote node's hint, pause
+            // first, so that nodes with outdated hints cannot cause a busy loop.
             AttemptOutcome::NotLeader(hint)
                 if !self.was_forwarded && now < self.retry_deadline(hint) =>
             {
                 self.forward_to_leader(now, hint)
             }
-            AttemptOutcome::NotLeader(_) => self.retry_later(now, known, RequestError::NoLeader),
+            AttemptOutcome::NotLeader(_) => {
+                self.retry_later(now, leadership, RequestError::NoLeader)
+            }
             AttemptOutcome::NotExecuted => {
+                // This counts as having had a leader, which gives the request a longer retry
+                // window.
                 self.had_leader = true;
-                self.retry_later(now, known, error)
+                self.retry_later(now, leadership, error)
             }
             AttemptOutcome::Unknown if effect == Effect::Once => RetryStep::GiveUp(error),
             AttemptOutcome::Unknown => {
                 self.record_error(error);
                 self.had_leader = true;
                 self.may_be_executed = true;
-                self.pause(now, known)
+                self.pause(now, leadership)
             }
         }
     }
 
     /// Forwards to the known leader, or waits if there is no remote one.
-    fn forward_to_leader(&mut self, now: Time, known: Leadership) -> RetryStep<E> {
-        let other = known.leader.filter(|leader| Some(*leader) != self.local_id);
-        match other {
+    fn forward_to_leader(&mut self, now: Time, leadership: Leadership) -> RetryStep<E> {
+        let remote_leader = leadership
+            .leader
+            .filter(|leader| Some(*leader) != self.local_id);
+        match remote_leader {
+            // A peer has forwarded this request already, and a request is not forwarded twice.
             _ if self.policy.executor == Executor::LocalLeader => {
-                RetryStep::GiveUp(RequestError::NotLeader(other))
+                RetryStep::GiveUp(RequestError::NotLeader(remote_leader))
             }
-            None => self.retry_later(now, known, RequestError::NoLeader),
+            None => self.retry_later(now, leadership, RequestError::NoLeader),
             Some(node) => {
-                self.observe(known);
+                self.observe(leadership);
                 self.was_forwarded = true;
                 let term = self.term;
                 let until = self.timeout_start + FORWARD_TIMEOUT;
@@ -317,46 +332,56 @@ impl<E> Retry<E> {
     }
 
     /// Schedules a retry after an attempt that had no effect.
-    fn retry_later(&mut self, now: Time, known: Leadership, err: RequestError<E>) -> RetryStep<E> {
+    fn retry_later(
+        &mut self,
+        now: Time,
+        leadership: Leadership,
+        err: RequestError<E>,
+    ) -> RetryStep<E> {
         self.record_error(err);
-        self.pause(now, known)
+        self.pause(now, leadership)
     }
 
-    fn pause(&mut self, now: Time, known: Leadership) -> RetryStep<E> {
+    /// Waits before the next attempt. A request that a peer has forwarded fails instead, because
+    /// retrying is up to that peer.
+    fn pause(&mut self, now: Time, leadership: Leadership) -> RetryStep<E> {
         match self.policy.executor {
             Executor::LocalLeader => self.give_up(),
-            _ => self.wait(now, known, RETRY_DELAY, self.term),
+            _ => self.wait(now, leadership, RETRY_DELAY, self.term),
         }
     }
 
-    /// The step after a failed local read.
+    /// The step after a read has failed at the local replica, which may be a follower.
     fn retry_read(
         &mut self,
         now: Time,
-        known: Leadership,
+        leadership: Leadership,
         outcome: AttemptOutcome,
         err: RequestError<E>,
     ) -> RetryStep<E> {
-        // After a timeout, an earlier rejection is the more informative error.
+        // The attempt has timed out, so give up. An earlier rejection is the more informative
+        // error.
         if outcome == AttemptOutcome::Unknown {
             return RetryStep::GiveUp(self.final_error.take().unwrap_or(err));
         }
         self.record_error(err);
         if outcome == AttemptOutcome::NotExecuted {
+            // For example, the leader changed during the read. Retry at once.
             self.had_leader = true;
-            self.next(now, known)
-        } else if known.leader.is_some() {
-            // The node may know the leader of a range before its replica does.
-            self.wait(now, known, CATCH_UP_DELAY, known.term)
+            self.next(now, leadership)
+        } else if leadership.leader.is_some() {
+            // The node may know the leader of a range before its replica does. Give the replica a
+            // moment to learn it too.
+            self.wait(now, leadership, CATCH_UP_DELAY, leadership.term)
         } else {
-            self.wait(now, known, ELECTION_WAIT, UNTIL_ANY_LEADER)
+            self.wait(now, leadership, ELECTION_WAIT, UNTIL_ANY_LEADER)
         }
     }
 
     /// Waits for `pause`, or until the leader of a term after `term` is known. Gives up if the
     /// retry window has closed.
-    fn wait(&mut self, now: Time, known: Leadership, pause: Span, term: u64) -> RetryStep<E> {
-        let retry_deadline = self.retry_deadline(known);
+    fn wait(&mut self, now: Time, leadership: Leadership, pause: Span, term: u64) -> RetryStep<E> {
+        let retry_deadline = self.retry_deadline(leadership);
         if now >= retry_deadline {
             return self.give_up();
         }
@@ -365,8 +390,8 @@ impl<E> Retry<E> {
     }
 
     /// The time after which no retry starts.
-    fn retry_deadline(&self, known: Leadership) -> Time {
-        let has_leader = known.leader.is_some();
+    fn retry_deadline(&self, leadership: Leadership) -> Time {
+        let has_leader = leadership.leader.is_some();
         match self.policy.retry_window {
             _ if self.may_be_executed => self.timeout_start + FORWARD_TIMEOUT,
             RetryWindow::Election => self.arrived + ELECTION_WAIT,
@@ -376,15 +401,15 @@ impl<E> Retry<E> {
         }
     }
 
-    fn observe(&mut self, known: Leadership) {
-        if known.leader.is_some() {
-            self.term = self.term.max(known.term);
+    fn observe(&mut self, leadership: Leadership) {
+        if leadership.leader.is_some() {
+            self.term = self.term.max(leadership.term);
             self.had_leader = true;
         }
     }
 
-    /// Records an error, unless an earlier attempt may have executed: a rejection must not hide
-    /// that.
+    /// Records the error to report on giving up. If an earlier attempt may have been executed, its
+    /// error stays: a later rejection would wrongly tell the client that nothing was done.
     fn record_error(&mut self, err: RequestError<E>) {
         if !self.may_be_executed {
             self.final_error = Some(err);

@@ -41,7 +41,7 @@ pub(crate) struct LeaseDeadlines {
     /// The deadline of each lease, as a time on `clock`.
     deadlines: BTreeMap<i64, u64>,
     /// For each lease, a log index at or after the entry that granted it.
-    granted: BTreeMap<i64, u64>,
+    grant_indexes: BTreeMap<i64, u64>,
     /// The leases that the leader of `term` may have renewed.
     renewed: BTreeSet<i64>,
     clock: LeaseClock,
@@ -75,8 +75,8 @@ struct Leadership {
     by_deadline: BTreeSet<(u64, i64)>,
     has_proposed_checkpoint: bool,
     /// Leases whose renewal cannot be acknowledged until an applied checkpoint lists them.
-    waiting: BTreeSet<i64>,
-    /// The leases in `waiting` that no proposed checkpoint lists yet.
+    awaiting_checkpoint: BTreeSet<i64>,
+    /// The leases in `awaiting_checkpoint` that no proposed checkpoint lists yet.
     unlogged: Vec<i64>,
     /// The number of proposed TTL checkpoints that are not applied yet.
     ttls_in_flight: usize,
@@ -93,13 +93,13 @@ impl LeaseDeadlines {
         self.term = last.term.0;
         self.has_checkpoint = false;
         self.deadlines.clear();
-        self.granted.clear();
+        self.grant_indexes.clear();
         self.renewed.clear();
         for lease in store.leases().map(|lease| lease.id) {
             // Deadline 0 is a placeholder that never takes effect. This member can expire leases
             // only as the leader of a later term, and entering that term restarts the TTL.
             self.deadlines.insert(lease, 0);
-            self.granted.insert(lease, last.index.0);
+            self.grant_indexes.insert(lease, last.index.0);
             self.renewed.insert(lease);
         }
         // A member can be elected while it is still loading.
@@ -139,8 +139,8 @@ impl LeaseDeadlines {
         self.leader.by_deadline.clear();
         self.leader.shared = shared::SharedLeaseState::default();
         if self.leader.term > 0 {
-            for (lease, end) in &self.deadlines {
-                self.leader.by_deadline.insert((*end, *lease));
+            for (lease, deadline) in &self.deadlines {
+                self.leader.by_deadline.insert((*deadline, *lease));
             }
         }
     }
@@ -153,8 +153,9 @@ impl LeaseDeadlines {
 
     // Applying the log.
 
-    /// Call before applying an entry. A new term restarts the TTL of every lease that the previous
-    /// leader may have renewed.
+    /// Call before applying an entry of `term`. Renewals are not replicated, so a new term restarts
+    /// the TTL of every lease that the previous leader may have renewed. Those are the leases that
+    /// its checkpoints listed, or all leases if it logged no checkpoint.
     pub fn enter_term(&mut self, term: u64, store: &Store, now: Time) {
         if term == self.term {
             return;
@@ -181,8 +182,9 @@ impl LeaseDeadlines {
             // A checkpoint is encoded as a request in a session that cannot exist, so that the
             // store ignores it. This is therefore the result of every checkpoint.
             CommandResult::UnknownSession => self.apply_checkpoint(command, now),
-            CommandResult::Imported { replaced: true, .. } => self.replace(store, now),
-            // A key migration may have added leases.
+            CommandResult::Imported { replaced: true, .. } => self.reset_after_import(store, now),
+            // A step of an import or a key migration. A migration may have added leases, which need
+            // deadlines, and whose renewals in the lease log this leader has skipped so far.
             CommandResult::Imported { .. } => {
                 self.grant_all(store, now);
                 self.rewind_lease_log();
@@ -197,19 +199,21 @@ impl LeaseDeadlines {
     }
 
     fn grant(&mut self, id: i64, store: &Store, now: Time) {
-        // A retried grant returns its cached result, even if the lease is expiring or gone.
+        // A retried grant returns its cached result, even if the lease is expiring or gone. It must
+        // not restart the TTL, so only a lease that exists and has no deadline yet gets one.
         if let Some(lease) = store.lease(id)
             && !self.deadlines.contains_key(&id)
         {
-            self.granted.insert(id, store.applied());
+            self.grant_indexes.insert(id, store.applied());
             self.restart_ttl(&lease, now);
         }
     }
 
     /// After an import, all leases are new, even those that reuse an ID.
-    fn replace(&mut self, store: &Store, now: Time) {
-        (self.deadlines, self.granted, self.renewed) = Default::default();
-        // This also rewinds the lease log, since a lease may have ended during the import.
+    fn reset_after_import(&mut self, store: &Store, now: Time) {
+        (self.deadlines, self.grant_indexes, self.renewed) = Default::default();
+        // This also makes the leader read the lease log (the renewals and ends of shared leases)
+        // from its start again, because an imported lease may have ended during the import.
         self.rebuild_expiry_queue();
         self.grant_all(store, now);
     }
@@ -220,19 +224,22 @@ impl LeaseDeadlines {
         }
     }
 
+    /// Forgets the leases that an applied command has removed from the store.
     fn revoke(&mut self, command: &[u8], store: &Store) {
         let leases = Request::revoked_leases(command);
         let revoked = leases.into_iter().filter(|id| store.lease(*id).is_none());
         for lease in revoked {
-            if let Some(end) = self.deadlines.remove(&lease) {
-                self.leader.by_deadline.remove(&(end, lease));
+            if let Some(deadline) = self.deadlines.remove(&lease) {
+                self.leader.by_deadline.remove(&(deadline, lease));
             }
-            self.granted.remove(&lease);
+            self.grant_indexes.remove(&lease);
             self.leader.shared.overdue.remove(&lease);
             self.renewed.remove(&lease);
         }
     }
 
+    /// Applies a checkpoint: a log entry in which the leader lists either the leases that it renews
+    /// in this term, or the remaining TTLs before a leadership transfer. Ignores any other command.
     fn apply_checkpoint(&mut self, command: &[u8], now: Time) {
         let Some(checkpoint) = LeaseCheckpoint::decode(command) else {
             return;
@@ -241,14 +248,14 @@ impl LeaseDeadlines {
         match checkpoint {
             LeaseCheckpoint::Renewed(leases) => {
                 for lease in leases {
-                    self.leader.waiting.remove(&lease);
+                    self.leader.awaiting_checkpoint.remove(&lease);
                     if self.deadlines.contains_key(&lease) {
                         self.renewed.insert(lease);
                     }
                 }
             }
             LeaseCheckpoint::RemainingTtls { applied, times } => {
-                // Only the leader that proposed this checkpoint has counted it.
+                // Only the leader that proposed this checkpoint has added it to `ttls_in_flight`.
                 if self.is_authoritative(self.term) {
                     self.leader.ttls_in_flight -= 1;
                 }
@@ -256,8 +263,11 @@ impl LeaseDeadlines {
                 // lease log of `main`, so read that log again.
                 self.rewind_lease_log();
                 for (lease, remaining) in times {
-                    // A lease granted after `applied` only reuses the ID of the listed lease.
-                    if self.granted.get(&lease).is_some_and(|at| *at <= applied) {
+                    // `applied` is the leader's applied index when it measured the TTLs. A lease
+                    // that was granted later only reuses the listed ID, so the TTL is not meant for
+                    // it.
+                    let grant_index = self.grant_indexes.get(&lease);
+                    if grant_index.is_some_and(|index| *index <= applied) {
                         self.set_time_left(lease, remaining, now);
                     }
                 }
@@ -265,18 +275,16 @@ impl LeaseDeadlines {
         }
     }
 
+    /// Adopts the remaining TTL, in microseconds, that the leader has logged for a lease.
     fn set_time_left(&mut self, lease: i64, remaining: u64, now: Time) {
-        let end = self.clock.at(now).saturating_add(remaining);
-        // `end` is a little too late, because the checkpoint took time to arrive. Keep an earlier
-        // local deadline, unless the leader may have renewed the lease without this member's
-        // knowledge.
-        if self.renewed.remove(&lease)
-            || self
-                .deadlines
-                .get(&lease)
-                .is_some_and(|current| end < *current)
-        {
-            self.set_deadline(lease, end);
+        let deadline = self.clock.at(now).saturating_add(remaining);
+        // This deadline is a little too late, because the checkpoint took time to arrive. Keep an
+        // earlier local deadline, unless the leader may have renewed the lease without this
+        // member's knowledge.
+        let may_be_renewed = self.renewed.remove(&lease);
+        let local_deadline = self.deadlines.get(&lease);
+        if may_be_renewed || local_deadline.is_some_and(|local| deadline < *local) {
+            self.set_deadline(lease, deadline);
         }
     }
 
@@ -286,46 +294,51 @@ impl LeaseDeadlines {
     /// the lease's expiry is already proposed, or its checkpoint is not applied yet.
     pub fn renew(&mut self, lease: &Lease, now: Time) -> bool {
         let id = lease.id;
-        self.reschedule(id);
+        self.requeue_if_overdue(id);
         // A lease that has left the expiry queue already has its revocation in the log.
-        let end = self.deadlines.get(&id);
-        if !end.is_some_and(|end| self.leader.by_deadline.contains(&(*end, id))) {
+        let deadline = self.deadlines.get(&id);
+        if !deadline.is_some_and(|deadline| self.leader.by_deadline.contains(&(*deadline, id))) {
             return false;
         }
         self.restart_ttl(lease, now);
         if self.renewed.contains(&id) {
+            // A proposed TTL checkpoint has the lease's old TTL, and would hide this renewal from
+            // the next leader. Acknowledge the renewal only if there is no such checkpoint.
             return self.leader.ttls_in_flight == 0;
         }
         // The first renewal in this term must be logged before it is acknowledged.
-        if self.leader.waiting.insert(id) {
+        if self.leader.awaiting_checkpoint.insert(id) {
             self.leader.unlogged.push(lease.id);
         }
         false
     }
 
-    /// The checkpoint that the leader must propose now, if any.
+    /// The checkpoint that the leader must propose now, if any. It lists the leases whose first
+    /// renewal in this term is waiting to be logged. The first checkpoint of a term is proposed
+    /// even if it is empty, because after a term without one, the next leader restarts every TTL.
     pub fn pending_checkpoint(&self) -> Option<LeaseCheckpoint> {
         let leader = &self.leader;
-        let is_first =
+        let is_first_of_term =
             leader.term > 0 && !leader.has_proposed_checkpoint && !self.deadlines.is_empty();
         let leases = &leader.unlogged[..leader.unlogged.len().min(MAX_LEASES_PER_CHECKPOINT)];
-        (is_first || !leases.is_empty()).then(|| LeaseCheckpoint::Renewed(leases.to_vec()))
+        (is_first_of_term || !leases.is_empty()).then(|| LeaseCheckpoint::Renewed(leases.to_vec()))
     }
 
     /// The checkpoint that passes the remaining TTLs to the next leader before a leadership
     /// transfer. If there are too many leases, it lists those that expire last.
     pub fn ttl_checkpoint(&self, applied: u64, now: Time) -> Option<LeaseCheckpoint> {
-        let last = self
+        let expiring_last = self
             .leader
             .by_deadline
             .iter()
             .rev()
             .take(MAX_LEASES_PER_CHECKPOINT);
         let now = self.clock.at(now);
-        let times = last.map(|(end, lease)| (*lease, end.saturating_sub(now)));
+        let times = expiring_last.map(|(deadline, lease)| (*lease, deadline.saturating_sub(now)));
         let times: Vec<(i64, u64)> = times.collect();
-        let is_due = self.is_authoritative(self.term);
-        (is_due && !times.is_empty()).then_some(LeaseCheckpoint::RemainingTtls { applied, times })
+        let knows_ttls = self.is_authoritative(self.term);
+        (knows_ttls && !times.is_empty())
+            .then_some(LeaseCheckpoint::RemainingTtls { applied, times })
     }
 
     /// Records that a checkpoint was appended to the log.
@@ -339,8 +352,10 @@ impl LeaseDeadlines {
 
     /// The remaining TTL, rounded down to seconds.
     pub fn seconds_left(&self, lease: i64, now: Time) -> u64 {
-        let end = self.deadlines.get(&lease);
-        end.map_or(0, |end| end.saturating_sub(self.clock.at(now)) / 1_000_000)
+        let deadline = self.deadlines.get(&lease);
+        deadline.map_or(0, |deadline| {
+            deadline.saturating_sub(self.clock.at(now)) / 1_000_000
+        })
     }
 
     /// Takes a batch of expired leases from the queue. They can no longer be renewed.
@@ -348,10 +363,10 @@ impl LeaseDeadlines {
         let mut due = Vec::new();
         while self.is_authoritative(self.term)
             && due.len() < MAX_EXPIRIES_PER_ENTRY
-            && let Some((end, lease)) = self.leader.by_deadline.first().copied()
-            && end <= self.clock.at(now)
+            && let Some((deadline, lease)) = self.leader.by_deadline.first().copied()
+            && deadline <= self.clock.at(now)
         {
-            self.leader.by_deadline.remove(&(end, lease));
+            self.leader.by_deadline.remove(&(deadline, lease));
             due.push(lease);
         }
         due
@@ -384,28 +399,28 @@ impl LeaseDeadlines {
     /// Puts leases back into the expiry queue after their revocation failed.
     pub fn requeue(&mut self, leases: Vec<i64>) {
         for lease in leases {
-            if let Some(end) = self.deadlines.get(&lease) {
-                self.leader.by_deadline.insert((*end, lease));
+            if let Some(deadline) = self.deadlines.get(&lease) {
+                self.leader.by_deadline.insert((*deadline, lease));
             }
         }
     }
 
     /// Restarts a lease's full TTL.
     fn restart_ttl(&mut self, lease: &Lease, now: Time) {
-        self.reschedule(lease.id);
+        self.requeue_if_overdue(lease.id);
         let micros = lease.seconds.saturating_mul(1_000_000);
-        let end = self.clock.at(now).saturating_add(micros);
-        self.set_deadline(lease.id, end);
+        let deadline = self.clock.at(now).saturating_add(micros);
+        self.set_deadline(lease.id, deadline);
     }
 
-    fn set_deadline(&mut self, lease: i64, end: u64) {
+    fn set_deadline(&mut self, lease: i64, deadline: u64) {
         // Only a leader has an expiry queue, and a lease whose expiry is proposed stays out of it.
-        let is_queued = match self.deadlines.insert(lease, end) {
+        let is_queued = match self.deadlines.insert(lease, deadline) {
             Some(before) => self.leader.by_deadline.remove(&(before, lease)),
             None => self.leader.term > 0,
         };
         if is_queued {
-            self.leader.by_deadline.insert((end, lease));
+            self.leader.by_deadline.insert((deadline, lease));
         }
     }
 }

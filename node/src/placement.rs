@@ -44,7 +44,7 @@ pub(crate) struct Placement {
     options: PlacementConfig,
     view: RangesView,
     /// The view's members were read after its map.
-    knows_members: bool,
+    members_are_current: bool,
     health: Vec<(u64, HealthTracker)>,
     is_disk_full: bool,
     /// The latest leader report of each range, group 1 first.

@@ -69,73 +69,80 @@ pub(crate) struct Compactor {
     /// (time, revision), oldest first.
     samples: VecDeque<(Time, u64)>,
     /// The store's revision one [`Retention::time`] ago.
-    expired: u64,
+    expired_revision: u64,
     /// Consecutive steps that left the history above its limit.
     steps_behind: usize,
 }
 
 impl Compactor {
-    /// Samples the store's revision. Every member calls this in each loop iteration.
+    /// Samples the store's revision, to learn later which revisions are older than the retention
+    /// time. Every member calls this in each loop iteration, because any of them may become leader.
     pub fn observe(&mut self, retention: Retention, now: Time, revision: u64) {
-        let Some(time) = retention.time else {
+        let Some(retention_time) = retention.time else {
             return;
         };
-        while let Some((_, revision_then)) =
-            self.samples.pop_front_if(|(at, _)| now.since(*at) >= time)
+        while let Some((_, revision_then)) = self
+            .samples
+            .pop_front_if(|(at, _)| now.since(*at) >= retention_time)
         {
-            self.expired = revision_then;
+            self.expired_revision = revision_then;
         }
         let is_due = match self.samples.back() {
-            Some((at, last)) => revision > *last && now.since(*at).0 > time.0 / SAMPLES_PER_PERIOD,
-            None => revision > self.expired,
+            Some((at, last)) => {
+                revision > *last && now.since(*at).0 > retention_time.0 / SAMPLES_PER_PERIOD
+            }
+            None => revision > self.expired_revision,
         };
         if is_due {
             self.samples.push_back((now, revision));
         }
     }
 
-    /// The revision at which the leader should compact next. Call again once that is applied.
+    /// The revision at which the leader should compact next, if any. One compaction (a step)
+    /// discards only a bounded number of changes, so call this again once it is applied.
     pub fn next(&mut self, retention: Retention, store: &Store) -> Option<(u64, CompactionCause)> {
         // While older members may exist, the store enforces its own fixed limits.
         if store.compacts_itself() {
             return None;
         }
         let oldest = store.oldest_revision();
-        let bytes = store.history_bytes();
+        let history_bytes = store.history_bytes();
         let history_limit = retention.history_limit(store.live_bytes());
         // Steps grow while the history stays too large, so that writes cannot outrun compaction.
-        self.steps_behind = if bytes > history_limit {
+        self.steps_behind = if history_bytes > history_limit {
             self.steps_behind + 1
         } else {
             0
         };
-        let changes = COMPACTION_STEP.saturating_mul(self.steps_behind.max(1));
+        let max_changes = COMPACTION_STEP.saturating_mul(self.steps_behind.max(1));
         // Compact by age if any revision has expired, and otherwise just enough to fit in memory.
-        let (until, bytes, cause) = if self.expired > oldest.max(1) {
-            (self.expired, u64::MAX, CompactionCause::Time)
-        } else if bytes > history_limit {
-            let excess = bytes - history_limit + history_limit / HEADROOM_DIVISOR;
+        // Revision 1 is the empty store, which has no history to discard.
+        let (max_revision, bytes_to_free, cause) = if self.expired_revision > oldest.max(1) {
+            (self.expired_revision, u64::MAX, CompactionCause::Time)
+        } else if history_bytes > history_limit {
+            let excess = history_bytes - history_limit + history_limit / HEADROOM_DIVISOR;
             // A client recovers from a full quota by deleting keys and then compacting at the
             // newest revision. That request fails if the revision is already compacted, so stop one
             // revision earlier while memory allows.
-            let keeps_newest = bytes <= retention.bytes.min(MAX_KEPT_BYTES);
-            let until = if keeps_newest {
+            let keeps_newest = history_bytes <= retention.bytes.min(MAX_KEPT_BYTES);
+            let max_revision = if keeps_newest {
                 store.revision() - 1
             } else {
                 store.revision()
             };
-            (until.max(oldest), excess, CompactionCause::Memory)
+            (max_revision.max(oldest), excess, CompactionCause::Memory)
         } else {
             return None;
         };
-        let revision = store.compaction_step(oldest..until, bytes, changes);
+        let revision = store.compaction_step(oldest..max_revision, bytes_to_free, max_changes);
+        // Nothing can be compacted, so larger steps would not help.
         if revision <= oldest {
             self.steps_behind = 0;
         }
         (revision > oldest).then_some((revision, cause))
     }
 
-    /// The core rejected the last step, so it must not enlarge the next one.
+    /// Call if Raft rejected the proposed compaction, so that it does not enlarge the next step.
     pub fn on_rejected(&mut self) {
         self.steps_behind = self.steps_behind.saturating_sub(1);
     }

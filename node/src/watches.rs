@@ -20,8 +20,11 @@ pub struct OpenWatches<R> {
     limit: usize,
     /// Empty while all watches are idle, because a live clone forces writes to copy tree nodes.
     store: Arc<Store>,
+    /// Clones from before recent compactions, for watches that have not read those revisions yet.
     uncompacted: StoreCopies,
+    /// The watches that have read everything (the idle ones), until a change wakes them.
     waiting: Watchers,
+    /// The reader and the watched keys of each open watch, by watch ID.
     readers: BTreeMap<u64, (R, Keys)>,
     last_id: u64,
 }
@@ -82,13 +85,16 @@ impl<R: Clone> OpenWatches<R> {
 
     /// Ends a watch.
     pub fn close(&mut self, id: u64, watch: &mut Watch) {
+        // `resume` unregisters the watch if it is waiting for a change.
         self.waiting.resume(id, watch);
         self.readers.remove(&id);
     }
 
-    /// Call before applying an entry.
+    /// Call before applying an entry. If the entry is a compaction and some watch is still reading,
+    /// this keeps a clone of the store, from which that watch can read the compacted revisions.
     pub fn before_apply(&mut self, store: &Store, index: u64, entry: &[u8]) {
-        if self.readers.len() > self.waiting.idle_count() {
+        let has_active_watch = self.readers.len() > self.waiting.idle_count();
+        if has_active_watch {
             self.uncompacted
                 .keep_if_compacting(store, entry, self.last_id);
         }
@@ -101,27 +107,31 @@ impl<R: Clone> OpenWatches<R> {
         self.waiting.observe(store);
     }
 
-    /// Makes this store visible to the readers.
+    /// Gives the watches' readers a clone of `store` to read from, and returns the readers to wake.
     pub fn publish(&mut self, store: &Store) -> Published<R> {
         self.waiting.observe(store);
         let all_idle = self.readers.len() == self.waiting.idle_count();
-        // If all watches are idle, release the published clone. Otherwise refresh it if it is
-        // stale.
-        let copy = if all_idle {
-            (self.store.applied() > 0).then(Store::new)
+        // If all watches are idle, nobody needs the published clone, so an empty store replaces it.
+        // Otherwise it is replaced if it is stale. `None` keeps it.
+        let replacement = if all_idle {
+            let holds_clone = self.store.applied() > 0;
+            holds_clone.then(Store::new)
         } else {
-            (self.store.applied() != store.applied()).then(|| store.clone())
+            let is_stale = self.store.applied() != store.applied();
+            is_stale.then(|| store.clone())
         };
-        let due = self.waiting.take_due();
-        let due = due.iter().filter_map(|id| self.readers.get(id));
+        let due_ids = self.waiting.take_due();
+        let due_readers = due_ids.iter().filter_map(|id| self.readers.get(id));
         Published {
-            wake: due.map(|(reader, _)| reader.clone()).collect(),
-            _replaced: copy.map(|copy| std::mem::replace(&mut self.store, Arc::new(copy))),
+            wake: due_readers.map(|(reader, _)| reader.clone()).collect(),
+            _replaced: replacement.map(|new| std::mem::replace(&mut self.store, Arc::new(new))),
             expired: self.uncompacted.expire(store, all_idle),
         }
     }
 
-    /// The store in which a watch finds its next events, with [`Watch::read`].
+    /// The store in which a watch finds its next events, with [`Watch::read`]. This is the
+    /// published store, or a clone from before a compaction if the watch has not read up to that
+    /// point yet.
     pub fn source(&mut self, id: u64, watch: &mut Watch) -> Arc<Store> {
         self.waiting.resume(id, watch);
         let older = self.uncompacted.find(id, watch, &self.store);

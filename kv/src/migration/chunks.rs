@@ -32,12 +32,12 @@ pub struct ChunkCursor {
 
 impl Store {
     /// The chunk of sealed data that starts at `from`: at least one item, and as many as fit in
-    /// `bytes`. Returns `None` unless migration `id` is in progress on this replica.
+    /// `max_bytes`. Returns `None` unless migration `id` is in progress on this replica.
     pub fn migration_chunk(
         &self,
         id: u64,
         from: ChunkCursor,
-        bytes: u64,
+        max_bytes: u64,
     ) -> Option<MigrationChunk> {
         let state = self.migrations().filter(|state| state.id == id)?;
         let staged = &state.open.as_ref()?.staged;
@@ -48,11 +48,13 @@ impl Store {
         };
         let mut leases = Leases::new();
         let mut size = 0;
-        let rest = from.keys.min(chunk.keys) as usize..staged.keys.len();
-        for item in staged.keys.rows(rest) {
+        // Continue after the keys that were already copied. Each key brings its lease along.
+        let total_keys = chunk.keys;
+        let copied_keys = from.keys.min(total_keys);
+        for item in staged.keys.rows(copied_keys as usize..staged.keys.len()) {
             let lease = staged.leases.get(item.header().lease);
             size += item.bytes() + ITEM_BYTES + lease.as_ref().map_or(0, Lease::bytes);
-            if size > bytes && !chunk.items.is_empty() {
+            if size > max_bytes && !chunk.items.is_empty() {
                 break;
             }
             if let Some(lease) = lease {
@@ -60,12 +62,12 @@ impl Store {
             }
             chunk.items.push(item.item());
         }
-        // After the last key, send the leases that have no keys.
-        if from.keys >= chunk.keys {
+        // Once all keys are copied, the remaining chunks carry the leases that have no keys.
+        if from.keys >= total_keys {
             let has_no_keys = |lease: &Lease| staged.leases.keys(lease.id).len() == 0;
             for lease in staged.leases.after(from.lease).filter(has_no_keys) {
                 size += lease.bytes();
-                if size > bytes && leases.rows() > 0 {
+                if size > max_bytes && leases.rows() > 0 {
                     break;
                 }
                 leases.insert(lease);

@@ -50,7 +50,9 @@ impl Store {
         }
     }
 
-    /// Applies a missed [`Seal`](super::MigrationStep::Seal), bypassing the log.
+    /// Applies a [`Seal`](super::MigrationStep::Seal) that this copy of the source has missed,
+    /// bypassing the log: sets aside (stages) the keys in `parts` and their leases for migration
+    /// `id`.
     pub fn seal_late(&mut self, id: u64, parts: Vec<Keys>, is_merge: bool, anchor: &Payload) {
         // Keys leave without events, so skip just past the current revision to end all watches.
         self.skip_to(0);
@@ -66,7 +68,7 @@ impl Store {
         state.open = Some(open);
     }
 
-    /// Removes keys outside the log.
+    /// Deletes the keys in these intervals, bypassing the log.
     pub fn discard(&mut self, parts: &[Keys]) {
         // Keys leave without events, so skip just past the current revision to end all watches.
         self.skip_to(0);
@@ -74,8 +76,9 @@ impl Store {
         self.stage(parts);
     }
 
-    /// Sets leases and adds keys outside the log, for a store that becomes a new cluster. The keys must be new,
-    /// their leases must exist, and the store must have skipped past their revisions.
+    /// Adds keys and leases from another store, bypassing the log. This is for a store that seeds a
+    /// new cluster. The keys must not exist yet, their leases must exist or be in `leases`, and the
+    /// store's revision must already be above theirs.
     pub fn adopt(&mut self, leases: Vec<Lease>, items: Vec<KeyValue>) {
         let mut staged = Staged::new();
         leases

@@ -29,7 +29,7 @@ impl Store {
         for lease in self.leases.iter() {
             write_lease(out, &lease);
         }
-        let compacted = versions.compacted();
+        let compacted = versions.oldest_revision();
         out.number(compacted);
         if compacted > 0 || self.migrated.is_some() {
             // The base state has the versions that were live at the compaction, and those that
@@ -58,7 +58,7 @@ impl Store {
             out.flag(false);
             // The keys that the compaction revision itself changed, which can still be watched.
             let changes = versions.changes_of(compacted);
-            let changes = changes.map_or(&[][..], |newest| &newest.changes);
+            let changes = changes.map_or(&[][..], |revision| &revision.changes);
             out.number(changes.len() as u64);
             changes.iter().for_each(|change| out.string(&change.key));
         }
@@ -96,21 +96,24 @@ impl Store {
         if compacted > revision || compacted < self.history_origin() {
             return Err(DecodeError::Inconsistent("compaction revision"));
         }
-        let newest = if compacted > 0 || self.migrated.is_some() {
+        let changed_at_compaction = if compacted > 0 || self.migrated.is_some() {
             self.read_compacted(from, compacted, older)?
         } else {
             Vec::new()
         };
-        let mut versions = Versions::new(compacted, self.changes_of(newest));
+        let mut versions = Versions::new(compacted, self.changes_of(changed_at_compaction));
         versions.positions_after = self.origin();
         self.history = HistoryState::Mvcc(versions);
         self.revision = compacted.max(1);
+        // A store that tracks migrated intervals numbers its revisions, because they have gaps. In
+        // any other snapshot the revisions are consecutive, and the loop below replays them.
         if self.migrated.is_some() {
             self.read_numbered_changes(from, revision)?;
         }
         while self.revision < revision {
             self.read_changes(from)?;
         }
+        // A store with fixed history limits compacts itself during the replay if they are exceeded.
         if self.oldest_revision() != compacted {
             return Err(DecodeError::Inconsistent("the history is too long"));
         }
@@ -130,7 +133,9 @@ impl Store {
         Ok(())
     }
 
-    /// Reads the state at the compaction revision. Returns the keys that this revision changed.
+    /// Reads the base state: the keys as they were at revision `compacted`, on top of which the
+    /// later changes are replayed. Returns the keys that revision `compacted` itself changed.
+    /// Records that are identical in the `older` store share its memory.
     fn read_compacted(
         &mut self,
         from: &mut Reader,
@@ -138,12 +143,16 @@ impl Store {
         older: &Store,
     ) -> Result<Vec<Payload>, DecodeError> {
         let mut records = Builder::new();
-        // `changed` counts the keys written at the compaction revision. `key` is the previous key,
-        // for the order check; valid keys are never empty.
-        let mut changed = 0;
+        // The number of keys that were written at the compaction revision. Each of them must appear
+        // in the list of that revision's changes, which follows the keys.
+        let mut unlisted_puts = 0;
+        // The last key that was read. Valid keys are never empty, so the first key sorts after
+        // this.
         let mut key = Vec::new();
         let mut older = older.keys.iter().peekable();
         while from.flag("key flag")? {
+            // Snapshots store each put's index within its revision only once the store has
+            // settings.
             let position = if self.settings.is_some() {
                 from.number()?
             } else {
@@ -165,10 +174,15 @@ impl Store {
             if !header.has_valid_revisions() {
                 return Err(DecodeError::Inconsistent("revisions of a key"));
             }
-            // A key's history starts at the compaction, or just before its later migration.
-            let start = self.last_migration_of_key(&key, compacted);
-            let has_migrated = start > compacted;
-            let newest_allowed = if has_migrated { start - 1 } else { start };
+            // A key in the base state was written by the compaction revision at the latest. If the
+            // key has migrated since, it was written before that migration instead.
+            let history_start = self.last_migration_of_key(&key, compacted);
+            let has_migrated = history_start > compacted;
+            let newest_allowed = if has_migrated {
+                history_start - 1
+            } else {
+                history_start
+            };
             if mod_revision > newest_allowed {
                 let reason = "a key is newer than the compaction";
                 return Err(DecodeError::Inconsistent(reason));
@@ -179,7 +193,7 @@ impl Store {
             if position > 0 && !has_position {
                 return Err(DecodeError::Inconsistent("position of a key"));
             }
-            changed += usize::from(mod_revision == compacted && !has_migrated);
+            unlisted_puts += usize::from(mod_revision == compacted && !has_migrated);
             let record = Record::new(header, &key, value);
             self.leases.reattach(record.key(), 0, header.lease);
             self.bytes += record.bytes();
@@ -191,35 +205,38 @@ impl Store {
             records.push(shared.cloned().unwrap_or(record));
         }
         self.keys = records.finish();
-        // Read the keys changed at the compaction revision. They must include all `changed` keys.
-        let mut keys = Vec::new();
+        // Read the list of keys that the compaction revision changed. Each was either put at that
+        // revision, or deleted, in which case the base state lacks it.
+        let mut changed_keys = Vec::new();
         let mut seen = BTreeSet::new();
         for _ in 0..from.number()? {
             let key = read_key(from)?;
             if !seen.insert(key.clone()) {
                 return Err(DecodeError::Inconsistent("a key changed twice"));
             }
-            self.check_unmoved(&key, compacted)?;
+            self.check_not_migrated_after(&key, compacted)?;
             match self.keys.get(&key) {
-                Some(item) if item.mod_revision() == compacted => changed -= 1,
+                Some(item) if item.mod_revision() == compacted => unlisted_puts -= 1,
                 Some(_) => return Err(DecodeError::Inconsistent("the changes at the compaction")),
                 None => {}
             }
-            keys.push(key);
+            changed_keys.push(key);
         }
-        // `keys` must be empty exactly if no write made the compaction revision: it is revision 1,
-        // or the revision to which a restore or migration skipped (the origin). In a store that
-        // tracks migrated intervals, a migration may also have removed all changes of any revision.
-        let is_plausible = keys.is_empty() == (compacted == self.origin().max(1))
-            || (keys.is_empty() && self.migrated.is_some());
-        if changed > 0 || !is_plausible {
+        // Every revision changes some key, except revision 1 and the revision to which a restore or
+        // migration skipped (the origin). In a store that tracks migrated intervals, a migration
+        // may also have removed all changes of any revision.
+        let has_no_write = compacted == self.origin().max(1);
+        let is_plausible = changed_keys.is_empty() == has_no_write
+            || (changed_keys.is_empty() && self.migrated.is_some());
+        if unlisted_puts > 0 || !is_plausible {
             return Err(DecodeError::Inconsistent("the changes at the compaction"));
         }
-        Ok(keys)
+        Ok(changed_keys)
     }
 
-    /// Checks that a key has not migrated after a revision, which would have removed its change there.
-    fn check_unmoved(&self, key: &[u8], revision: u64) -> Result<(), DecodeError> {
+    /// Checks that a snapshot may list a change of `key` at `revision`. A later migration of the
+    /// key would have removed that change from the history.
+    fn check_not_migrated_after(&self, key: &[u8], revision: u64) -> Result<(), DecodeError> {
         if self.last_migration_of_key(key, revision) > revision {
             return Err(DecodeError::Inconsistent("a change before a migration"));
         }
@@ -235,11 +252,14 @@ impl Store {
             if revision <= self.revision || revision > newest {
                 return Err(invalid);
             }
+            // Jump over any gap, because `read_changes` replays the revision after the current one.
             self.revision = revision - 1;
             self.read_changes(from)?;
         }
-        let migration = self.migrated.as_ref().map_or(0, Migrated::newest);
-        if migration > self.origin() || self.revision.max(self.origin()) != newest {
+        // The origin is the revision to which the store last skipped, so no migration can be later.
+        // The newest revision comes either from that skip or from the last replayed write.
+        let last_migration = self.migrated.as_ref().map_or(0, Migrated::newest);
+        if last_migration > self.origin() || self.revision.max(self.origin()) != newest {
             return Err(invalid);
         }
         self.revision = newest;
@@ -260,7 +280,7 @@ impl Store {
             if count > 1 && !seen.insert(key.clone()) {
                 return Err(DecodeError::Inconsistent("a key changed twice"));
             }
-            self.check_unmoved(&key, revision)?;
+            self.check_not_migrated_after(&key, revision)?;
             if from.flag("change")? {
                 let (value, [lease]) = borrow_value(from)?;
                 self.put(&mut batch, &key, value, lease.cast_signed());

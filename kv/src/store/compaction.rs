@@ -44,7 +44,7 @@ impl Store {
         let HistoryState::Mvcc(versions) = &mut self.history else {
             return Ok(());
         };
-        let compacted = versions.compacted();
+        let compacted = versions.oldest_revision();
         match revision {
             // etcd accepts revision 0 until the first compaction.
             0 if compacted == 0 => Ok(()),

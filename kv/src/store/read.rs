@@ -82,7 +82,7 @@ impl Store {
     pub fn oldest_revision(&self) -> u64 {
         match &self.history {
             HistoryState::Recent(_) => self.revision,
-            HistoryState::Mvcc(versions) => versions.compacted(),
+            HistoryState::Mvcc(versions) => versions.oldest_revision(),
         }
     }
 
@@ -102,12 +102,13 @@ impl Store {
                 more = changes.next().is_some();
             }
             HistoryState::Mvcc(versions) => {
-                let known = self.compacted_revision_of(&Keys::all());
-                if revision < known {
-                    return Err(Compacted { revision: known });
+                let compacted = self.compacted_revision_of(&Keys::all());
+                if revision < compacted {
+                    return Err(Compacted {
+                        revision: compacted,
+                    });
                 }
-                for changes in versions.after(revision) {
-                    let Revision { number, changes } = changes;
+                for Revision { number, changes } in versions.after(revision) {
                     more = !items.is_empty() && items.len() + changes.len() > limit;
                     if more {
                         break;
@@ -147,10 +148,12 @@ impl Store {
         found
     }
 
-    /// Like [`Store::compacted_revision`], but also accounts for migrations of these keys.
+    /// Like [`Store::compacted_revision`], for these keys. It is higher if some of them have
+    /// migrated since, because a key migration discards the earlier history of the keys that it
+    /// moves.
     pub fn compacted_revision_of(&self, keys: &Keys) -> u64 {
-        // `last_migration_of` works with the oldest available revision, which is one above the last
-        // compacted one.
+        // `last_migration_of` takes and returns the first revision whose changes are known, which
+        // is one above the last compacted one.
         self.last_migration_of(keys, self.compacted_revision() + 1) - 1
     }
 
@@ -158,8 +161,9 @@ impl Store {
     pub fn compacted_revision(&self) -> u64 {
         match &self.history {
             HistoryState::Recent(history) => history.compacted(),
-            // The changes of the oldest revision that can be read are still known.
-            HistoryState::Mvcc(versions) => versions.compacted().saturating_sub(1),
+            // A compaction at revision N keeps the changes that N itself made, so the last revision
+            // whose changes are gone is N - 1.
+            HistoryState::Mvcc(versions) => versions.oldest_revision().saturating_sub(1),
         }
     }
 
@@ -177,7 +181,7 @@ impl Store {
         self.keys.rows(self.bounds(keys))
     }
 
-    /// The indexes of an interval's rows in the key table.
+    /// The positions of an interval's rows in the key table.
     pub(super) fn bounds(&self, keys: &Keys) -> std::ops::Range<usize> {
         let found = self.keys.search(keys.first());
         let (Ok(first) | Err(first)) = found;
@@ -202,14 +206,16 @@ impl Store {
         if revision >= self.revision {
             return in_direction(current.cloned(), descending);
         }
-        // Merge two sources. The history has an index entry (a bookmark) for every key that was
-        // deleted or often overwritten since `revision`, and `versions.at` yields those keys. All
-        // other keys still exist, and are found by walking back from their current version.
-        let unindexed =
-            current.filter_map(move |item| versions.get_without_bookmark(item, revision));
+        // Each key that existed at `revision` comes from exactly one of two sources. The history
+        // adds a bookmark for a key when it is deleted, and at every 16th version. Keys with a
+        // bookmark after `revision` are found through it. All other keys still exist, and are found
+        // by walking back from their current version.
+        let unbookmarked =
+            current.filter_map(move |item| versions.get_unless_bookmarked(item, revision));
+        let bookmarked = versions.at(keys, revision);
         Box::new(Merged {
-            left: in_direction(unindexed, descending).peekable(),
-            right: in_direction(versions.at(keys, revision), descending).peekable(),
+            left: in_direction(unbookmarked, descending).peekable(),
+            right: in_direction(bookmarked, descending).peekable(),
             descending,
         })
     }

@@ -38,7 +38,7 @@ impl Store {
         let oldest = self.oldest_revision_of(&all);
         // An etcd quirk: if no key exists at the revision, the hash covers all compacted puts.
         let any_key = self.items_at(&all, revision, false).next().is_some();
-        let mut compacted: Vec<_> = self
+        let mut compacted_puts: Vec<_> = self
             .items_at(&all, if any_key { revision } else { oldest }, false)
             .filter(|item| item.mod_revision() <= oldest)
             .map(|item| {
@@ -49,8 +49,8 @@ impl Store {
         // A restore or migration resets all positions to 0, so the puts of one transaction then
         // have equal sort keys. Their order affects the hash, and depends on the sort algorithm,
         // which the standard library picks by element size. Change neither the sort nor the tuple.
-        compacted.sort_unstable_by_key(|(revision, position, _)| (*revision, *position));
-        let compacted = compacted
+        compacted_puts.sort_unstable_by_key(|(revision, position, _)| (*revision, *position));
+        let compacted_puts = compacted_puts
             .into_iter()
             .map(|(_, position, item)| (position, Change::Put(item.into_item())));
         let later = versions
@@ -61,7 +61,7 @@ impl Store {
                 let changes = later.changes.iter();
                 (0..).zip(changes.map(|change| change.to_change(later.number)))
             });
-        compacted.chain(later)
+        compacted_puts.chain(later)
     }
 }
 

@@ -55,22 +55,28 @@ impl Store {
                 keys.sum::<usize>() as u64
             }
             Command::Compact { revision } => self.changes_up_to(*revision, limit),
+            // Finishing an import discards the whole history.
             Command::Import {
                 step: ImportStep::Finish { .. },
                 ..
             } => self.past_changes(),
+            // These steps discard the keys that an unfinished import has staged.
             Command::Import {
                 step: ImportStep::Begin | ImportStep::Abort,
                 ..
             } => self.staged().map_or(0, |staged| staged.keys.len() as u64),
             Command::Migration { step, .. } => {
-                let rows = |staged: &Staged| (staged.keys.len() + staged.leases.rows()) as u64;
-                match (step, self.migrating().map(rows)) {
+                // Sealing and activating move keys and leases, and may discard the whole history.
+                let count_rows =
+                    |staged: &Staged| (staged.keys.len() + staged.leases.rows()) as u64;
+                match (step, self.migrating().map(count_rows)) {
                     (MigrationStep::Seal { parts, .. }, None) => {
                         (self.count_keys(parts) + self.leases.rows()) as u64 + self.past_changes()
                     }
-                    (MigrationStep::Activate { .. }, Some(staged)) => staged + self.past_changes(),
-                    (MigrationStep::Drop { .. }, Some(staged)) => staged,
+                    (MigrationStep::Activate { .. }, Some(staged_rows)) => {
+                        staged_rows + self.past_changes()
+                    }
+                    (MigrationStep::Drop { .. }, Some(staged_rows)) => staged_rows,
                     _ => 0,
                 }
             }
@@ -78,7 +84,9 @@ impl Store {
         }
     }
 
-    /// Counts both branches, since the comparisons may be the expensive part.
+    /// An upper bound on the keys that a transaction touches. It counts both branches, because
+    /// finding out which one runs would mean evaluating the comparisons, which may be the expensive
+    /// part.
     fn touched_by(&self, transaction: &Transaction) -> u64 {
         let compares = transaction.compares.iter();
         let compared: u64 = compares.map(|compare| self.keys_in(&compare.keys)).sum();
@@ -87,7 +95,9 @@ impl Store {
             Operation::Put(_) => 1,
             Operation::Delete { keys, .. } => self.keys_in(keys),
             Operation::Range(range) if range.revision == 0 => self.keys_in(&range.keys),
-            Operation::Range(range) => self.keys_in(&range.keys) + self.past_keys_in(&range.keys),
+            Operation::Range(range) => {
+                self.keys_in(&range.keys) + self.max_past_keys_in(&range.keys)
+            }
             Operation::Transaction(inner) => self.touched_by(inner),
         });
         compared + touched.sum::<u64>()
@@ -100,7 +110,8 @@ impl Store {
         }
     }
 
-    fn past_keys_in(&self, keys: &Keys) -> u64 {
+    /// An upper bound on the extra keys that a read at a past revision finds in the history.
+    fn max_past_keys_in(&self, keys: &Keys) -> u64 {
         match &self.history {
             HistoryState::Recent(_) => 0,
             HistoryState::Mvcc(versions) => versions.at(keys, 0).max_steps() as u64,

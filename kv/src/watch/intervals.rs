@@ -58,26 +58,33 @@ impl<K: Ord + Clone> Intervals<K> {
         ids
     }
 
+    /// Moves the IDs of this subtree's intervals that contain `point` to `ids`.
     fn take_into(&mut self, point: &K, ids: &mut Vec<u64>) {
+        // If all intervals in the subtree end at or before the point, none of them contains it.
         let Some(mut node) = self.0.take_if(|node| *point < node.max_end) else {
             return;
         };
-        let before = ids.len();
+        let count_before = ids.len();
         node.lower.take_into(point, ids);
+        // Intervals are ordered by start, so the upper subtree can match only if this one has
+        // begun.
         if node.interval.start <= *point {
             node.upper.take_into(point, ids);
         }
         *self = if node.interval.contains(point) {
+            // Remove this node: its two subtrees take its place.
             ids.push(node.id);
             node.lower.join(node.upper)
-        } else if ids.len() > before {
+        } else if ids.len() > count_before {
+            // A descendant was removed, so `max_end` may have changed.
             Self::with_root(node)
         } else {
             Self(Some(node))
         };
     }
 
-    /// Splits the tree around an interval, which is dropped if present.
+    /// Splits the tree into the intervals that sort below and above `(start, id)`. The interval
+    /// with exactly this start and ID is dropped if present.
     fn split(self, id: u64, start: &K) -> (Self, Self) {
         let Some(mut node) = self.0 else {
             return (Self(None), Self(None));
@@ -97,7 +104,8 @@ impl<K: Ord + Clone> Intervals<K> {
         }
     }
 
-    /// Appends intervals that all come after these.
+    /// Joins two trees, where every interval of `upper` sorts after those of `self`. The node with
+    /// the higher pseudo-random priority becomes the root, which keeps the tree (a treap) balanced.
     fn join(self, upper: Self) -> Self {
         match (self.0, upper.0) {
             (None, only) | (only, None) => Self(only),

@@ -13,22 +13,27 @@ impl Watch {
     /// revision are therefore rebuilt, and read in key order. As at etcd's compaction revision, they lack
     /// the previous versions. Read them promptly, because the watch keeps them in memory.
     pub fn resume(mut self, store: &Store) -> Option<Watch> {
-        let first = self.after.checked_add(1)?;
+        let first_revision = self.after.checked_add(1)?;
         let compacted = store.oldest_revision();
-        if store.last_migration_of(&self.keys, first) > first {
+        if store.last_migration_of(&self.keys, first_revision) > first_revision {
             return None;
         }
+        // A key that was written after the watch's first revision has an event that is compacted,
+        // so the watch cannot resume. A key that was written exactly at that revision can be
+        // reported.
         let mut changes = Vec::new();
         let mut was_never_deleted = false;
         for record in store.items_at(&self.keys, compacted, false) {
             let item = record.into_item();
-            // Revisions before a restore or migration may belong to another history.
+            // A single key that has existed since the watch's first revision was not deleted since.
+            // That proves nothing across a restore or migration, which may have replaced its
+            // history.
             was_never_deleted = matches!(self.keys, Keys::One(_))
-                && first >= store.history_origin().max(item.create_revision);
-            if self.puts && item.mod_revision > first {
+                && first_revision >= store.history_origin().max(item.create_revision);
+            if self.puts && item.mod_revision > first_revision {
                 return None;
             }
-            if self.puts && item.mod_revision == first {
+            if self.puts && item.mod_revision == first_revision {
                 changes.push(Change::Put(item));
             }
         }
@@ -38,13 +43,13 @@ impl Watch {
             let summary = store.imports.as_ref()?.deletions.as_ref()?;
             for (key, deletion) in summary
                 .overlapping(&self.keys)
-                .filter(|(_, deletion)| deletion.revision >= first)
+                .filter(|(_, deletion)| deletion.revision >= first_revision)
             {
-                if deletion.revision > first || !deletion.is_exact {
+                if deletion.revision > first_revision || !deletion.is_exact {
                     return None;
                 }
                 let key = key[..].into();
-                let revision = first;
+                let revision = first_revision;
                 changes.extend(self.deletes.then_some(Change::Deleted { key, revision }));
             }
         }
@@ -60,6 +65,8 @@ impl Watch {
         Some(self)
     }
 
+    /// Returns the next events that [`Watch::resume`] has rebuilt for the watch's first revision,
+    /// which is compacted. The update has at least one event, and ends once it reaches `bytes`.
     pub(super) fn read_rebuilt(&mut self, bytes: usize) -> Option<Update> {
         let revision = self.rebuilt.last()?.revision();
         let mut events = Vec::new();

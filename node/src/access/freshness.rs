@@ -75,9 +75,9 @@ pub struct LeaseGuard {
     pub caller: Caller,
     /// The leases that it changes.
     pub leases: Vec<i64>,
-    /// The permissions for a range. The replica of `main` uses its own.
+    /// The users and roles for a range to check against. `main` uses the settings in its own store.
     pub settings: Arc<Settings>,
-    /// Orders the request with those in other groups that share the leases.
+    /// Set if other groups may have copies of the leases, whose keys are checked in separate steps.
     pub ticket: Option<LeaseTicket>,
 }
 
@@ -99,7 +99,7 @@ impl LeaseGuard {
 pub(crate) struct PendingChanges {
     /// The term of the last scan. In another term, the log may have different entries.
     term: Term,
-    scanned: Index,
+    last_scanned_index: Index,
     /// The index, lease and key of each possible attachment, in log order.
     attachments: VecDeque<(Index, i64, Payload)>,
     /// The last entry that may invalidate every guard, because it replaces the settings or all
@@ -109,8 +109,10 @@ pub(crate) struct PendingChanges {
 }
 
 impl PendingChanges {
-    /// Whether a guard is certain to be satisfied after every entry in the leader's log. `store`
-    /// has reached `applied`. If so, this also performs the guard's [`LeaseTicket`] step.
+    /// Whether the leader may accept a guarded request: its caller may write every key of the
+    /// leases that it changes, both in `store` (which is at index `applied`) and after all
+    /// unapplied entries. If so, this also performs the request's step in the reservation protocol
+    /// ([`LeaseTicket`]).
     ///
     /// A result of false does not prove that the caller lacks a permission: the unapplied entry
     /// that conflicts with the guard may fail, or may never commit.
@@ -121,7 +123,8 @@ impl PendingChanges {
         raft: &Raft,
         (store, applied): (&Store, Index),
     ) -> bool {
-        // The log does not continue the store while a snapshot is being installed.
+        // While a snapshot is being installed, the entries between the store and the start of the
+        // log are missing, so their effect on the leases is unknown.
         if applied < raft.view().base().index || guard.check(settings, store).is_err() {
             return false;
         }
@@ -129,14 +132,17 @@ impl PendingChanges {
         let Ok(permissions) = settings.access.permissions(&guard.caller) else {
             return false;
         };
-        // No unapplied entry may invalidate the check, or attach a key that the caller cannot
-        // write.
+        // No unapplied entry may change the permissions or leases that were just checked, or attach
+        // a key that the caller cannot write to one of the leases.
         let mut attachments = self.attachments.iter();
         let is_satisfied = self.last_invalidating_entry <= applied
             && attachments.all(|(_, lease, key)| {
                 !guard.leases.contains(lease) || permissions.key(PermissionType::Write, key).is_ok()
             });
         let term = raft.view().term().0;
+        // A lease that several groups share also needs a reservation at the leader that appends the
+        // write. `admit` makes, cancels or consumes reservations, and fails if a write has lost its
+        // reservation.
         is_satisfied
             && guard.ticket.as_ref().is_none_or(|ticket| {
                 let mut leases = guard.leases.iter();
@@ -158,8 +164,8 @@ impl PendingChanges {
             .attachments
             .partition_point(|(index, ..)| *index <= applied);
         self.attachments.drain(..obsolete);
-        let first = self.scanned.max(applied).next();
-        self.scanned = last;
+        let first = self.last_scanned_index.max(applied).next();
+        self.last_scanned_index = last;
         if first > last {
             return;
         }

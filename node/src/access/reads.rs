@@ -46,24 +46,29 @@ impl KnownSettings {
         self.applied.max(1) <= self.enabled
     }
 
-    /// Whether a change has to read `main` first, because the applied settings may wrongly allow
-    /// an anonymous caller.
+    /// Whether this node must read `main`, which stores the users, before it lets `caller` change
+    /// `group`. That is needed for an anonymous caller if authentication may be enabled, because
+    /// this node's settings may lag and still allow the change.
     #[must_use]
     pub fn must_confirm_change(self, caller: &Caller, group: u32) -> bool {
         let may_have_missed_notice = self.may_have_missed_notice && group != MAIN;
         caller.is_anonymous() && (self.may_require_auth() || may_have_missed_notice)
     }
 
-    /// How `main` must be read after `read`, so that the caller's permissions are checked against
-    /// current settings. Returns `None` if no such read is needed.
+    /// How to read `main`, which stores the users and roles, after a range has served `read`. That
+    /// second read brings this node's settings up to date before the caller's permissions are
+    /// checked. Returns `None` if it is not needed.
     #[must_use]
     pub fn settings_read(self, read: ServedRead) -> Option<ReadPath> {
+        // A stale read (no path) may use stale settings, and a read of `main` has just updated
+        // them.
         let path = read.path.filter(|_| read.group != MAIN)?;
         let may_be_enabled = self.may_require_auth() || self.may_have_missed_notice;
         if !may_be_enabled || *read.caller == Caller::Supervisor {
             return None;
         }
-        // A quorum read must work without a leader, and older nodes forward it without any confirmation.
+        // A quorum read must work without a leader, so `main` is read by quorum too. This is never
+        // left to a node that forwarded the read, because older nodes do not read `main` for it.
         if path == ReadPath::Quorum {
             return Some(ReadPath::Quorum);
         }
@@ -71,14 +76,16 @@ impl KnownSettings {
     }
 }
 
-/// Whether a read that another node has authorized, by settings no older than `before`, has to be repeated.
+/// Whether the caller's permissions differ between two versions of the settings. If so, a read that
+/// another node has served may have been authorized with outdated permissions, and is repeated.
 #[must_use]
 pub fn permissions_changed(caller: &Caller, before: &Settings, now: &Settings) -> bool {
     before.revision != now.revision
         && before.access.permissions(caller) != now.access.permissions(caller)
 }
 
-/// The settings revision at which a log entry of any group shows that authentication may be enabled.
+/// If a log entry writes settings with authentication enabled, returns the revision that those
+/// settings get. The entry may be the change in `main`, or a notice of it in the log of a range.
 #[must_use]
 pub fn enabling_revision(entry: &[u8]) -> Option<u64> {
     if Request::sets_settings(entry)

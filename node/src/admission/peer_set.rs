@@ -49,30 +49,31 @@ impl PeerSet {
                     self.was_notifying_removed = None;
                 }
                 // The node is a member again, so its removal entry was lost in a leader change.
-                (self.is_removed && membership.members.contains(view.id())).then(|| {
+                let is_removal_undone = self.is_removed && membership.members.contains(view.id());
+                is_removal_undone.then(|| {
                     self.is_removed = false;
                     self.leave_at = None;
-                    false
+                    self.is_removed
                 })
             }
             _ => None,
         }
     }
 
-    /// The peers to connect to, if they may have changed: the committed members, and removed nodes
-    /// that the leader still notifies. Empty once this node has left.
+    /// The peers to connect to: the committed members, and removed nodes that the leader still has
+    /// to notify of their removal. Returns `None` to keep the current connections, and an empty set
+    /// when this node has been removed and must disconnect.
     pub fn update(&mut self, now: Time, view: View) -> Option<BTreeSet<u64>> {
         if self.leave_at.take_if(|at| now >= *at).is_some() {
             return Some(BTreeSet::new());
         }
         let is_notifying_removed = view.sends_removal_notices();
         let membership = view.membership()?;
-        // Keep the current peers if nothing changed, the membership is uncommitted, or it lacks
-        // this node.
-        if self.was_notifying_removed == Some(is_notifying_removed)
-            || membership.index() > view.commit()
-            || !membership.members.contains(view.id())
-        {
+        // A committed membership resets `was_notifying_removed` to `None`. If it still has the same
+        // value, neither the members nor the removal notices have changed since the last update.
+        let is_unchanged = self.was_notifying_removed == Some(is_notifying_removed);
+        let is_uncommitted = membership.index() > view.commit();
+        if is_unchanged || is_uncommitted || !membership.members.contains(view.id()) {
             return None;
         }
         self.was_notifying_removed = Some(is_notifying_removed);

@@ -44,8 +44,8 @@ impl Availability {
 /// A leader's state for shared leases.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SharedLeaseState {
-    /// The last record of the lease log that was read.
-    seen: u64,
+    /// How far this leader has read the lease log.
+    last_read_sequence: u64,
     /// The end of the last outage of `main` that the deadlines account for.
     outage_end: Time,
     /// Leases whose deadline has passed, and that wait for `main` to end them. They have left the
@@ -65,26 +65,29 @@ impl LeaseDeadlines {
         self.leader.shared.outage_end = outage_end;
         for lease in store.leases().filter(|lease| lease.copies.is_some()) {
             let ttl = lease.seconds.saturating_mul(1_000_000);
-            let end = self.clock.at(outage_end).saturating_add(ttl);
+            let extended_deadline = self.clock.at(outage_end).saturating_add(ttl);
             if self
                 .deadlines
                 .get(&lease.id)
-                .is_some_and(|local| *local < end)
+                .is_some_and(|local| *local < extended_deadline)
             {
-                self.reschedule(lease.id);
-                self.set_deadline(lease.id, end);
+                self.requeue_if_overdue(lease.id);
+                self.set_deadline(lease.id, extended_deadline);
             }
         }
     }
 
-    /// Restarts the TTL of renewed leases. Returns the ended leases that the store still has.
+    /// Reads the new records of the lease log, in which `main` records the renewals and ends of the
+    /// leases that several groups share. Restarts the TTL of each renewed lease. Returns the ended
+    /// leases of which this group's store still has a copy, for the caller to release.
     pub fn follow_lease_log(
         &mut self,
         log: &LeaseLog,
         store: &Store,
         now: Time,
     ) -> Vec<SharedLease> {
-        // Once the log exists, it may hold a renewal that a local expiry would miss.
+        // The lease log may hold renewals, so this group must stop expiring shared leases by
+        // itself.
         self.leader.shared.expires_locally = false;
         let mut ended = Vec::new();
         if !self.is_authoritative(self.term) {
@@ -92,14 +95,17 @@ impl LeaseDeadlines {
         }
         // The log has dropped records that this leader never read. Any of them may have been a
         // renewal, so restart every shared lease.
-        if self.leader.shared.seen < log.truncated() {
-            self.leader.shared.seen = log.truncated();
+        if self.leader.shared.last_read_sequence < log.truncated() {
+            self.leader.shared.last_read_sequence = log.truncated();
             for lease in store.leases().filter(|lease| lease.copies.is_some()) {
                 self.restart_ttl(&lease, now);
             }
         }
-        for record in log.after(self.leader.shared.seen).take(MAX_BATCH) {
-            self.leader.shared.seen = record.sequence;
+        for record in log
+            .after(self.leader.shared.last_read_sequence)
+            .take(MAX_BATCH)
+        {
+            self.leader.shared.last_read_sequence = record.sequence;
             let local = store.lease(record.lease.id);
             match local.filter(|lease| lease.shared() == Some(record.lease)) {
                 Some(_) if record.has_ended => ended.push(record.lease),
@@ -114,10 +120,11 @@ impl LeaseDeadlines {
     /// `main` again. Doing so can only extend a deadline.
     pub fn rewind_lease_log(&mut self) {
         self.leader.shared.outage_end = Time(0);
-        self.leader.shared.seen = 0;
+        self.leader.shared.last_read_sequence = 0;
     }
 
-    /// Removes the shared leases from `expired`, and keeps them for [`LeaseDeadlines::shared_expiry`].
+    /// Moves the shared leases from `expired` to the overdue set, because only `main` may end them.
+    /// The first call after [`LeaseDeadlines::expire_locally`] leaves them in `expired` instead.
     pub fn defer_shared_to_main(&mut self, expired: &mut Vec<i64>, store: &Store) {
         let progress = &mut self.leader.shared;
         if !std::mem::take(&mut progress.expires_locally) {
@@ -128,10 +135,16 @@ impl LeaseDeadlines {
 
     /// The command that asks `main` to end the overdue leases.
     pub fn shared_expiry(&self, store: &Store) -> Option<Command> {
-        let SharedLeaseState { seen, overdue, .. } = &self.leader.shared;
+        let SharedLeaseState {
+            last_read_sequence,
+            overdue,
+            ..
+        } = &self.leader.shared;
         let leases = overdue.iter().filter_map(|id| store.shared_lease(*id));
         (!overdue.is_empty()).then(|| Command::SharedLeases {
-            step: LeaseStep::Expire { seen: *seen },
+            step: LeaseStep::Expire {
+                seen: *last_read_sequence,
+            },
             leases: leases.take(MAX_BATCH).collect(),
         })
     }
@@ -145,8 +158,8 @@ impl LeaseDeadlines {
         self.requeue(overdue.into_iter().collect());
     }
 
-    /// Puts an overdue lease back into the expiry order.
-    pub(super) fn reschedule(&mut self, lease: i64) {
+    /// If this shared lease is waiting for `main` to end it, puts it back into the expiry queue.
+    pub(super) fn requeue_if_overdue(&mut self, lease: i64) {
         if self.leader.shared.overdue.remove(&lease) {
             self.requeue(vec![lease]);
         }

@@ -179,7 +179,7 @@ fn revoked_lease_leaves_no_state() {
     let deadlines = &member.deadlines;
     assert!(
         deadlines.deadlines.is_empty()
-            && deadlines.granted.is_empty()
+            && deadlines.grant_indexes.is_empty()
             && deadlines.renewed.is_empty()
     );
     assert!(deadlines.leader.by_deadline.is_empty());
@@ -222,6 +222,6 @@ fn an_import_rereads_the_lease_log() {
     };
     assert_eq!(expiry_step(deadlines), LeaseStep::Expire { seen: 1 });
     // The import may contain lease 8, whose end this leader has already skipped.
-    deadlines.replace(store, at(2));
+    deadlines.reset_after_import(store, at(2));
     assert_eq!(expiry_step(deadlines), LeaseStep::Expire { seen: 0 });
 }

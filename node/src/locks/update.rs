@@ -12,10 +12,11 @@ use raftwerk_kv::{Command, KeyValue, Operation, Payload, Put, Range};
 pub struct KeyUpdate {
     key: Payload,
     operation: Operation,
-    /// The key's expected create revision. If `None`, the first read sets it.
-    created: Option<u64>,
+    /// Identifies the acquisition of the lock that this call may change. If `None`, the first read
+    /// sets it.
+    expected_create_revision: Option<u64>,
     /// The create revision seen by the last read.
-    found: Option<u64>,
+    observed_create_revision: Option<u64>,
 }
 
 impl KeyUpdate {
@@ -42,12 +43,12 @@ impl KeyUpdate {
         KeyUpdate::new(key, Some(created), Operation::Put(put))
     }
 
-    fn new(key: &[u8], created: Option<u64>, operation: Operation) -> KeyUpdate {
+    fn new(key: &[u8], expected_create_revision: Option<u64>, operation: Operation) -> KeyUpdate {
         KeyUpdate {
             key: key.into(),
             operation,
-            created,
-            found: None,
+            expected_create_revision,
+            observed_create_revision: None,
         }
     }
 
@@ -57,24 +58,29 @@ impl KeyUpdate {
         Range::of(single_key(&self.key))
     }
 
-    /// The conditional write, given the result of the read.
-    pub fn command(&mut self, found: Option<&KeyValue>) -> Command {
+    /// The conditional write, given the lock's key as the read found it. The write takes effect
+    /// only if the key belongs to the expected acquisition of the lock, and is unchanged since the
+    /// read.
+    pub fn command(&mut self, current: Option<&KeyValue>) -> Command {
         // A missing key compares as revision 0.
-        let (created, written) =
-            found.map_or((0, 0), |item| (item.create_revision, item.mod_revision));
-        self.found = Some(created);
+        let (create_revision, mod_revision) =
+            current.map_or((0, 0), |item| (item.create_revision, item.mod_revision));
+        self.observed_create_revision = Some(create_revision);
+        // An unlock names no create revision, so it targets whichever key its first read finds.
+        let expected_create_revision =
+            *self.expected_create_revision.get_or_insert(create_revision);
         let compares = vec![
-            created_at(&self.key, *self.created.get_or_insert(created)),
-            written_at(&self.key, written),
+            created_at(&self.key, expected_create_revision),
+            written_at(&self.key, mod_revision),
         ];
         only_if(compares, self.operation.clone())
     }
 
-    /// Whether the last read found the key that this call targets. If so, a failed write only raced
-    /// with another call from the same client.
+    /// Whether the last read found the key with the expected create revision. If so, a failed write
+    /// only raced with another call from the same client, and can be retried.
     #[must_use]
     pub fn is_same_acquisition(&self) -> bool {
-        self.found == self.created
+        self.observed_create_revision == self.expected_create_revision
     }
 
     /// The write without conditions, for a caller that may not read the key. If delayed, it can

@@ -148,13 +148,15 @@ impl Waiter {
         match &self.state {
             State::ReadingOwnKey => WaiterStep::Read(Range::of(single_key(&self.key))),
             State::ReadingAhead { created, .. } => {
+                // Keys that were created before this call's key are ahead of it in the queue.
                 WaiterStep::Read(self.last_two_up_to(created - 1))
             }
             State::Enqueuing { written, ahead, .. } => {
                 let mut compares = vec![written_at(&self.key, *written)];
-                // While a key is ahead, no call can have been granted the lock.
-                let is_ahead = |ahead: &KeyValue| created_at(&ahead.key, ahead.create_revision);
-                compares.extend(ahead.as_ref().map(is_ahead));
+                // If a key was ahead in the queue, require that it still is. That proves that no
+                // earlier call with this lease has been granted the lock by the time of this write.
+                let still_exists = |ahead: &KeyValue| created_at(&ahead.key, ahead.create_revision);
+                compares.extend(ahead.as_ref().map(still_exists));
                 WaiterStep::Write(only_if(compares, self.put(Some(self.value.clone()))))
             }
             State::ReadingQueue => WaiterStep::Read(self.last_two_up_to(self.entry().created)),
@@ -184,6 +186,7 @@ impl Waiter {
     /// If the current step is not a read.
     pub fn on_read(&mut self, revision: u64, found: &[KeyValue]) {
         self.state = match (&self.state, found.first()) {
+            // The key does not exist yet, which comparisons express as revision 0.
             (State::ReadingOwnKey, None) => State::Enqueuing {
                 created: 0,
                 written: 0,
@@ -214,6 +217,7 @@ impl Waiter {
                 self.entry = Some(QueueEntry {
                     created: if is_new { written } else { *created },
                     written,
+                    // An earlier call with this lease may hold the lock through the same key.
                     may_be_held: !is_new && ahead.is_none(),
                     is_overwritten: false,
                 });
@@ -228,13 +232,15 @@ impl Waiter {
     /// Reports the first change that [`WaiterStep::Watch`] saw, or `None` if the changes were compacted.
     pub fn on_wake(&mut self, change: Option<&Change>) {
         assert!(matches!(self.state, State::Watching { .. }));
+        // A put of this call's key came from another call with the same lease.
         if let (Some(Change::Put(item)), Some(entry)) = (change, &mut self.entry) {
             entry.is_overwritten |= item.key == self.key;
         }
         self.state = State::ReadingQueue;
     }
 
-    /// The cleanup needed if the call ends now.
+    /// The writes that remove this call from the queue if it ends now. Returns `None` if it is not
+    /// known to have written its key, or if the client may hold the lock through that key.
     #[must_use]
     pub fn cleanup(&self) -> Option<Cleanup> {
         let entry = self.entry?;
@@ -249,7 +255,8 @@ impl Waiter {
         })
     }
 
-    /// Decides from `found`, which should be this call's key followed by its predecessor.
+    /// Decides whether this call has the lock, has to wait, or has lost its key. `found` holds the
+    /// last two keys of the queue up to this call's position, newest first.
     fn on_queue_read(&mut self, revision: u64, found: &[KeyValue]) -> State {
         let entry = self.entry();
         let Some(own) = found.first().filter(|last| last.key == self.key) else {
@@ -266,10 +273,10 @@ impl Waiter {
         };
         let is_last_writer = own.mod_revision == entry.written;
         if is_last_writer {
-            // Share the store's allocation of the equal value.
+            // The values are equal. Keep the store's copy, so that the memory is shared.
             self.value = own.value.clone();
         }
-        // `found` is newest first: this call's key, then the key ahead of it in the queue, if any.
+        // The second key, if there is one, is directly ahead in the queue.
         match found.get(1) {
             Some(ahead) => {
                 let is_overwritten = entry.is_overwritten || !is_last_writer;
@@ -283,6 +290,8 @@ impl Waiter {
                 }
             }
             None if is_last_writer => State::Granted { revision },
+            // The key is at the head of the queue, but another call wrote it last, and that call's
+            // cleanup could still delete it. Write it again before taking the lock.
             None => State::Claiming {
                 written: own.mod_revision,
             },

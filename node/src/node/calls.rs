@@ -138,13 +138,13 @@ impl<C: Caller> Node<C> {
 
     /// Handles a leader change: waiting calls retry now, and calls at the deposed leader get a
     /// short grace period.
-    pub(super) fn wake_calls(&mut self, now: Time, group: u32, known: Leadership) {
+    pub(super) fn wake_calls(&mut self, now: Time, group: u32, leadership: Leadership) {
         for (id, state) in self.calls.of_group(group) {
             match state {
-                CallState::Waiting { term } if known.is_after(term) => {
+                CallState::Waiting { term } if leadership.is_after(term) => {
                     self.end_step(id, StepResult::WaitElapsed);
                 }
-                CallState::Forwarded { term, .. } if known.is_after(term) => {
+                CallState::Forwarded { term, .. } if leadership.is_after(term) => {
                     let mut open = self.calls.remove(id).expect("the call is open");
                     open.state = CallState::LeaderDeposed;
                     open.deadline = open.deadline.min(now + DEPOSED_LEADER_GRACE);
@@ -244,13 +244,13 @@ impl<C: Caller> Node<C> {
         if open.is_abandoned(now) {
             return;
         }
-        let known = self.target_of(&open.call, env);
+        let leadership = self.target_of(&open.call, env);
         let step = match result {
             StepResult::Succeeded(reply) => return self.end_call(now, open.owner, Ok(*reply), env),
-            StepResult::WaitElapsed => open.retry.next(now, known),
+            StepResult::WaitElapsed => open.retry.next(now, leadership),
             StepResult::BackoffElapsed => {
                 open.retry
-                    .after_queuing(now, known, now.since(open.attempted))
+                    .after_queuing(now, leadership, now.since(open.attempted))
             }
             StepResult::Failed(_, failure) if open.backs_off(now, &failure) => {
                 return self.calls.back_off(now, open);
@@ -261,18 +261,22 @@ impl<C: Caller> Node<C> {
                 if matches!(open.owner, CallOwner::Task(_)) && failure.is_overload() =>
             {
                 open.retry
-                    .after_failure(now, known, AttemptOutcome::NotExecuted, failure)
+                    .after_failure(now, leadership, AttemptOutcome::NotExecuted, failure)
             }
             // In a range, the core's leader hint is a replica ID and not a node ID. Replace the
             // hint with the leader that this node knows.
             StepResult::Failed(AttemptOutcome::NotLeader(_), failure)
                 if open.call.group != super::MAIN =>
             {
-                open.retry
-                    .after_failure(now, known, AttemptOutcome::NotLeader(known), failure)
+                open.retry.after_failure(
+                    now,
+                    leadership,
+                    AttemptOutcome::NotLeader(leadership),
+                    failure,
+                )
             }
             StepResult::Failed(outcome, failure) => {
-                open.retry.after_failure(now, known, outcome, failure)
+                open.retry.after_failure(now, leadership, outcome, failure)
             }
         };
         self.take_step(now, open, step, env);
@@ -295,6 +299,8 @@ impl<C: Caller> Node<C> {
                 return self.fall_back(now, *open, err, env);
             }
             RetryStep::GiveUp(err) => return self.end_call(now, open.owner, Err(err), env),
+            // The group was removed after its keys migrated, so it will never have a leader again.
+            // Fail at once, unless that error would hide an attempt that may have been executed.
             RetryStep::Wait { .. } if !may_be_executed && self.view().map.is_retired(group) => {
                 let err = RequestError::Failed(Box::new(AttemptError::Retired));
                 return self.end_call(now, open.owner, Err(err), env);
@@ -303,6 +309,8 @@ impl<C: Caller> Node<C> {
             RetryStep::Forward { node, term, until } => {
                 (CallState::Forwarded { node, term }, until)
             }
+            // A write waits during a backup, or behind other large writes. One that the throttle
+            // has just released must not be queued there again.
             RetryStep::Local { .. }
                 if !matches!(open.state, CallState::Throttled)
                     && self.calls.throttle.delays(now, &open.call) =>
@@ -354,7 +362,9 @@ impl<C: Caller> Node<C> {
         self.end_call(now, open.owner, Err(err), env);
     }
 
-    /// Queues a call at the local replica, if the settings that authorized it are still current.
+    /// Queues a call at the local replica. Permissions were checked when the call arrived, and it
+    /// may have waited since. It therefore fails with `StaleSettings` if that check may be
+    /// outdated.
     fn attempt_locally(&mut self, now: Time, id: AttemptId, env: &impl Environment) {
         let call = self.calls.open[&id].call.clone();
         let Call { group, force, .. } = call;
@@ -362,20 +372,23 @@ impl<C: Caller> Node<C> {
         {
             return self.fail_unstarted(id);
         }
+        // The call was authorized at a settings revision that this node cannot confirm as current.
         if call.settings.is_some() && call.settings != self[super::MAIN].current_settings() {
             return self.fail(id, AttemptOutcome::Rejected, AttemptError::StaleSettings);
         }
+        // The call has no user, and authentication has been enabled since it arrived.
         let settings = self[super::MAIN].settings();
         if call.is_anonymous && settings.is_some_and(|settings| settings.access.enabled) {
             return self.fail(id, AttemptOutcome::Rejected, AttemptError::StaleSettings);
         }
         // The applied settings may lag. If this node became the leader while the call waited, it
         // may have received the entry that enables authentication, or a snapshot that covers it.
+        // The epoch is a counter that rises in both cases.
         if let Some(epoch) = call.auth_epoch {
             if epoch != env.auth_epoch() {
                 return self.fail(id, AttemptOutcome::Rejected, AttemptError::StaleSettings);
             }
-            // The settings in a snapshot of `main` are unknown until it has been loaded.
+            // A snapshot of `main` that is still loading may enable authentication, so retry later.
             let main = &self[super::MAIN];
             let leads_main = main.raft().view().role() == Role::Leader;
             if group == super::MAIN && leads_main && main.is_installing() {
@@ -390,6 +403,7 @@ impl<C: Caller> Node<C> {
             Some(guard) => Request::Guarded(guard, Box::new(call.request)),
             None => call.request,
         };
+        // A membership change first passes the availability checks, except in a direct call.
         if call.policy.executor != Executor::Direct
             && let Request::Admin(AdminRequest::Change(change)) = request
         {
@@ -406,14 +420,15 @@ impl<C: Caller> Node<C> {
     /// The node to send a call to: the leader, or for [`Executor::Any`], the best reachable
     /// replica.
     fn target_of(&mut self, call: &Call, env: &impl Environment) -> Leadership {
-        let mut known = self.group(call.group).leader;
+        let mut leadership = self.group(call.group).leader;
         if call.policy.executor == Executor::Any {
             let is_reachable = |node| node == self.id || env.is_reachable(node);
             let range = self.view().map.group(call.group);
-            let best = range.and_then(|range| best_replica_node(range, known.leader, is_reachable));
-            known.leader = best.or(known.leader);
+            let best =
+                range.and_then(|range| best_replica_node(range, leadership.leader, is_reachable));
+            leadership.leader = best.or(leadership.leader);
         }
-        known
+        leadership
     }
 
     /// Delivers a call's final result to the client or internal task that started it.

@@ -17,7 +17,7 @@ pub(super) struct Confirmation {
     lifetime: Span,
     state: State,
     /// When the last confirmation expires.
-    until: Time,
+    expires_at: Time,
     has_warned: bool,
 }
 
@@ -40,7 +40,7 @@ impl Confirmation {
         Confirmation {
             lifetime: lifetime.unwrap_or_default(),
             state: lifetime.map_or(State::Disabled, |_| State::NoMap),
-            until: Time(0),
+            expires_at: Time(0),
             has_warned: false,
         }
     }
@@ -69,10 +69,15 @@ impl<C: Caller> Node<C> {
         }
     }
 
+    /// Handles the result of the periodic read of `main`, which confirms that this node's range map
+    /// is current. Success lets the local range replicas run for another `lifetime`. After a
+    /// failure, the read is retried, and the operator is warned once if the replicas have had to
+    /// pause.
     pub(super) fn on_confirmation_result(&mut self, now: Time, is_confirmed: bool) {
         // Group 0 is `main`, and the others are ranges.
-        let has_replicas = self.groups[1..].iter().any(|group| group.replica.is_some());
+        let has_range_replicas = self.groups[1..].iter().any(|group| group.replica.is_some());
         let confirmation = &mut self.confirmation;
+        // Renew early, so that a few failed reads do not pause the replicas.
         let interval = MAX_RENEW_INTERVAL.min(Span(confirmation.lifetime.0 / 4));
         let pause = if is_confirmed { interval } else { RETRY_DELAY };
         let State::InFlight(sent_at) =
@@ -81,17 +86,21 @@ impl<C: Caller> Node<C> {
             unreachable!("no confirmation is in flight")
         };
         if is_confirmed {
-            confirmation.until = sent_at + confirmation.lifetime;
+            confirmation.expires_at = sent_at + confirmation.lifetime;
             self.outputs
-                .push_back(Output::MapConfirmed(confirmation.until));
+                .push_back(Output::MapConfirmed(confirmation.expires_at));
             if std::mem::take(&mut confirmation.has_warned) {
                 let message = "range replicas resumed: main has confirmed the range map";
                 self.outputs.push_back(Output::Info(message.to_string()));
             }
             return self.propagate_confirmation();
         }
-        let has_expired = confirmation.until > Time(0) && now >= confirmation.until;
-        if has_expired && has_replicas && !std::mem::replace(&mut confirmation.has_warned, true) {
+        // Time 0 means that the map was never confirmed, which needs no warning.
+        let has_expired = confirmation.expires_at > Time(0) && now >= confirmation.expires_at;
+        if has_expired
+            && has_range_replicas
+            && !std::mem::replace(&mut confirmation.has_warned, true)
+        {
             let message = "range replicas paused: this node cannot reach the leader of main to \
                         confirm the range map";
             self.outputs.push_back(Output::Warning(message.to_string()));
@@ -100,13 +109,13 @@ impl<C: Caller> Node<C> {
 
     /// Passes the latest confirmation to the local range replicas.
     pub(super) fn propagate_confirmation(&mut self) {
-        let until = self.confirmation.until;
+        let expires_at = self.confirmation.expires_at;
         let settings = self.settings();
         for replica in self.groups[1..]
             .iter_mut()
             .flat_map(|group| &mut group.replica)
         {
-            replica.confirm_map(until, || Arc::clone(&settings));
+            replica.confirm_map(expires_at, || Arc::clone(&settings));
         }
     }
 }

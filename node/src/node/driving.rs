@@ -56,6 +56,8 @@ impl<C: Caller> Node<C> {
         match step {
             ReplicaWork::Queued => return self.dispatch_queued(now, group, host),
             ReplicaWork::Flush => {
+                // Each request that Raft accepts gets the next ticket number, so a higher number
+                // means that the replica has proposed something.
                 let last_ticket = self[group].last_ticket();
                 self.advance_replica(now, group, host);
                 self.group(group).phase = Phase::Draining;
@@ -67,13 +69,17 @@ impl<C: Caller> Node<C> {
                 host.free(vec![Arc::new(old)]);
             }
         }
+        // Applying may have given the core new outputs. Drain them before any request is served.
         if self.group(group).phase == Phase::Serving {
             self.group(group).phase = Phase::Draining;
         }
         true
     }
 
-    /// The next output of a group's replica. Until [`ReplicaWork::Flush`], there are only immediate replies.
+    /// The next output of a group's replica. After [`ReplicaWork::Flush`], successive calls drain
+    /// the Raft core's outputs, serve the requests that are ready, and deliver their replies. They
+    /// then publish the store to the watches, and begin a snapshot if one is due. Before a flush,
+    /// they return only the replies that were ready immediately.
     pub fn poll_replica(
         &mut self,
         now: Time,
@@ -93,18 +99,20 @@ impl<C: Caller> Node<C> {
                     let drain_again = self.replica_mut(group).serve(now, host);
                     self.group(group).phase = Phase::Replying { drain_again };
                 }
+                // `Replying` or `Idle`. In both phases, pending replies come first.
                 phase => match (self.poll_reply(group), phase) {
                     (Some((caller, reply)), _) => return Some(ReplicaOutput::Reply(caller, reply)),
                     (None, Phase::Replying { drain_again: true }) => {
                         self.group(group).phase = Phase::Draining
                     }
+                    // All replies are delivered, and the core has no new work.
                     (None, Phase::Replying { .. }) => {
                         self.group(group).phase = Phase::Idle;
                         self[group].publish(host);
                         let meta = self.replica_mut(group).begin_snapshot(now)?;
                         return Some(ReplicaOutput::Snapshot(Box::new(meta)));
                     }
-                    (None, _) => return None,
+                    (None, _idle) => return None,
                 },
             }
         }

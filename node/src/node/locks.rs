@@ -222,7 +222,8 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    /// Suspends a call until one of its watched keys changes, which may already have happened.
+    /// Suspends a lock call until its own key or the key ahead of it in the queue changes. The call
+    /// is woken at once if that has already happened, or if its replica has stopped.
     fn sleep(&mut self, number: u64, mut watches: [Watch; 2]) {
         let LockCall { group, replica, .. } = *self.locks.calls[&number];
         if !self.is_running(group, replica) {
@@ -233,25 +234,34 @@ impl<C: Caller> Node<C> {
             .as_ref()
             .expect("the replica is running")
             .store();
+        // `change` is `None` if the watched revisions are compacted. The call then reads its queue
+        // again.
         if let Some(change) = watches
             .iter_mut()
             .find_map(|watch| first_change(watch, store))
         {
             return self.next_lock_step(number, |waiter| waiter.on_wake(change.as_ref()));
         }
-        let groups = &mut self.locks.waiters;
-        if !groups.iter().any(|waiters| waiters.group == group) {
+        // The first call that waits in a group creates that group's set of watchers.
+        let waiters_by_group = &mut self.locks.waiters;
+        if !waiters_by_group
+            .iter()
+            .any(|waiters| waiters.group == group)
+        {
             let revision = store.revision();
             let mut watchers = Watchers::default();
             watchers.observe(store);
-            groups.push(GroupWaiters {
+            waiters_by_group.push(GroupWaiters {
                 group,
                 revision,
                 watchers,
             });
         }
-        // One watch ID for the call's own key, and one for its predecessor in the queue.
-        for waiters in groups.iter_mut().filter(|waiters| waiters.group == group) {
+        // Lock call `n` has watch ID `2n` for its own key, and `2n + 1` for the key ahead of it.
+        for waiters in waiters_by_group
+            .iter_mut()
+            .filter(|waiters| waiters.group == group)
+        {
             waiters.watchers.wait(2 * number, &watches[0]);
             waiters.watchers.wait(2 * number + 1, &watches[1]);
         }
@@ -269,6 +279,7 @@ impl<C: Caller> Node<C> {
         };
         let mut watches = (**watches).clone();
         call.state = State::Running(waiter.clone());
+        // Lock call `n` has watch ID `2n` for its own key, and `2n + 1` for the key ahead of it.
         for waiters in self
             .locks
             .waiters
@@ -294,8 +305,9 @@ impl<C: Caller> Node<C> {
         self.write(CallOwner::Cleanup(number), group, command.clone());
     }
 
-    /// Handles the result of a cleanup write: finishes, continues with the revocation, or schedules
-    /// a retry.
+    /// Handles the result of a cleanup write. A lock call that ends without the lock first deletes
+    /// its key from the queue, and then revokes its lease if that was granted only for this call. A
+    /// write without a final result is retried, because a leftover key would block the queue.
     pub(super) fn cleanup_ended(
         &mut self,
         now: Time,
@@ -322,12 +334,12 @@ impl<C: Caller> Node<C> {
             )
         };
         // The store's result if it is final, and `None` if the write has to be retried.
-        let applied = result
+        let final_result = result
             .as_ref()
             .ok()
             .and_then(Option::as_ref)
             .filter(|result| !is_migration_error(result));
-        match (&mut call.state, applied) {
+        match (&mut call.state, final_result) {
             // Revoke the call's private lease only if this cleanup deleted the key.
             (State::Removing { revocation, .. }, Some(applied)) => {
                 let Some(revocation) = revocation.take().filter(|_| revision_of(applied).is_some())
@@ -353,13 +365,13 @@ impl<C: Caller> Node<C> {
     }
 }
 
-/// The first change that a watch sees: `None` if there is none, and `Some(None)` if it was
-/// compacted.
+/// Checks whether a watched key has changed. Returns `None` if it has not, and `Some(Some(change))`
+/// with the first change if it has. `Some(None)` means that it may have changed, because the
+/// revisions that the watch has not read are compacted.
 fn first_change(watch: &mut Watch, store: &Store) -> Option<Option<Change>> {
-    let update = watch.read(store, 0).transpose()?;
-    Some(
-        update
-            .ok()
-            .map(|mut update| update.events.swap_remove(0).change),
-    )
+    // An update always has at least one event, so a size limit of 0 reads exactly one.
+    let size_limit = 0;
+    let update_or_compacted = watch.read(store, size_limit).transpose()?;
+    let update = update_or_compacted.ok();
+    Some(update.map(|mut update| update.events.swap_remove(0).change))
 }

@@ -41,12 +41,13 @@ pub(super) struct PendingMemberChange<C> {
     requested_at: Time,
     /// A voter counts as responsive only if it has responded since this time. An earlier response
     /// may come from a node that has just died.
-    since: Time,
+    responsive_since: Time,
     state: State,
 }
 
 #[derive(Clone)]
 enum State {
+    /// The safety checks run at this time.
     Due(Time),
     /// The core has accepted it.
     Submitted,
@@ -66,9 +67,11 @@ impl<C> PendingMemberChange<C> {
         }
     }
 
-    /// How long to wait for this error to clear, or `None` if `force` overrides it.
+    /// How long after the request a failed safety check is repeated before the change is rejected.
+    /// Returns `None` if the operator's `force` flag overrides the check.
     fn max_wait(&self, err: &MembershipError, leader: &NodeView) -> Option<Span> {
         let timer = leader.check_quorum.unwrap_or_default();
+        let check_quorum_period = Span(timer.due.saturating_sub(timer.set));
         Some(match err {
             MembershipError::UnreachableVoter(_) | MembershipError::NoMajority { .. }
                 if self.request.force =>
@@ -77,9 +80,10 @@ impl<C> PendingMemberChange<C> {
             }
             MembershipError::NoMajority { .. } => {
                 // A live voter responds within one CheckQuorum period.
-                Span(timer.due.saturating_sub(timer.set)).min(MAX_QUORUM_WAIT)
+                check_quorum_period.min(MAX_QUORUM_WAIT)
             }
             MembershipError::UnreachableVoter(_) | MembershipError::Pending(_) => MAX_WAIT,
+            // Any other error rejects the change at once.
             _ => Span(0),
         })
     }
@@ -102,7 +106,7 @@ impl<C: Caller> Node<C> {
             request,
             requester,
             requested_at: now,
-            since: now,
+            responsive_since: now,
             state: State::Due(now),
         });
         self.is_dirty = true;
@@ -119,7 +123,8 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    /// Advances the changes that are due.
+    /// Advances each membership change that is due: checks and submits it, schedules a retry, or
+    /// reports its outcome. A change whose client has stopped waiting is dropped.
     pub(super) fn advance_member_changes(&mut self, now: Time, env: &impl Environment) {
         let due: Vec<_> = self
             .member_changes
@@ -136,17 +141,19 @@ impl<C: Caller> Node<C> {
             }
             change.state = match std::mem::replace(&mut change.state, State::Submitted) {
                 State::Due(_) => self.check_and_submit(now, &change, env),
-                // Another change came first, or this leader has only just been elected.
+                // Another change came first, or this leader has only just been elected. Both pass
+                // soon, so retry. The voters have to respond again for the repeated check.
                 State::Ended(AdminOutcome::Rejected(
                     Refusal::ChangePending | Refusal::NotReady,
                 )) if now.since(change.requested_at) < MAX_WAIT => {
-                    change.since = now + RECHECK_DELAY;
-                    State::Due(change.since)
+                    change.responsive_since = now + RECHECK_DELAY;
+                    State::Due(change.responsive_since)
                 }
                 State::Ended(outcome) => {
                     self.end_change(now, change.requester, outcome);
                     continue;
                 }
+                // A submitted change is due only when its timeout has passed without a reply.
                 State::Submitted => State::Ended(AdminOutcome::Rejected(Refusal::TimedOut)),
             };
             self.is_dirty |= change.due() <= now;
@@ -154,8 +161,9 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    /// Checks a change and passes it to the core. A follower skips the checks, because its core
-    /// rejects the change.
+    /// Checks that a change is safe for the cluster's availability, and queues it for Raft. A
+    /// failed check is repeated for a while, because a node may respond soon. A follower skips the
+    /// checks, because Raft rejects the change there anyway.
     fn check_and_submit(
         &mut self,
         now: Time,
@@ -164,10 +172,15 @@ impl<C: Caller> Node<C> {
     ) -> State {
         let main = &self[MAIN];
         let requested = &change.request.change;
-        let leader = NodeView::of(main.raft(), main.store(), now.0, 0);
+        let shown_entries = 0;
+        let leader = NodeView::of(main.raft(), main.store(), now.0, shown_entries);
         if leader.role == Role::Leader
-            && let Err(err) =
-                safety::check_change(&leader, requested, &env.used_ids(), change.since.0)
+            && let Err(err) = safety::check_change(
+                &leader,
+                requested,
+                &env.used_ids(),
+                change.responsive_since.0,
+            )
             && let Some(timeout) = change.max_wait(&err, &leader)
         {
             return match now.since(change.requested_at) < timeout {

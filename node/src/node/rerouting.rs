@@ -22,7 +22,7 @@ const DEADLINE_MARGIN: Span = Span::millis(1_000);
 /// A request's retry state since it first failed.
 #[derive(Clone, Copy, Debug)]
 pub struct Rerouting {
-    give_up: Time,
+    give_up_at: Time,
     /// The number of attempts that failed while no migration was in progress.
     attempts: u64,
     /// The last attempt reached no replica, so a newer map is not needed.
@@ -36,7 +36,7 @@ impl Rerouting {
         let remaining =
             Span(remaining.map_or(0, |remaining| remaining.0.saturating_sub(DEADLINE_MARGIN.0)));
         Rerouting {
-            give_up: now + remaining.clamp(REQUEST_TIMEOUT, MAX_WAIT),
+            give_up_at: now + remaining.clamp(REQUEST_TIMEOUT, MAX_WAIT),
             attempts: 0,
             was_unreachable: false,
         }
@@ -52,7 +52,7 @@ impl Rerouting {
     }
 }
 
-/// A request that waits.
+/// A request that waits until it can be routed again.
 #[derive(Clone)]
 pub(super) struct Rerouted<C> {
     pub caller: C,
@@ -65,7 +65,8 @@ pub(super) struct Rerouted<C> {
 pub(super) type Paused<C> = VecDeque<(Time, Box<Rerouted<C>>)>;
 
 impl<C: Caller> Node<C> {
-    /// Delays a request until it should be routed again. Ends with [`Output::Rerouted`].
+    /// Handles a request that reached the wrong group or no replica: delays it until routing it
+    /// again may succeed. Ends with [`Output::Rerouted`].
     pub(super) fn reroute(&mut self, now: Time, rerouting: Rerouting, caller: C) {
         let generation = self.settings().ranges.generation;
         let mut rerouted = Box::new(Rerouted {
@@ -73,29 +74,35 @@ impl<C: Caller> Node<C> {
             rerouting,
             generation,
         });
+        // If no replica was reachable, the range map is not at fault, so retry after a short delay.
+        // Otherwise read `main` first, which brings this node's range map up to date.
         if std::mem::take(&mut rerouted.rerouting.was_unreachable) {
-            rerouted.rerouting.give_up = rerouting.give_up.min(now + FORWARD_TIMEOUT);
+            rerouted.rerouting.give_up_at = rerouting.give_up_at.min(now + FORWARD_TIMEOUT);
             return self.pause(now + RECONNECT_DELAY, rerouted);
         }
         self.begin_call(main_read_barrier(), CallOwner::Rerouted(rerouted));
     }
 
-    /// Schedules a request's next attempt after its read of `main`.
+    /// Schedules a request's next attempt once this node has tried to update its range map. If that
+    /// failed, the request gives up.
     pub(super) fn on_map_read(
         &mut self,
         now: Time,
         mut rerouted: Box<Rerouted<C>>,
-        is_confirmed: bool,
+        is_map_current: bool,
     ) {
-        if !is_confirmed {
+        if !is_map_current {
             return self
                 .outputs
                 .push_back(Output::Rerouted(rerouted.caller, None));
         }
         let pause = match &self.view().map {
+            // The request was routed by an outdated map, so the new one can route it at once.
             map if map.generation > rerouted.generation => Span(0),
+            // The keys may be unavailable until the migration advances.
             map if map.migration.is_some() => MIGRATION_RETRY_DELAY,
-            // The replica that responded may lag slightly.
+            // The map was current, so the replica that rejected the request may lag slightly. Only
+            // this case counts toward the limit on attempts.
             _ => {
                 rerouted.rerouting.attempts += 1;
                 // Linear backoff, starting with no delay.
@@ -110,11 +117,12 @@ impl<C: Caller> Node<C> {
         self.paused.insert(at, (until, rerouted));
     }
 
-    /// Releases the requests whose pause has elapsed.
+    /// Returns the requests whose pause has elapsed to the driver: with their retry state if they
+    /// may be routed again, and with `None` if they have run out of attempts or time.
     pub(super) fn resume_paused(&mut self, now: Time) {
         while let Some((_, rerouted)) = self.paused.pop_front_if(|(due, _)| *due <= now) {
             let can_retry = |rerouting: &Rerouting| {
-                rerouting.attempts < MAX_ATTEMPTS && now < rerouting.give_up
+                rerouting.attempts < MAX_ATTEMPTS && now < rerouting.give_up_at
             };
             let rerouting = Some(rerouted.rerouting).filter(can_retry);
             self.outputs
@@ -131,7 +139,7 @@ mod tests {
     fn a_longer_deadline_lets_a_request_wait_longer() {
         let seconds = |remaining: Option<u64>| {
             let remaining = remaining.map(|seconds| Span::millis(seconds * 1_000));
-            Rerouting::new(Time(0), remaining).give_up.0 / 1_000_000
+            Rerouting::new(Time(0), remaining).give_up_at.0 / 1_000_000
         };
         assert_eq!(
             [None, Some(2), Some(60), Some(3_600)].map(seconds),

@@ -22,8 +22,8 @@ pub(super) struct Job {
     purpose: JobKind,
     /// No retry starts after this time.
     retry_until: Time,
-    /// The reason for the change that it proposed.
-    proposed: Option<String>,
+    /// While the job waits for its proposed range map to be written: the reason for that change.
+    proposal_reason: Option<String>,
 }
 
 #[derive(Clone)]
@@ -87,26 +87,30 @@ impl Placement {
         if let JobKind::Migrate(attempt) = &mut job.purpose {
             return match self.after_task(attempt, result) {
                 NextAction::Task(task) => self.run_task(job, task),
-                NextAction::Record(progress) => {
+                NextAction::RecordInMap(progress) => {
                     let purpose = JobKind::RecordProgress(attempt.position(), progress);
                     self.start_job(now, purpose, Task::Confirm);
                 }
                 NextAction::Nothing => {}
             };
         }
-        // `proposed` is set if the finished task was a map proposal. Otherwise the task refreshed
-        // or confirmed the view, and the job can now decide.
-        let outcome = match (result, job.proposed.take()) {
+        // A job has a `proposal_reason` if the finished task wrote the range map, which completes
+        // the job. Otherwise the task refreshed or confirmed the view, and the job can now decide.
+        let outcome = match (result, job.proposal_reason.take()) {
             (TaskOutcome::Done, Some(reason)) => Ok(Some(reason)),
-            // A newer map arrived after the view was refreshed.
-            (TaskOutcome::Done, None) if !self.knows_members => {
+            // A newer map arrived after the members were read. A node that it lists could look
+            // removed, so read the members again before deciding.
+            (TaskOutcome::Done, None) if !self.members_are_current => {
                 return self.run_task(job, Task::RefreshView);
             }
             (TaskOutcome::Done, None) => return self.continue_job(now, job),
+            // A concurrent change replaced the map first, so start over with the newer map.
             (TaskOutcome::StaleMap, _) if now < job.retry_until => {
                 return self.run_task(job, Task::Confirm);
             }
             (TaskOutcome::StaleMap, _) => Err(PlacementError::StaleMap),
+            // `main` has been written to, so a new range must not start at revision 1. Create it
+            // through a key migration instead, which continues above the revision of `main`.
             (TaskOutcome::HasHistory, _) if matches!(job.purpose, JobKind::AddRange { .. }) => {
                 job.purpose = JobKind::AddRange { migrates: true };
                 return self.run_task(job, Task::Confirm);
@@ -138,7 +142,7 @@ impl Placement {
             id,
             purpose,
             retry_until: now + self.options.timing.retry,
-            proposed: None,
+            proposal_reason: None,
         };
         self.run_task(job, task);
         id
@@ -220,10 +224,12 @@ impl Placement {
         }
     }
 
-    /// With a refreshed or confirmed view, makes the job's decision and proposes the resulting map.
+    /// Runs once the job has an up-to-date view: decides on a change, and proposes the range map
+    /// that results from it. A decision of `Ok(None)` means that nothing has to change.
     fn continue_job(&mut self, now: Time, mut job: Job) {
         let decision_result = match &mut job.purpose {
             JobKind::Round => return self.round(now),
+            // The steps were planned for one generation of the map. Drop them if it is outdated.
             JobKind::Reconfigure(generation, steps) => {
                 if *generation == self.view.map.generation {
                     self.outputs.append(steps);
@@ -233,17 +239,20 @@ impl Placement {
             JobKind::Label => Ok(self.relabel()),
             JobKind::Leave => Ok(self.view.leave(self.options.id, self.min_nodes())),
             JobKind::Migrate(_) => unreachable!("its tasks end in `after_task`"),
+            // The migration has moved on to another phase, so this progress is obsolete.
             JobKind::RecordProgress(position, _) if !self.is_in_phase(*position) => Ok(None),
             JobKind::RecordProgress(_, progress) => {
                 Ok(self.view.map.migration_decision(progress.clone()))
             }
             JobKind::Request(change) => self.plan(change, true),
-            // A later round tries again.
+            // No range can be added during a key migration. A later round tries again.
             JobKind::AddRange { .. } if self.view.map.migration.is_some() => return,
             JobKind::AddRange { migrates } => self.plan(&self.options.ranges[0], *migrates),
             JobKind::Decide(DecisionStage::Recording(decision)) => Ok(Some(decision.clone())),
             JobKind::Decide(DecisionStage::RangesOnly) => Ok(self.view.place()),
             JobKind::Decide(_) => match self.decide(now) {
+                // A membership change or leadership transfer in `main` is carried out first, and
+                // recorded in the map afterward.
                 Some(decision) => match task_for_main(&decision) {
                     Some(task) => {
                         job.purpose = JobKind::Decide(DecisionStage::ChangingMain(decision));
@@ -264,7 +273,7 @@ impl Placement {
                     let reason = format!("range {} has used all {limit} replica IDs", range.name);
                     return self.finish(now, job, Err(PlacementError::Impossible(reason)));
                 }
-                job.proposed = Some(decision.reason.to_string());
+                job.proposal_reason = Some(decision.reason.to_string());
                 self.run_task(job, Task::Propose(map));
             }
             Ok(None) => self.finish(now, job, Ok(None)),
@@ -286,7 +295,8 @@ impl Placement {
         self.start_job(now, JobKind::Decide(next), Task::Confirm);
     }
 
-    /// Ends a job. A successful `outcome` holds the reason for its change, if it made one.
+    /// Ends a job, and reports its outcome to the operator or the server's log. `Ok(Some(reason))`
+    /// means that the job changed the range map, and `Ok(None)` that there was nothing to change.
     fn finish(&mut self, now: Time, job: Job, outcome: Result<Option<String>, PlacementError>) {
         let output = match (job.purpose, outcome) {
             (JobKind::Request(_), outcome) => PlacementOutput::Reply(job.id, outcome.map(drop)),
@@ -300,6 +310,7 @@ impl Placement {
                 PlacementOutput::RangeNotAdded(reason)
             }
             (JobKind::RecordProgress(..), Ok(Some(reason))) => {
+                // Start the next round at once, so that the key migration continues.
                 self.next_round = now;
                 PlacementOutput::Info(reason)
             }
@@ -319,8 +330,8 @@ impl Placement {
     /// node to node. That is needed to find a node that has space again, but it is rate-limited.
     fn decide(&self, now: Time) -> Option<Decision> {
         let view = &self.view;
-        let is_stuck = self.is_disk_full && now >= self.next_transfer;
-        let transfer = is_stuck
+        let must_transfer = self.is_disk_full && now >= self.next_transfer;
+        let transfer = must_transfer
             .then(|| view.transfer_from_full_disk(self.options.id))
             .flatten();
         transfer.or_else(|| view.decide(self.options.min_nodes))
@@ -335,6 +346,8 @@ impl Placement {
         let new = NodeLabel {
             zone: zone.clone(),
             full: self.is_disk_full,
+            // Only the `Leave` job sets this flag. It is cleared here if it is left over from an
+            // earlier run, because the node was restarted before its removal.
             leaving: old.leaving && self.leaving.is_some(),
             ..old
         };

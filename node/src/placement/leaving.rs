@@ -11,7 +11,7 @@ use raftwerk_wire::ranges::REPLICAS;
 pub(super) struct Leaving {
     /// The request, or `None` after giving up.
     job: Option<JobId>,
-    /// The latest map generation, and when it arrived.
+    /// The latest map generation that was seen. Every change of the map counts as progress.
     generation: u64,
     last_progress: Time,
     /// When `main` last had a leader while some node was allowed to leave.
@@ -47,7 +47,11 @@ impl Placement {
             return;
         };
         let map = &self.view.map;
-        if std::mem::replace(&mut leaving.generation, map.generation) != map.generation {
+        // Restart the two timeouts that `check_leave_timeouts` enforces. Any change of the range
+        // map counts as progress, and leaving is not blocked while `main` has a leader and any node
+        // is marked as leaving.
+        let previous_generation = std::mem::replace(&mut leaving.generation, map.generation);
+        if previous_generation != map.generation {
             leaving.last_progress = now;
         }
         if self.view.leader.is_some() && map.labels.iter().any(|label| label.leaving) {
@@ -56,8 +60,8 @@ impl Placement {
         if map.label(self.options.id).leaving {
             return;
         }
-        // Give up only if the cluster is at its minimum size. Otherwise keep requesting the mark,
-        // which may be withheld until other nodes have left.
+        // Give up only if the cluster is at its minimum size. Otherwise keep trying to mark this
+        // node as leaving, which is not allowed while too few of the remaining nodes are alive.
         if self.view.nodes.len() <= self.min_nodes() {
             self.give_up_leaving("too few nodes would remain");
         } else if !self.has_job(|purpose| matches!(purpose, JobKind::Leave)) {
@@ -65,7 +69,8 @@ impl Placement {
         }
     }
 
-    /// Call in every round, even if the view cannot be refreshed.
+    /// Stops waiting for this node's removal if it is blocked or makes no progress. Call in every
+    /// placement round, even if the view cannot be refreshed.
     pub(super) fn check_leave_timeouts(&mut self, now: Time) {
         let Some(leaving) = &self.leaving else {
             return;

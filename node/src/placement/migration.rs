@@ -23,12 +23,12 @@ const CHUNKS_PER_PROGRESS_UPDATE: u32 = 16;
 pub(super) struct MigrationAttempt {
     state: Box<KeyMigration>,
     stage: MigrationStage,
-    chunks: u32,
+    chunks_sent: u32,
     /// The last keyless lease that was sent. A new attempt sends them all again.
-    last_lease: Option<i64>,
+    last_keyless_lease: Option<i64>,
     /// The leases of the last chunk. If the target rejects the chunk because a lease ID is taken, a
     /// binary search narrows this list down to the conflicting lease.
-    leases: Vec<Lease>,
+    last_chunk_leases: Vec<Lease>,
 }
 
 /// The step whose result the attempt is waiting for.
@@ -42,14 +42,18 @@ enum MigrationStage {
     Dropping,
     /// After a rejection: a read of this group, to name an offending key in the error message.
     FindingKey(u32),
-    /// After a rejection: a chunk with the first half of `leases`, to find the conflicting lease.
+    /// After a rejection: a chunk with the first half of `last_chunk_leases`, to find the
+    /// conflicting lease.
     FindingLease,
 }
 
 /// What to do after a task.
 pub(super) enum NextAction {
+    /// Continue the attempt with this task.
     Task(Task),
-    Record(MigrationEvent),
+    /// End the attempt, and write this progress to the range map.
+    RecordInMap(MigrationEvent),
+    /// End the attempt. If the migration is unfinished, a later placement round starts a new one.
     Nothing,
 }
 
@@ -75,9 +79,9 @@ impl Placement {
             let attempt = MigrationAttempt {
                 state,
                 stage: MigrationStage::Confirming,
-                chunks: 0,
-                last_lease: None,
-                leases: Vec::new(),
+                chunks_sent: 0,
+                last_keyless_lease: None,
+                last_chunk_leases: Vec::new(),
             };
             self.start_job(now, JobKind::Migrate(attempt), Task::Confirm);
         }
@@ -103,7 +107,8 @@ impl Placement {
         // `owner` has the keys according to the map: the source until the switch, then the target.
         let (owner, non_owner) = state.owner_and_other();
         let (next_stage, group, step) = match (attempt.stage, outcome) {
-            // The target comes first, so that no request waits while it elects a leader.
+            // Prepare the target before sealing the source. Sealing blocks requests for the keys,
+            // and those requests should not also wait for a new target to elect its leader.
             (MigrationStage::Confirming, TaskOutcome::Done)
                 if state.phase == MigrationPhase::Copying =>
             {
@@ -114,12 +119,15 @@ impl Placement {
                     MigrationStep::Receive { parts },
                 )
             }
-            (MigrationStage::Receiving, TaskOutcome::Applied(CommandResult::Staged { keys })) => {
+            (
+                MigrationStage::Receiving,
+                TaskOutcome::Applied(CommandResult::Staged { keys: staged_keys }),
+            ) => {
                 // A migration that creates no new range is a merge, which retires the whole source.
                 let is_merge = state.unrouted_range.is_none();
                 let parts = state.intervals();
                 let anchor = self.view.map.key_of(owner);
-                attempt.state.copied = keys;
+                attempt.state.copied = staged_keys;
                 (
                     MigrationStage::Sealing,
                     owner,
@@ -131,15 +139,18 @@ impl Placement {
                 )
             }
             (MigrationStage::Sealing, TaskOutcome::Applied(CommandResult::Staged { .. })) => {
-                return attempt.read();
+                return attempt.read_next_chunk();
             }
-            (MigrationStage::Copying, TaskOutcome::Applied(CommandResult::Staged { keys })) => {
-                attempt.state.copied = keys;
-                attempt.chunks += 1;
-                return attempt.read();
+            (
+                MigrationStage::Copying,
+                TaskOutcome::Applied(CommandResult::Staged { keys: staged_keys }),
+            ) => {
+                attempt.state.copied = staged_keys;
+                attempt.chunks_sent += 1;
+                return attempt.read_next_chunk();
             }
             (MigrationStage::Copying, TaskOutcome::Chunk(chunk)) => {
-                return self.copy(attempt, chunk);
+                return self.on_chunk_read(attempt, chunk);
             }
             // A store rejected a step. Find the conflicting key or lease, then abort.
             (
@@ -185,7 +196,7 @@ impl Placement {
                 MigrationStage::Activating | MigrationStage::Dropping,
                 TaskOutcome::Applied(CommandResult::Imported { .. }),
             ) => {
-                return NextAction::Record(MigrationEvent::End);
+                return NextAction::RecordInMap(MigrationEvent::End);
             }
             _ => return NextAction::Nothing,
         };
@@ -193,25 +204,38 @@ impl Placement {
         attempt.write(group, step)
     }
 
-    /// Sends a chunk to the target. An empty chunk means that the copy is complete.
-    fn copy(&self, attempt: &mut MigrationAttempt, chunk: MigrationChunk) -> NextAction {
+    /// Decides what to do with a chunk that was read from the source. It is normally sent to the
+    /// target. An empty chunk means that the copy is complete, so the map can switch to the target.
+    fn on_chunk_read(&self, attempt: &mut MigrationAttempt, chunk: MigrationChunk) -> NextAction {
         let MigrationChunk {
             leases,
             items,
-            keys,
+            keys: total_keys,
             revision,
         } = chunk;
-        let KeyMigration { target, copied, .. } = *attempt.state;
+        let target = attempt.state.target;
+        let copied_keys = attempt.state.copied;
         if items.is_empty() && leases.is_empty() {
-            return NextAction::Record(MigrationEvent::Switch { keys, revision });
+            let switch = MigrationEvent::Switch {
+                keys: total_keys,
+                revision,
+            };
+            return NextAction::RecordInMap(switch);
         }
-        // Leases without keys come after all keys, and have their own cursor.
         if items.is_empty() {
-            attempt.last_lease = leases.last().map(|lease| lease.id);
-        } else if attempt.chunks == CHUNKS_PER_PROGRESS_UPDATE {
-            return NextAction::Record(MigrationEvent::Copied { copied, keys });
+            // Leases without keys come after all keys, and have their own cursor.
+            attempt.last_keyless_lease = leases.last().map(|lease| lease.id);
+        } else if attempt.chunks_sent == CHUNKS_PER_PROGRESS_UPDATE {
+            // End this attempt to publish its progress. The chunk is not lost: the next attempt
+            // starts with `chunks_sent` at 0, and continues after the keys that the target has.
+            let progress = MigrationEvent::Copied {
+                copied: copied_keys,
+                keys: total_keys,
+            };
+            return NextAction::RecordInMap(progress);
         }
-        attempt.leases.clone_from(&leases);
+        // If the target rejects the chunk, these leases are searched for the conflicting ID.
+        attempt.last_chunk_leases.clone_from(&leases);
         attempt.write(target, MigrationStep::Add { leases, items })
     }
 }
@@ -229,14 +253,14 @@ impl MigrationAttempt {
 
     /// Reads the next chunk. The target has a contiguous prefix of the keys, so its key count is
     /// the cursor.
-    fn read(&mut self) -> NextAction {
+    fn read_next_chunk(&mut self) -> NextAction {
         self.stage = MigrationStage::Copying;
         NextAction::Task(Task::ReadChunk {
             group: self.state.source,
             id: self.state.id,
             from: ChunkCursor {
                 keys: self.state.copied,
-                lease: self.last_lease,
+                lease: self.last_keyless_lease,
             },
         })
     }

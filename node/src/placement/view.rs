@@ -37,7 +37,7 @@ impl Placement {
             self.next_round = Time(0);
         }
         self.view.map = map.clone();
-        self.knows_members = false;
+        self.members_are_current = false;
     }
 
     /// Sets the leader and the members of `main`, sorted by ID. They must have been read after map
@@ -49,7 +49,7 @@ impl Placement {
         leader: Option<u64>,
         members: &[MemberState],
     ) {
-        if generation < self.view.map.generation && self.knows_members {
+        if generation < self.view.map.generation && self.members_are_current {
             return;
         }
         let timing = self.options.timing;
@@ -74,7 +74,7 @@ impl Placement {
             self.view.nodes.push(NodeState { id, voter, health });
         }
         self.view.leader = leader;
-        self.knows_members = generation == self.view.map.generation;
+        self.members_are_current = generation == self.view.map.generation;
         self.expire_reports(now);
     }
 

@@ -41,20 +41,23 @@ impl<C> Replica<C> {
         }
     }
 
-    /// The time up to which leases may expire now.
+    /// The time up to which leases may expire now, or `None` if expiry has to wait for the store.
     ///
-    /// A renewal waits for the entries that were committed when it arrived, so expiry must wait for
-    /// them too. It ignores later entries, because a busy store may never catch up completely.
+    /// A renewal is served only after the entries that were committed when it arrived. If the store
+    /// lags, a timely renewal may thus still be queued at its lease's deadline. So the leader notes
+    /// the time and the commit index, and expires leases up to that time once that index is
+    /// applied. It does not wait for later entries, because a busy store may never catch up
+    /// completely.
     fn expiry_cutoff(&mut self, now: Time) -> Option<Time> {
         let commit = self.raft.view().commit();
-        let due = self
+        let completed_check = self
             .expiry_check
-            .take_if(|(_, index)| *index <= self.applied);
+            .take_if(|(_, commit_then)| *commit_then <= self.applied);
         if commit <= self.applied {
             return Some(now);
         }
         self.expiry_check.get_or_insert((now, commit));
-        due.map(|(time, _)| time)
+        completed_check.map(|(time, _)| time)
     }
 
     /// Gives this group's copies of shared leases a full TTL after an outage of `main`.

@@ -53,10 +53,12 @@ impl<C> Replica<C> {
         let snapshots = &mut self.snapshots;
         let schedule = snapshots.schedule.as_mut();
         snapshots.wanted |= schedule.is_some_and(|schedule| schedule.is_due(self.applied, now));
+        // A leader also needs a snapshot for a peer that lacks entries that were evicted from the
+        // log.
         snapshots.wanted |= self.raft.view().needs_snapshot()
             && !snapshots.in_progress
             && now >= snapshots.retry_at;
-        // A halted replica's store may be ahead of its applied index.
+        // A halted replica takes no snapshot, because its store may be ahead of its applied index.
         if !snapshots.wanted || snapshots.in_progress || self.halted.is_some() {
             return None;
         }
@@ -113,7 +115,8 @@ impl<C> Replica<C> {
     /// to the store.
     pub(super) fn on_snapshot_requested(&mut self, at_least: Index) {
         let store_bytes = self.store.live_bytes() + self.store.history_bytes();
-        // The core repeats the request after the log has grown by its limit again.
+        // Writing a large store to discard a small log is not worth it. The core repeats its
+        // request after the log has grown by its limit again.
         if !is_log_large_enough(self.snapshots.log_bytes, store_bytes) {
             // Postpone the snapshot, but start evicting applied entries from memory now.
             self.snapshots.evict_at = Some(0);
@@ -127,20 +130,25 @@ impl<C> Replica<C> {
         }
     }
 
-    /// Keeps the in-memory log of a large store as short as that of a small one.
+    /// While a snapshot is postponed, drops applied entries from the in-memory log. That keeps the
+    /// log of a large store, whose snapshots are rare, as short as that of a small one.
     pub(super) fn evict_log(&mut self) {
         let snapshots = &mut self.snapshots;
         let is_due = !snapshots.in_progress
             && snapshots
                 .evict_at
                 .is_some_and(|at| snapshots.log_bytes >= at);
+        // `evict_applied` does a bounded amount of work, and returns whether more can be evicted.
+        // Eviction stays due until it is complete.
         if is_due && !self.raft.evict_applied() {
             snapshots.evict_at = Some(snapshots.log_bytes + EVICTION_INTERVAL_BYTES);
         }
     }
 
+    /// Requests a snapshot if entries were applied since the last one, so that they can be
+    /// discarded.
     pub(super) fn snapshot_if_it_frees_space(&mut self) {
-        let covered = self.raft.view().snapshot().map(|meta| meta.last.index);
-        self.snapshots.wanted |= covered.unwrap_or_default() < self.applied;
+        let snapshot_index = self.raft.view().snapshot().map(|meta| meta.last.index);
+        self.snapshots.wanted |= snapshot_index.unwrap_or_default() < self.applied;
     }
 }

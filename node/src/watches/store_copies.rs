@@ -30,47 +30,50 @@ const ENTRY_BYTES: u64 = 1 << 10;
 pub(super) struct StoreCopies {
     copies: VecDeque<StoreCopy>,
     /// The total size of all entries so far. It measures the age of a copy.
-    written: u64,
-    /// The index of the last entry that was counted.
-    applied: u64,
+    entry_bytes: u64,
+    last_counted_index: u64,
 }
 
 #[derive(Clone, Debug)]
 struct StoreCopy {
     store: Arc<Store>,
-    /// The value of `StoreCopies::written` when this copy was taken.
-    written: u64,
+    /// The value of `StoreCopies::entry_bytes` when this copy was taken.
+    entry_bytes: u64,
     /// The bytes of history that the compaction has removed, once it is applied.
-    removed: Option<u64>,
+    compacted_bytes: Option<u64>,
     /// The highest watch ID when this copy was taken. Later watches were opened after the
     /// compaction, and must not see what it removed.
-    last_watch: u64,
+    last_watch_id: u64,
 }
 
 impl StoreCopies {
-    /// Keeps the store if this entry is going to compact it.
-    pub fn keep_if_compacting(&mut self, store: &Store, entry: &[u8], last_watch: u64) {
+    /// Keeps a clone of the store if this entry is going to compact it.
+    pub fn keep_if_compacting(&mut self, store: &Store, entry: &[u8], last_watch_id: u64) {
         if compacts(store, entry) {
             self.copies.push_back(StoreCopy {
                 store: Arc::new(store.clone()),
-                written: self.written,
-                removed: None,
-                last_watch,
+                entry_bytes: self.entry_bytes,
+                compacted_bytes: None,
+                last_watch_id,
             });
         }
     }
 
-    /// Counts an entry toward the age of the copies.
+    /// Adds an entry to the running total of applied bytes, by which the age of a copy is measured.
     pub fn count_entry(&mut self, index: u64, entry: &[u8]) {
-        self.written += ENTRY_BYTES + entry.len() as u64;
-        self.applied = index;
+        self.entry_bytes += ENTRY_BYTES + entry.len() as u64;
+        self.last_counted_index = index;
     }
 
     /// Call after applying an entry. If it was a compaction, records how much it removed.
     pub fn applied(&mut self, store: &Store) {
-        if let Some(copy) = self.copies.back_mut().filter(|copy| copy.removed.is_none()) {
+        if let Some(copy) = self
+            .copies
+            .back_mut()
+            .filter(|copy| copy.compacted_bytes.is_none())
+        {
             let before = copy.store.history_bytes();
-            copy.removed = Some(before.saturating_sub(store.history_bytes()));
+            copy.compacted_bytes = Some(before.saturating_sub(store.history_bytes()));
         }
     }
 
@@ -79,18 +82,22 @@ impl StoreCopies {
     pub fn expire(&mut self, store: &Store, all_idle: bool) -> Vec<Arc<Store>> {
         // If the store is not at the last counted entry, it was installed from a snapshot. It then
         // shares no memory with the copies, so keeping them would be too expensive.
-        let all = all_idle || store.applied() != self.applied;
+        let expires_all = all_idle || store.applied() != self.last_counted_index;
         let is_old = |copy: &&StoreCopy| {
-            all || self.written - copy.written > WATCH_GRACE_BYTES + copy.removed.unwrap_or(0)
+            expires_all
+                || self.entry_bytes - copy.entry_bytes
+                    > WATCH_GRACE_BYTES + copy.compacted_bytes.unwrap_or(0)
         };
         let excess = self.copies.len().saturating_sub(WATCH_COMPACTIONS);
         let count = self.copies.iter().take_while(is_old).count().max(excess);
         self.copies.drain(..count).map(|copy| copy.store).collect()
     }
 
-    /// The clone that has a watch's next revision. Never one that is newer than `published`.
+    /// The oldest clone from which watch `id` can still read its next revision. Clones that are not
+    /// older than `published`, the store that readers currently see, are skipped.
     pub fn find(&self, id: u64, watch: &Watch, published: &Store) -> Option<&Arc<Store>> {
-        let allowed = self.copies.iter().filter(|copy| id <= copy.last_watch);
+        // A watch that was opened after a compaction must not see what that compaction removed.
+        let allowed = self.copies.iter().filter(|copy| id <= copy.last_watch_id);
         allowed
             .map(|copy| &copy.store)
             .take_while(|store| store.applied() < published.applied())

@@ -17,15 +17,15 @@ use raftwerk_kv::{Lease, SharedLease};
 pub struct CopySearch {
     /// The queried groups, followed by the pending ones.
     groups: Vec<u32>,
-    queried: usize,
+    queried_count: usize,
     /// Identifies the lease across its copies, once a copy has been found.
     lease: Option<SharedLease>,
     /// The groups that responded with a copy.
     found: Vec<u32>,
     /// The groups that should have a copy: the client's group, and those that a copy points to.
-    expected: Vec<u32>,
+    should_have_copy: Vec<u32>,
     /// The groups that responded without a copy.
-    missing: Vec<u32>,
+    without_copy: Vec<u32>,
 }
 
 impl CopySearch {
@@ -34,10 +34,10 @@ impl CopySearch {
     pub fn new(group: u32) -> CopySearch {
         CopySearch {
             groups: vec![group],
-            queried: 0,
+            queried_count: 0,
             lease: None,
-            expected: vec![group],
-            missing: Vec::new(),
+            should_have_copy: vec![group],
+            without_copy: Vec::new(),
             found: Vec::new(),
         }
     }
@@ -45,44 +45,45 @@ impl CopySearch {
     /// The next group to query, or `None` when the search is complete.
     #[must_use]
     pub fn next_group(&self) -> Option<u32> {
-        self.groups.get(self.queried).copied()
+        self.groups.get(self.queried_count).copied()
     }
 
     /// Handles the response of the group that [`Self::next_group`] returned. `lease` is that
     /// group's lease with the requested ID, if it has one. A copy of the lease points to the other
     /// copies with anchors, which are keys that their groups own. Those groups are queried too.
     pub fn on_response(&mut self, map: &RangeMap, lease: Option<&Lease>) {
-        let group = self.groups[self.queried];
-        let is_first = self.queried == 0;
-        self.queried += 1;
+        let clients_group = self.groups[0];
+        let group = self.groups[self.queried_count];
+        let is_clients_group = self.queried_count == 0;
+        self.queried_count += 1;
         let is_copy = |lease: &&Lease| match self.lease {
             Some(known) => lease.shared() == Some(known),
             // No copy is known yet. The lease in the client's group counts by definition. A lease
             // in another group counts if it has an anchor in the client's group.
             None => {
-                is_first
+                is_clients_group
                     || lease
                         .anchors()
                         .iter()
-                        .any(|key| map.group_of(key) == self.groups[0])
+                        .any(|key| map.group_of(key) == clients_group)
             }
         };
         let Some(lease) = lease.filter(is_copy) else {
-            self.missing.push(group);
+            self.without_copy.push(group);
             return;
         };
         self.lease = lease.shared();
         self.found.push(group);
         let anchored = lease.anchors().iter().map(|key| map.group_of(key));
-        self.expected.extend(anchored.clone());
-        self.add(anchored);
+        self.should_have_copy.extend(anchored.clone());
+        self.enqueue_new(anchored);
     }
 
     /// Skips the current group, which is unavailable. Its copy could have anchors in any group, so
     /// all are queried.
     pub fn skip(&mut self, map: &RangeMap) {
-        self.queried += 1;
-        self.add(
+        self.queried_count += 1;
+        self.enqueue_new(
             map.ranges
                 .iter()
                 .map(|range| range.group)
@@ -98,7 +99,7 @@ impl CopySearch {
     }
 
     /// Queues the groups that the search has not seen yet.
-    fn add(&mut self, groups: impl Iterator<Item = u32>) {
+    fn enqueue_new(&mut self, groups: impl Iterator<Item = u32>) {
         for other in groups {
             if !self.groups.contains(&other) {
                 self.groups.push(other);
@@ -112,13 +113,13 @@ impl CopySearch {
         &self.found
     }
 
-    /// Whether a group that another copy points to has no copy. The lease may then have lost keys,
-    /// and must end.
+    /// Whether a group that should have a copy of the lease responded without one. The lease may
+    /// then have lost keys, and must end.
     #[must_use]
     pub fn has_gap(&self) -> bool {
-        self.missing
+        self.without_copy
             .iter()
-            .any(|group| self.expected.contains(group))
+            .any(|group| self.should_have_copy.contains(group))
     }
 
     /// Whether a key migration involves a queried group, and so may have created a copy of the

@@ -79,24 +79,27 @@ impl RangeMap {
             Keys::Between(first, end) => (first, Some(&end[..])),
             Keys::From(first) => (first, None),
         };
-        // Walk the ranges in key order. `covered` is where the ranges so far end, or `None` if they
-        // are unbounded. Any gap, including the DNS keys, belongs to `main`.
+        // Walk the ranges in key order. Keys in a gap between ranges belong to `main`, and so do
+        // the keys of DNS records. `covered_until` becomes `None` after a range without an upper
+        // bound.
         let mut owners = Vec::new();
         let mut has_gap = keys.overlap(&dns()).is_some();
-        let mut covered = Some(&first[..]);
+        let mut covered_until = Some(&first[..]);
         for range in &self.ranges {
-            let part = range.keys().overlap(keys);
+            let overlap = range.keys().overlap(keys);
 
             // Skip a range whose share of the keys is empty, or consists only of DNS keys.
-            if part.is_some_and(|part| part.overlap(&dns()) != Some(part)) {
+            let is_only_dns = |share: &Keys| share.overlap(&dns()).as_ref() == Some(share);
+            if overlap.is_some_and(|share| !is_only_dns(&share)) {
                 // There is a gap if this range starts after the end of the previous one.
-                has_gap |= covered < Some(range.from.as_bytes());
-                covered = Some(range.to.as_bytes()).filter(|to| !to.is_empty());
+                has_gap |= covered_until < Some(range.from.as_bytes());
+                covered_until = Some(range.to.as_bytes()).filter(|to| !to.is_empty());
                 owners.push(range.name.as_str());
             }
         }
         // There is also a gap if the keys extend beyond the last range.
-        has_gap |= covered.is_some_and(|covered| end.is_none_or(|end| covered < end));
+        has_gap |=
+            covered_until.is_some_and(|covered_until| end.is_none_or(|end| covered_until < end));
         if has_gap || owners.is_empty() {
             owners.insert(0, MAIN);
         }

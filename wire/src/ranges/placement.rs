@@ -50,16 +50,16 @@ impl RangesView {
             .map
             .ranges
             .iter()
-            .find_map(|range| planner.follow(range));
+            .find_map(|range| planner.finish_or_cancel_move(range));
         if progress.is_some() || self.move_in_progress().is_some() {
             return progress;
         }
         // The placement rules, from most to least urgent. The first one that applies decides.
         let rules = [
-            Planner::trim,
+            Planner::remove_excess_replica,
             Planner::evacuate,
             Planner::replenish,
-            Planner::separate,
+            Planner::separate_zones,
             Planner::balance,
             Planner::spread_leaders,
         ];
@@ -144,7 +144,7 @@ impl<'a> Planner<'a> {
     /// Finishes a replica move once the range's leader reports the new membership, or cancels a
     /// move that depends on a dead node. `range.moving` is the map generation in which the move
     /// started, or 0.
-    fn follow(&self, range: &KeyRange) -> Option<Decision> {
+    fn finish_or_cancel_move(&self, range: &KeyRange) -> Option<Decision> {
         let view = self.view;
         let name = &range.name;
         let report = view.report(range.group).filter(|_| range.moving > 0)?;
@@ -173,11 +173,13 @@ impl<'a> Planner<'a> {
 
     /// Removes the least healthy replica of a range that has too many. That happens when both a
     /// move and its reversal are canceled.
-    fn trim(&self, range: &KeyRange) -> Option<Decision> {
+    fn remove_excess_replica(&self, range: &KeyRange) -> Option<Decision> {
         if range.replicas.len() <= REPLICAS {
             return None;
         }
         let nodes = range.replicas.iter().map(|replica| replica.node);
+        // `Health` is ordered from best to worst. Among equals, pick a node that is draining or
+        // leaving.
         let least_healthy = nodes.max_by_key(|node| {
             (
                 self.view.health(*node),
@@ -214,19 +216,19 @@ impl<'a> Planner<'a> {
             let to = to.filter(|to| !(may_return && is_second_optional(to)));
             // Without a live target, the replica could only be dropped. Wait instead if its node is
             // merely dead and may return, or if a node that is currently unreachable could take it.
-            let should_wait = may_return
-                || self
-                    .best_target(range, Some(from), Health::Silent)
-                    .is_some();
+            let unreachable_target = || self.best_target(range, Some(from), Health::Silent);
+            let should_wait = may_return || unreachable_target().is_some();
             if to.is_none() && should_wait {
                 return None;
             }
-            // The last replica cannot be dropped, so move it even to a drained node, or its node
-            // could never leave.
-            let is_stuck = range.replicas.len() == 1 && host.is_some_and(|host| host.label.leaving);
-            let can_take =
-                |other: &&NodeLoad| is_stuck && other.health.is_alive() && !other.label.leaving;
-            let to = to.or_else(|| self.hosts.iter().find(can_take));
+            // A range's only replica cannot be dropped. If its node is leaving the cluster, even a
+            // node that is being drained may take the replica, or the first node could never leave.
+            let blocks_leaving =
+                range.replicas.len() == 1 && host.is_some_and(|host| host.label.leaving);
+            let is_last_resort = |other: &&NodeLoad| {
+                blocks_leaving && other.health.is_alive() && !other.label.leaving
+            };
+            let to = to.or_else(|| self.hosts.iter().find(is_last_resort));
             self.plan_move(range, Some(from), to, cause)
         })
     }
@@ -255,7 +257,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Moves a replica out of a zone that has another replica of the same range.
-    fn separate(&self, range: &KeyRange) -> Option<Decision> {
+    fn separate_zones(&self, range: &KeyRange) -> Option<Decision> {
         self.movable_hosts(range)?.into_iter().find_map(|host| {
             let from = Some(host.label.node);
             if self.same_zone_count(range, from, host) == 0 {

@@ -80,8 +80,9 @@ impl RangesView {
         let permanent = counted().count() - optional;
         // Optional nodes count only as far as they remain a minority.
         let present = permanent + optional.min(permanent.saturating_sub(1));
+        // `min_nodes` keeps the number of voters from shrinking while nodes are missing.
         let possible = present.max(min_nodes).clamp(1, MAX_VOTERS);
-        // An even number of voters tolerates no more failures than one voter fewer.
+        // An even number of voters tolerates no more failures than one voter fewer, so round down.
         let wanted = if possible.is_multiple_of(2) {
             possible - 1
         } else {
@@ -92,7 +93,8 @@ impl RangesView {
             _ if present < wanted => reason!("placement.keep_voters", wanted),
             _ => reason!("placement.voters", present, wanted),
         };
-        // Demote a departing or unhealthy voter first, and never the leader.
+        // If there are too many voters, demote one: preferably a departing or unhealthy voter, and
+        // never the leader.
         if self.voters().len() > wanted {
             let others = self
                 .nodes
@@ -157,9 +159,10 @@ impl RangesView {
             } else {
                 return None;
             };
-            // With a minimum cluster size, a voter is demoted before it is removed.
-            let is_needed =
-                (node.voter && min_nodes.is_some()) || self.map.groups_on(id).next().is_some();
+            // With a minimum cluster size, voters are managed automatically, so wait until this one
+            // has been demoted.
+            let awaits_demotion = node.voter && min_nodes.is_some();
+            let is_needed = awaits_demotion || self.map.groups_on(id).next().is_some();
             let change = (!is_needed && self.keeps_majority_without(id))
                 .then_some(MemberChange::Remove { id })?;
             Action::Members(change).with_reason(cause)

@@ -37,12 +37,14 @@ impl MigrationAttempt {
             // The binary search for the conflicting lease: the target accepted the first half of
             // the remaining leases, so the conflict is in the second half.
             (MigrationStage::FindingLease, CommandResult::Staged { .. }) => {
-                self.leases.drain(..self.leases.len() / 2);
+                self.last_chunk_leases
+                    .drain(..self.last_chunk_leases.len() / 2);
                 self.find_lease(map)
             }
             (stage, CommandResult::Rejected(StoreError::LeaseExists)) => {
                 if stage == MigrationStage::FindingLease {
-                    self.leases.truncate(self.leases.len() / 2);
+                    self.last_chunk_leases
+                        .truncate(self.last_chunk_leases.len() / 2);
                 }
                 self.find_lease(map)
             }
@@ -83,7 +85,7 @@ impl MigrationAttempt {
     fn find_lease(&mut self, map: &RangeMap) -> NextAction {
         let source = self.state.source;
         let target = self.state.target;
-        if let [lease] = &self.leases[..] {
+        if let [lease] = &self.last_chunk_leases[..] {
             return abort(format!(
                 "{} and {} have different leases with the same id, {}; wait for one to expire, or \
                  revoke it (which deletes its keys)",
@@ -93,7 +95,7 @@ impl MigrationAttempt {
             ));
         }
         self.stage = MigrationStage::FindingLease;
-        let leases = self.leases[..self.leases.len() / 2].to_vec();
+        let leases = self.last_chunk_leases[..self.last_chunk_leases.len() / 2].to_vec();
         let items = Vec::new();
         self.write(target, MigrationStep::Add { leases, items })
     }
@@ -108,5 +110,5 @@ fn first_key(result: &OperationResult) -> Option<String> {
 }
 
 fn abort(reason: String) -> NextAction {
-    NextAction::Record(MigrationEvent::Abort(reason.into()))
+    NextAction::RecordInMap(MigrationEvent::Abort(reason.into()))
 }
