@@ -288,6 +288,8 @@ impl Client {
         let is_sessionless = env.setup.paper_log && current.payload.is_some();
         match reply.result {
             ReplyBody::Done { id, result } => {
+                // The command that this response is for: the client's write, or the request for a
+                // session that precedes it.
                 let open_session = Command::OpenSession;
                 let command = match &current.command {
                     Some(command) if !current.is_opening_session => command,
@@ -301,8 +303,9 @@ impl Client {
                     completed_at_start: current.completed_at_start,
                 });
                 if is_rejected_as_sealed(command, &result) {
-                    // A key migration has blocked writes to the key. It may yet be aborted, so
-                    // retry in the same session.
+                    // The key is migrating to another Raft group, and cannot be written meanwhile.
+                    // The migration may still be aborted, so retry here with the same sequence
+                    // number, unless a later attempt has replaced this one.
                     if !is_latest_attempt {
                         return None;
                     }
@@ -341,7 +344,8 @@ impl Client {
                 self.finish(env, OperationOutcome::Unknown("op.leader_lost"));
                 None
             }
-            // Another leader overwrote the entry, so this attempt certainly had no effect.
+            // This attempt certainly had no effect, for example because another leader overwrote
+            // its entry.
             ReplyBody::Lost if is_latest_attempt => {
                 self.back_off(env, env.setup.node_after(reply.node))
             }
@@ -349,7 +353,8 @@ impl Client {
                 current.may_have_executed |= !current.is_opening_session;
                 self.back_off(env, reply.node)
             }
-            // The key belongs to another Raft group. Report it like a key that has migrated.
+            // The key belongs to another Raft group, so retrying in this group is useless. End the
+            // write with the error that the store returns for a key that has migrated.
             ReplyBody::StaleMap if is_latest_attempt => {
                 current.node = reply.node;
                 self.on_write_response(env, CommandResult::Rejected(StoreError::Moved))
@@ -465,7 +470,8 @@ impl Client {
         let Some(current) = self.current.take() else {
             return;
         };
-        // If messages can arrive twice, a rejection says nothing about the second copy.
+        // If the network duplicates messages, one copy of a request may be rejected and the other
+        // executed. Only without duplication does a failure prove that the write had no effect.
         let is_failure_certain = env.setup.network.duplicate_per_million == 0;
         match outcome {
             OperationOutcome::Unknown(_) => self.unknown_count += 1,

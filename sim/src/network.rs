@@ -474,7 +474,9 @@ impl Network {
 
     /// Hashes all state that affects future events.
     pub fn hash(&self, group: usize, hasher: &mut impl Hasher) {
-        // Hash 16 bits at a time, so that the hashes in older run links stay valid.
+        // Shared run links store this hash, so it must not change. Hash each node's set of cut
+        // links 16 bits at a time, so that the upper bits take part only in clusters that need
+        // them.
         for shift in (0..=self.nodes).step_by(16) {
             let part: Vec<u16> = self.cuts.iter().map(|set| (set >> shift) as u16).collect();
             part.hash(hasher);

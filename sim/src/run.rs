@@ -61,8 +61,10 @@ impl Run {
     /// Converts one Raft group's recorded actions into a run that needs no fault plan or workload.
     pub(crate) fn of_group(group: GroupView) -> Run {
         let plan = &group.initial_setup.faults;
-        // The final liveness checks must know which node fails permanently, and when. In runs with
-        // membership requests they restart that node, so the plan is not needed.
+        // The recorded actions replace all random faults, so the fault plan is cleared. Only the
+        // permanent failure of a node is kept, because the final liveness checks must know about
+        // it. In runs with membership requests, those checks restart the failed node, so it is
+        // cleared too: 0 means that no node fails.
         let is_failure_permanent = !plan.churn.changes_membership();
         let faults = FaultPlan {
             permanent_failure: if is_failure_permanent {

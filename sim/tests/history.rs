@@ -588,8 +588,10 @@ fn branch_has_only_its_own_messages_and_notable_events() {
         found.push((history.position(), history.now()));
     }
     // Only the crash is missing, because it is an action and not a node's trace event.
-    let crash = notable_events.iter().filter(|mark| !found.contains(mark));
-    assert_eq!(crash.map(|mark| mark.0).collect::<Vec<_>>(), [601]);
+    let not_visited = notable_events.iter().filter(|mark| !found.contains(mark));
+    let positions: Vec<u64> = not_visited.map(|(position, _)| *position).collect();
+    let crash_position = 601;
+    assert_eq!(positions, [crash_position]);
     assert!(found.iter().all(|mark| notable_events.contains(mark)));
 }
 

@@ -418,14 +418,15 @@ fn main_run_fits_in_link_after_many_map_changes() {
     assert_replays(&read, &cluster, main_group);
 }
 
-/// `World::hash` cannot be compared: it covers absolute times, and sequence numbers that the groups
-/// of a cluster share. This compares each core's hash, timer, disk and store, and the messages in
-/// flight.
+/// Asserts that replaying `run` alone reproduces the state of Raft group `group` in `cluster`.
+///
+/// `World::hash` differs between the two, because it covers absolute times, and sequence numbers
+/// that the groups of a cluster share. So this compares the parts of the state one by one.
 #[track_caller]
 fn assert_replays(run: &Run, cluster: &Cluster, group: u32) {
     let history = History::of_run(run);
     let original = cluster.group(group).to_world();
-    // Each world with the time at which its group started.
+    // Each world with the time at which its group started, so that times can be made relative.
     let worlds = [(history.world(), 0), (&original, cluster.now() - run.until)];
     for id in 1..=original.setup().nodes {
         let [replayed, expected] = worlds.map(|(world, start)| {
@@ -447,6 +448,7 @@ fn assert_replays(run: &Run, cluster: &Cluster, group: u32) {
         let messages = world.messages().map(|(.., message)| hash(message));
         let operations = (1..=world.setup().clients).filter_map(|id| world.last_operation(id));
         let operations = operations.map(|op| (op.started - start, op.ended - start, &op.outcome));
+        // Compare all counters except the number of events.
         let counts = Counts {
             events: 0,
             ..world.counts()

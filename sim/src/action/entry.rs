@@ -72,20 +72,21 @@ mod tests {
 
     #[test]
     fn decoding_requires_same_settings_and_a_node_proposal() {
-        let stores = ["a,bbb,ccc,d", "a,BBB,ccc,d"].map(|json| {
+        // Two stores whose settings differ in one comma-separated field.
+        let [store, other_store] = ["a,bbb,ccc,d", "a,BBB,ccc,d"].map(|json| {
             let mut store = Store::new();
             store.apply(1, 0, &set_settings(0, json));
             store
         });
+        // The encoding copies `bbb` from the settings, so it decodes only against the same
+        // settings.
         let entry = set_settings(1, "x,ccc,bbb,y");
-        let text = encode_delta(&entry, &stores[0]);
-        assert_eq!(decode_delta(&text, &stores[0]).as_deref(), Some(&*entry));
-        assert_eq!(decode_delta(&text, &stores[1]), None);
+        let text = encode_delta(&entry, &store);
+        assert_eq!(decode_delta(&text, &store).as_deref(), Some(&*entry));
+        assert_eq!(decode_delta(&text, &other_store), None);
         assert_eq!(decode_delta(&text, &Store::new()), None);
+        // A put comes from a client. A node never proposes one itself, so decoding rejects it.
         let put = Request::from(Command::put("k", "v")).encode();
-        assert_eq!(
-            decode_delta(&encode_delta(&put, &stores[0]), &stores[0]),
-            None
-        );
+        assert_eq!(decode_delta(&encode_delta(&put, &store), &store), None);
     }
 }

@@ -46,10 +46,13 @@ impl Checks {
         if let Some(blocker) = self.blockers.get_mut(&view.id())
             && membership.is_some_and(|membership| membership.id == blocker.membership)
         {
+            // This learner's newer log has made it reject a candidate, so it may campaign once. The
+            // election that follows a pre-vote belongs to the campaign that was already counted.
             if follows_pre_vote {
                 return;
             }
-            if !std::mem::replace(&mut blocker.has_campaigned, true) {
+            let has_campaigned_before = std::mem::replace(&mut blocker.has_campaigned, true);
+            if !has_campaigned_before {
                 self.learner_campaigns += 1;
                 return;
             }
@@ -72,17 +75,17 @@ impl Checks {
         }
     }
 
-    /// A leader needs this term's votes from a majority of each voter set. A node that has since
-    /// voted in a later term is assumed to have voted for it.
+    /// Checks that a new leader has this term's votes from a majority of each voter set.
     pub(super) fn on_votes(&mut self, nodes: &[Node], raft: &Raft, term: u64) {
         let view = raft.view();
         let leader = raft.view().id();
         let Some(membership) = view.membership() else {
             return;
         };
+        // The leader's vote for itself must be on its disk. For every other node, `votes` keeps
+        // only the latest vote that it sent. If that is from a later term, the node's vote in this
+        // term is unknown, so it is counted for the leader to avoid a false violation.
         let on_disk = nodes[leader.0 as usize - 1].disk.hard_state();
-        // `votes` keeps only each node's latest vote, so a vote in a later term is taken as
-        // support.
         let voted = |node: NodeId| match self.votes.get(node.0 as usize - 1) {
             _ if node == leader => on_disk.term.0 == term && on_disk.vote == Some(leader),
             Some((vote_term, candidate)) => {

@@ -87,21 +87,24 @@ impl Checks {
         self.leader_state(leader).last_contact.insert(from, now);
     }
 
-    /// Once its outputs are handled, a leader with no overdue deadline must have heard from a
-    /// majority of each voter set within an election timeout (thesis 6.2, pitfall M4).
+    /// Checks that a leader steps down when it loses contact with its quorum: it must have heard
+    /// from a majority of each voter set within an election timeout (thesis 6.2, pitfall M4). Also
+    /// updates the timing of catch-up rounds. Call this after handling all of the node's outputs.
     pub(super) fn check_quorum_contact(&mut self, raft: &Raft, now: Time) {
         let view = raft.view();
         let leader = view.id();
-        let limit = view.config().timing.election_max;
+        let timeout = view.config().timing.election_max;
         let Some(membership) = view.membership().filter(|_| view.role() == Role::Leader) else {
             return;
         };
         // A new term or membership restarts the timeout, and a new term also ends all catch-up
         // rounds.
-        let epoch = (view.term().0, membership.index());
+        let term = view.term().0;
+        let epoch = (term, membership.index());
         let quorum = Quorum::of(&membership.members);
         let leader_state = self.leader_state(leader);
-        if leader_state.epoch.0 != epoch.0 {
+        let (previous_term, _) = leader_state.epoch;
+        if previous_term != term {
             leader_state.rounds.clear();
         }
         if leader_state.epoch != epoch {
@@ -109,17 +112,20 @@ impl Checks {
             leader_state.since = now;
         }
         leader_state.update_rounds(view, now);
+        // The leader may stay if its check-quorum timer is off, or if a timer is due and it has not
+        // yet had the chance to react.
         if view.check_quorum().is_none() || raft.deadline() <= now {
             return;
         }
-        let since = leader_state.since;
+        // Every peer counts as contacted when the leader's term or membership last changed.
+        let epoch_start = leader_state.since;
         let contact_time = |node: NodeId| {
             leader_state
                 .last_contact
                 .get(&node)
-                .map_or(since, |contact| since.max(*contact))
+                .map_or(epoch_start, |contact| epoch_start.max(*contact))
         };
-        if !quorum.majority(|node| node == leader || now.since(contact_time(node)) < limit) {
+        if !quorum.majority(|node| node == leader || now.since(contact_time(node)) < timeout) {
             let last_contact = &leader_state.last_contact;
             let detail = format!(
                 "{leader} still leads {quorum} at {now:?}; its last contacts are {last_contact:?}"
@@ -129,8 +135,8 @@ impl Checks {
     }
 
     /// Whether a leader whose log ended at `last_index` promoted `node` too early. A new voter must
-    /// have caught up in a round shorter than an election timeout, or have the whole log (pitfall
-    /// M8). A round that was never observed began and ended within one drain.
+    /// have the whole log, or have finished its last catch-up round (thesis 4.2.1) in less than an
+    /// election timeout (pitfall M8).
     pub(super) fn is_too_slow_to_promote(
         &self,
         view: View,
@@ -145,6 +151,8 @@ impl Checks {
         let leader_state = self.leader_states.get(view.id().0 as usize - 1);
         let round = leader_state.and_then(|leader_state| leader_state.rounds.get(&node));
         let Some(round) = round.filter(|round| ticket == Some(round.ticket)) else {
+            // The checks look for rounds each time that the leader's outputs have been handled. A
+            // round that they never saw began and ended in between, so it was fast enough.
             return false;
         };
         let duration = round.update(matched, now).duration;
@@ -171,43 +179,51 @@ impl Checks {
         }
     }
 
-    /// Checks backtracking after an AppendEntries rejection. While probing, only the rejection of
-    /// the last probe counts (pitfall R10). The leader must skip back to an entry whose term is at
-    /// most the peer's hinted term. Otherwise it would need a round trip for each entry of a term
-    /// that the peer lacks (pitfall R9).
+    /// Checks how a leader has changed nextIndex after a peer rejected an AppendEntries. `probe` is
+    /// the rejected prevLogIndex and prevLogTerm, and `hint` is the entry at which the peer
+    /// suggests to continue.
+    ///
+    /// - While the leader searches for a matching entry, it must ignore every rejection except that
+    ///   of its latest request (pitfall R10).
+    /// - The leader must skip back to an entry whose term is at most the hint's. Otherwise it would
+    ///   need a round trip for each entry of a term that the peer lacks (pitfall R9).
+    /// - The leader must not follow a hint whose term is above the probe's.
     pub(super) fn check_backtracking(&mut self, raft: &Raft, before: RejectionContext) {
         let view = raft.view();
         let RejectionContext {
-            peer: old,
+            peer: peer_before,
             probe,
             hint,
         } = before;
         // `pace` is the peer's replication state: probe, replicate or snapshot.
         let progress = |peer: &Peer| (peer.pace, peer.next, peer.in_flight);
-        let Some(new) = peer(view, old.id).filter(|new| progress(new) != progress(&old)) else {
+        let has_changed = |peer: &Peer| progress(peer) != progress(&peer_before);
+        let Some(peer_after) = peer(view, peer_before.id).filter(has_changed) else {
             // The leader ignored the rejection.
             return;
         };
-        let next = new.next;
+        let next = peer_after.next;
         let describe = |problem: &str| {
             let leader = view.id();
-            let peer = old.id;
+            let peer = peer_before.id;
             format!(
                 "{leader} continues at {next} with {peer}, which rejected {probe} for {hint}: {problem}"
             )
         };
-        if old.pace == Pace::Probe && probe.index != old.next.prev() {
-            let detail = describe(&format!("its last probe was {}", old.next.prev()));
+        if peer_before.pace == Pace::Probe && probe.index != peer_before.next.prev() {
+            let detail = describe(&format!("its last probe was {}", peer_before.next.prev()));
             return self.fail(Check::Backtracking, detail);
         }
         // nextIndex cannot go below matchIndex + 1, or into the compacted prefix.
-        let lowest_next = new.matched.next().max(view.first());
-        let term = view.term_at(next.prev());
+        let lowest_next = peer_after.matched.next().max(view.first());
+        let prev_term = view.term_at(next.prev());
         // The leader stopped too early if it could go back further, and the entry before nextIndex
         // still has a later term than the follower's hint.
-        let stopped_early = next > lowest_next && term.is_some_and(|term| term > hint.term);
-        if new.pace == Pace::Probe && (stopped_early || hint.term > probe.term) {
-            let detail = describe(&format!("the entry before nextIndex has term {term:?}"));
+        let stopped_early = next > lowest_next && prev_term.is_some_and(|term| term > hint.term);
+        if peer_after.pace == Pace::Probe && (stopped_early || hint.term > probe.term) {
+            let detail = describe(&format!(
+                "the entry before nextIndex has term {prev_term:?}"
+            ));
             self.fail(Check::Backtracking, detail);
         }
     }

@@ -71,19 +71,21 @@ impl Checks {
     /// Checks the commit index that a starting node has restored from the applied-index file.
     pub fn on_commit_restored(&mut self, node: &mut Node) {
         let summary = node.summary;
-        // Index 1 always counts as committed. When a Raft group is recovered by force, the new
-        // group's bootstrap entry has the same ID as the old group's, so a node may restore it as
-        // committed before the new group has committed it.
+        // The restored index must be known to be committed. The bootstrap entry is an exception: a
+        // Raft group that an operator has recovered by force starts with the same entry ID as the
+        // group that it replaces, so a node may restore that entry before the new group commits it.
+        let bootstrap_index = 1;
         let snapshot_index = summary.snapshot.index.0;
-        if summary.commit > self.global_log.committed().max(snapshot_index).max(1) {
+        let committed_index = self.global_log.committed().max(snapshot_index);
+        if summary.commit > committed_index.max(bootstrap_index) {
             let detail = format!(
                 "S{} recalls the uncommitted index {}",
                 node.id, summary.commit
             );
             self.fail(Check::CommitRule, detail);
         }
-        // Lower the recorded commit index, so that the next check treats the restored one like any
-        // other commit.
+        // The checks verify commits by comparing a node with its previous summary. Lower the commit
+        // index in that summary, so that the restored entries are verified as newly committed.
         node.summary.commit = summary.commit.min(snapshot_index);
     }
 
@@ -174,18 +176,20 @@ impl Checks {
     /// Checks Election Safety and Leader Completeness (paper Figure 3) for a new leader.
     fn on_elected(&mut self, node: u64, raft: &Raft, term: u64) {
         // `leaders` holds (term, node), sorted by term.
-        match self.leaders.binary_search_by_key(&term, |leader| leader.0) {
+        let leader_of = |(_, leader): (u64, u64)| leader;
+        match self.leaders.binary_search_by_key(&term, |(term, _)| *term) {
             Err(position) => self.leaders.insert(position, (term, node)),
-            Ok(position) if self.leaders[position].1 == node => {}
+            Ok(position) if leader_of(self.leaders[position]) == node => {}
             Ok(position) => {
-                let other = self.leaders[position].1;
+                let other = leader_of(self.leaders[position]);
                 self.fail(
                     Check::ElectionSafety,
                     t!("violation.two_leaders", other, node, term),
                 );
             }
         }
-        // By Log Matching, it is enough to look for the last entry that earlier terms committed.
+        // The leader must have every entry that earlier terms committed. By Log Matching, it is
+        // enough to look for the last of them. `index` is 0 if there is none.
         let index = self.global_log.committed_before(term);
         let expected = self
             .global_log
@@ -194,7 +198,8 @@ impl Checks {
         let first = raft.view().first().0;
         let last = raft.view().last().index.0;
         if index < first {
-            // The entry was compacted, so the log's base must be committed.
+            // The leader has compacted that entry away. This call verifies instead that the entry
+            // just before its log is committed, which implies that it has all earlier entries.
             self.checked_first_index(node, raft);
             return;
         }

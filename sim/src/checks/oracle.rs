@@ -118,8 +118,8 @@ impl Oracle {
         self.start_versions_if_needed(&request.command);
         // While keys migrate to another Raft group, they are *sealed* against writes. The reference
         // store cannot predict that, so it accepts the real store's rejection.
-        let is_sealed =
-            self.last_migration_index > 0 && is_rejected_as_sealed(&request.command, actual);
+        let has_seen_migration = self.last_migration_index > 0;
+        let is_sealed = has_seen_migration && is_rejected_as_sealed(&request.command, actual);
         let Some(tag) = request.session else {
             return ExpectedResponse::First(match is_sealed {
                 true => actual.clone(),
@@ -139,6 +139,7 @@ impl Oracle {
             _ if last >= tag.sequence => {
                 return ExpectedResponse::Again(CommandResult::StaleSequence { last });
             }
+            // The session does not cache this rejection, so a retry may still be executed.
             _ if is_sealed => return ExpectedResponse::Again(actual.clone()),
             _ => {}
         }
@@ -159,7 +160,8 @@ impl Oracle {
     fn perform(&mut self, index: u64, command: &Command, actual: &CommandResult) -> CommandResult {
         let next_revision = self.revision + 1;
         match command {
-            // The key has migrated to another group.
+            // Once keys have migrated, only the real store knows which of them belong to another
+            // group, so accept its rejection.
             _ if self.last_migration_index > 0
                 && matches!(actual, CommandResult::Rejected(StoreError::Moved)) =>
             {
@@ -323,6 +325,7 @@ impl Oracle {
     /// Opens a session. At the session limit, it evicts the least recently used one.
     fn open(&mut self, index: u64, actual: &CommandResult) -> CommandResult {
         if self.sessions.len() >= MAX_SESSIONS {
+            // Order the sessions by last use, and then by ID.
             let last_use = |(id, session): (&u64, &Session)| (session.last_used_index, *id);
             if let Some((_, oldest)) = self.sessions.iter().map(last_use).min() {
                 self.sessions.remove(&oldest);
@@ -413,50 +416,51 @@ impl Oracle {
     /// Describes how `store` differs from the reference store right after an index, if it does.
     pub fn differs_from(&self, store: &Store, index: u64) -> Option<String> {
         // Compare the keys first, then the sessions.
-        let mut keys = 0;
+        let mut key_count = 0;
         for key in self.newest.keys() {
             let expected = self.item_at(key, index);
             let found = store.get(key);
             if expected != found.as_ref() {
                 return Some(format!("{found:?} instead of {expected:?}"));
             }
-            keys += usize::from(expected.is_some());
+            key_count += usize::from(expected.is_some());
         }
-        if keys != store.keys() {
-            return Some(format!("{} keys instead of {keys}", store.keys()));
+        if key_count != store.keys() {
+            return Some(format!("{} keys instead of {key_count}", store.keys()));
         }
-        // The last sequence number of each session in the store. No session may be newer than
-        // `index`.
-        let mut open = BTreeMap::new();
-        open.extend(
+        let mut stored_sequences = BTreeMap::new();
+        stored_sequences.extend(
             store
                 .sessions()
                 .map(|session| (session.id, session.last_sequence)),
         );
-        if let Some(id) = open
+        // The store must have no session that was opened after `index`. For a session that has
+        // since been closed, use its ID, which is normally the index of the entry that opened it.
+        if let Some(id) = stored_sequences
             .keys()
             .find(|id| self.opened_at(**id).unwrap_or(**id) > index)
         {
             return Some(format!("session {id}, which was opened later"));
         }
-        // Each session that is still open records its newest request and the index that executed
-        // it.
+        // The reference store keeps no history of sessions: it knows only those that are open now,
+        // and only their newest requests. Check those that were already open at `index`.
         let open_at_index = self
             .sessions
             .iter()
             .filter(|(_, session)| session.opened_index <= index);
         let mut mismatched = open_at_index.filter(|(id, session)| {
-            let found = open.get(id).copied();
+            let found = stored_sequences.get(id).copied();
             match &session.newest {
                 // If the session's newest request was executed by `index`, the store must have
                 // exactly its sequence number. Otherwise the store must have a lower one.
                 Some(newest) if newest.index <= index => found != Some(newest.sequence),
                 Some(newest) => found.is_none_or(|found| found >= newest.sequence),
+                // A session that has executed no request is at sequence number 0.
                 None => found != Some(0),
             }
         });
         mismatched.next().map(|(id, session)| {
-            let found = open.get(id);
+            let found = stored_sequences.get(id);
             format!(
                 "session {id} at sequence number {found:?}, but its newest request is {:?}",
                 session.newest

@@ -66,7 +66,9 @@ impl Checks {
         }
     }
 
-    /// Runs once per index, since equal digests imply equal responses.
+    /// Executes an entry on the reference store (`oracle`), and compares the node's response with
+    /// the result. This runs only for the first node that applies the index: a node that later
+    /// reaches the same state digest has given the same response.
     fn execute(&mut self, node: u64, index: u64, entry: &[u8], response: &CommandResult) {
         let Ok(request) = Request::decode(entry) else {
             if *response != CommandResult::Malformed {
@@ -75,8 +77,8 @@ impl Checks {
             }
             return;
         };
-        // The store starts its MVCC history at the first entry in a newer request format, and a
-        // leader may encode any command in that format.
+        // The real store starts to keep past versions at the first entry in the request format that
+        // supports transactions, whatever the command. The reference store must start there too.
         if Request::version_of(entry) >= raftwerk_kv::TRANSACTION_VERSION {
             self.oracle.keep_versions();
         }
@@ -120,8 +122,9 @@ impl Checks {
         match write.tag {
             None if *write.command == Command::OpenSession => self.on_opened(&write),
             None => self.on_sessionless(&write),
-            // The write was rejected because its key is moving to another Raft group. `execute` has
-            // checked that it was not executed earlier; a later duplicate may have been.
+            // The write was rejected because its key is moving to another Raft group. There is
+            // nothing more to check: `execute` has verified that the request had not been executed
+            // by then, and a duplicate of it is allowed to succeed later.
             Some(_) if is_rejected_as_sealed(write.command, write.result) => {}
             Some(tag) => self.on_executed(&write, tag),
         }

@@ -30,9 +30,11 @@ impl CompletionTimes {
 
     /// The highest index that had completed before `time`.
     fn before(&self, time: u64) -> u64 {
-        let after = self.0.partition_point(|(sampled_at, _)| *sampled_at < time);
-        let last = after.checked_sub(1).map(|position| self.0[position].1);
-        last.unwrap_or(0)
+        let earlier_count = self.0.partition_point(|(sampled_at, _)| *sampled_at < time);
+        let last_sample = earlier_count
+            .checked_sub(1)
+            .map(|position| self.0[position]);
+        last_sample.map_or(0, |(_, index)| index)
     }
 }
 
@@ -50,12 +52,13 @@ impl Checks {
         let real_age = (age + 4)
             .saturating_mul(u64::from(MILLION))
             .div_ceil(slowest_rate);
+        // The state must include every operation that had completed before this time.
         let cutoff = self.now.saturating_sub(real_age);
-        let finished = self.finished.before(cutoff);
-        if applied < finished {
+        let required_index = self.finished.before(cutoff);
+        if applied < required_index {
             let detail = format!(
                 "S{node} says that its state is {age} microseconds old; it covers {applied}, and \
-                 {finished} was finished before {cutoff}"
+                 {required_index} was finished before {cutoff}"
             );
             self.fail(Check::FreshReads, detail);
         }

@@ -170,13 +170,15 @@ impl Checks {
         let is_pending = |id: LogId| {
             view.role() == Role::Leader && view.term() == id.term && view.applying() < id.index
         };
-        let mut reads = 0;
+        // Count the open reads, and look for any other request that the core has forgotten.
+        let mut open_reads = 0;
         let mut leaked = None;
         for (ticket, kind) in open.iter() {
             match kind {
-                TicketKind::Read => reads += 1,
+                TicketKind::Read => open_reads += 1,
                 TicketKind::Entry(id) if is_pending(*id) => {}
-                // After a transfer the old leader waits until it knows the new one.
+                // A transfer request stays open while the transfer runs, and also after the node
+                // has stepped down, until it learns who the new leader is.
                 TicketKind::Transfer
                     if view.role() != Role::Leader || view.transfer().is_some() => {}
                 TicketKind::Change if view.change().is_some() => {}
@@ -194,15 +196,15 @@ impl Checks {
             );
             return self.fail(Check::Tickets, detail);
         }
-        // The count includes read batches from followers as well as the node's own reads. That can
-        // hide a leaked read, but causes no false positives.
-        let counted: usize = match reads {
+        // The core does not list its reads by ticket, so compare their numbers. Its number also
+        // includes requests from followers, which can hide a forgotten read but never invents one.
+        let tracked_reads: usize = match open_reads {
             0 => 0,
             _ => view.reads().iter().map(|waiting| waiting.count).sum(),
         };
-        if counted < reads {
+        if tracked_reads < open_reads {
             let detail = format!(
-                "S{} has {reads} unresolved reads, but tracks only {counted}",
+                "S{} has {open_reads} unresolved reads, but tracks only {tracked_reads}",
                 node.id
             );
             self.fail(Check::Tickets, detail);

@@ -120,7 +120,9 @@ impl Checks {
             );
             return self.fail(Check::ElectionTimer, detail);
         }
-        let voted_for_log = match arrival.kind {
+        // If the message is a RequestVote from the candidate that this node has voted for in its
+        // current term, this is the last entry of that candidate's log.
+        let chosen_candidate_last = match arrival.kind {
             MessageKind::Vote(candidate_last)
                 if is_current_term && view.vote() == Some(arrival.from) =>
             {
@@ -128,9 +130,9 @@ impl Checks {
             }
             _ => None,
         };
-        // A vote must not go to a candidate whose log is behind. votedFor may be left from an
-        // earlier request, so only a timer reset shows that this request was granted.
-        if let Some(candidate_last) = voted_for_log
+        // A vote must not go to a candidate whose log is behind. votedFor alone does not show that
+        // this request was granted, because an earlier request may have set it. A timer reset does.
+        if let Some(candidate_last) = chosen_candidate_last
             .filter(|candidate_last| old_timer != new_timer && *candidate_last < view.last())
         {
             let id = view.id();
@@ -141,7 +143,7 @@ impl Checks {
             );
             self.fail(Check::CompleteLog, detail);
         }
-        let voted = voted_for_log.is_some();
+        let voted = chosen_candidate_last.is_some();
         // A new vote must reset the timer. A repeated vote may.
         let is_new_vote = voted && arrival.old_term_and_vote != (view.term().0, view.vote());
         if is_new_vote && new_timer.set != now {
@@ -151,6 +153,7 @@ impl Checks {
             let detail = format!("{id} voted for {to}, but last reset its timer at {set:?}");
             return self.fail(Check::ElectionTimer, detail);
         }
+        // With leader leases, a node that has just voted must not vote or campaign for a while.
         if voted && new_timer.set == now {
             self.start_quiet_period(raft, now);
         }

@@ -53,8 +53,8 @@ impl Corruption {
         !self.corrupt_indexes.is_empty() || self.next.is_some() || self.suspicion.is_some()
     }
 
-    /// Marks the log from `from` to `to` as possibly lost, detected in term `since`. Earlier losses
-    /// remain.
+    /// Records that the entries `from..=to` may be lost, as detected in term `since`. If an earlier
+    /// loss is not repaired yet, the recorded range grows to cover both.
     fn suspect(&mut self, from: u64, to: u64, since: Term) {
         let mut from = Index(from);
         let mut to = Index(to);
@@ -69,19 +69,21 @@ impl Corruption {
         });
     }
 
-    /// Applies any pending fault to an append that ends at `last`, in a log that starts after
-    /// `base`. Returns true if it corrupted the last entry.
+    /// Applies a pending fault to an append whose last entry has index `last`. The log's first
+    /// index is `base + 1`. Returns true if the fault made that last entry corrupt.
     pub fn on_append(&mut self, base: u64, last: u64) -> bool {
         match self.next.take() {
             None => return false,
             Some(NextWrite::Lost) => {}
-            Some(NextWrite::Misdirected(before)) => {
-                self.corrupt_indexes.extend(
-                    last.checked_sub(before.saturating_add(1))
-                        .filter(|index| *index > base),
-                );
+            Some(NextWrite::Misdirected(records_between)) => {
+                // The entry lands on an earlier record, if the log reaches back that far.
+                let overwritten_index = last
+                    .checked_sub(records_between.saturating_add(1))
+                    .filter(|index| *index > base);
+                self.corrupt_indexes.extend(overwritten_index);
             }
         }
+        // With either fault, the entry never reaches its own place in the log.
         self.corrupt_indexes.insert(last)
     }
 
@@ -96,15 +98,15 @@ impl Corruption {
 impl Device {
     /// Drops corrupt snapshots, active or staged. Returns false if there were any.
     pub(super) fn drop_corrupt_snapshots(&mut self, corruption: &mut Corruption) -> bool {
-        let before = self.staged.len();
+        let staged_count = self.staged.len();
         self.staged.retain(|staged| staged.is_intact());
-        let are_intact = self.staged.len() == before;
+        let are_staged_intact = self.staged.len() == staged_count;
         if self
             .snapshot
             .as_ref()
             .is_none_or(|snapshot| snapshot.is_intact())
         {
-            return are_intact;
+            return are_staged_intact;
         }
         let snapshot_index = self.snapshot_index();
         let last_index = self.end().0 - 1;
@@ -112,6 +114,7 @@ impl Device {
         // snapshot's index. Otherwise the log is useless too, and all of it counts as lost.
         let is_compacted = self.base > 0;
         if is_compacted || last_index < snapshot_index {
+            // The durability checks still count the lost entries, so keep a copy for them.
             corruption.copies_before_loss.push(Arc::new(self.clone()));
             corruption.suspect(1, last_index.max(snapshot_index), self.hard_state.term);
             corruption.corrupt_indexes.clear();
@@ -125,23 +128,25 @@ impl Device {
     /// Truncates the log at the first corrupt record, and records the lost range, which the node
     /// may have acknowledged.
     pub(super) fn recover(&mut self, corruption: &mut Corruption) {
-        let covered = self.snapshot_index();
+        let snapshot_index = self.snapshot_index();
         if corruption
             .corrupt_indexes
             .first()
-            .is_some_and(|first| *first <= covered)
+            .is_some_and(|first| *first <= snapshot_index)
         {
-            // The snapshot covers the corrupt record.
-            let to = covered.min(self.end().0 - 1);
-            self.drop_up_to(to);
-            corruption.retain(|index| index > covered);
+            // Corrupt records that the snapshot covers lose no data, so compact them away.
+            let last_covered = snapshot_index.min(self.end().0 - 1);
+            self.drop_up_to(last_covered);
+            corruption.retain(|index| index > snapshot_index);
         }
-        let Some(first) = corruption.corrupt_indexes.first().copied() else {
+        let Some(first_corrupt) = corruption.corrupt_indexes.first().copied() else {
             return;
         };
         corruption.copies_before_loss.push(Arc::new(self.clone()));
-        corruption.suspect(first, self.end().0 - 1, self.hard_state.term);
-        self.entries.truncate((first - 1 - self.base) as usize);
+        let last_index = self.end().0 - 1;
+        corruption.suspect(first_corrupt, last_index, self.hard_state.term);
+        let intact_count = first_corrupt - 1 - self.base;
+        self.entries.truncate(intact_count as usize);
         corruption.corrupt_indexes.clear();
     }
 }

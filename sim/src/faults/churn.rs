@@ -64,25 +64,28 @@ impl ChurnInjector {
         let rng = &mut self.stream;
         self.next = now + rng.within(churn.pause_min.max(1), churn.pause_max);
         let nodes = state.nodes;
-        let class = rng.weighted(&[churn.transfer, churn.change_one, churn.change_many])?;
+        // Positions in the list of weights below. The third kind sets the whole membership.
+        const TRANSFER: usize = 0;
+        const CHANGE_ONE_NODE: usize = 1;
+        let kind = rng.weighted(&[churn.transfer, churn.change_one, churn.change_many])?;
         let leader_choice = rng.bits();
         let node = rng.within(1, nodes);
-        let role_choice = rng.below(4);
+        let one_of_four = rng.below(4);
         // Random bit sets of nodes, for a change of the whole membership.
         let voters = rng.below(1 << nodes);
         let learner_bits = rng.bits();
-        // `class` is an index into the weights above. `role_choice`, from 0 to 3, makes three of
-        // four transfers name their target, and half of the role changes create a voter.
-        let action = match class {
-            0 => AdminAction::Transfer((role_choice > 0).then_some(node)),
-            1 => AdminAction::SetRole {
+        let action = match kind {
+            // Three of four transfers name their target. For the others, the leader chooses.
+            TRANSFER => AdminAction::Transfer((one_of_four > 0).then_some(node)),
+            // Half of the role changes make the node a voter.
+            CHANGE_ONE_NODE => AdminAction::SetRole {
                 node,
                 role: [
                     TargetRole::Voter,
                     TargetRole::Voter,
                     TargetRole::Learner,
                     TargetRole::Removed,
-                ][role_choice as usize],
+                ][one_of_four as usize],
             },
             // Bit n stands for node n, so bit 0 is unused. A node cannot be both a voter and a
             // learner.

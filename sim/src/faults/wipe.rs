@@ -54,15 +54,17 @@ impl WipeInjector {
         self.has_operator = false;
     }
 
-    /// Records that the machine of node `old` has returned as node `new`.
+    /// Records that node `old` has lost its disk and that its machine has restarted as node `new`,
+    /// so that the simulated operator replaces `old` with `new` in the membership.
     pub fn on_machine_returned(&mut self, now: u64, old: u64, new: u64) {
-        // If `old` was itself a replacement, `new` takes over that role too.
+        // If `old` was meant to replace an earlier node, `new` must now replace that node too.
         let superseded = self
             .replacements
             .iter_mut()
             .filter(|(_, replacement)| *replacement == old);
         superseded.for_each(|(_, replacement)| *replacement = new);
         self.replacements.push((old, new));
+        // The planned wipe is no longer needed once its target has lost its disk.
         if old == self.node {
             self.wipe_at = NEVER;
         }
@@ -74,6 +76,8 @@ impl WipeInjector {
     /// Draws the event that is due: the wipe, or an operator request to any leader.
     pub fn draw(&mut self, now: u64, state: ClusterState) -> Option<Fault> {
         if self.wipe_at <= now {
+            // The wipe is skipped if the cluster cannot tolerate it now, so schedule a retry.
+            // `on_machine_returned` cancels the retry if the wipe takes place.
             self.wipe_at = now + RETRY_DELAY;
             return Some(Fault::Wipe(self.node));
         }

@@ -72,6 +72,7 @@ impl Chunk {
         let bytes = &self.bytes[start..self.headers[index].end as usize];
         let stored: StoredEvent<Event> = postcard::from_bytes(bytes).ok()?;
         let id = self.first_id + index as u64;
+        // `cause_back` is the distance back to the event's cause, or 0 if it has none.
         let cause = (stored.cause_back > 0).then(|| id - stored.cause_back);
         Some(EventView {
             id,
@@ -120,8 +121,11 @@ impl EventLog {
         let bytes = postcard::to_allocvec(&stored).expect("a trace event can be encoded");
         chunk.bytes.extend_from_slice(&bytes);
         self.bytes += bytes.len() as u64 + size_of::<EventHeader>() as u64;
-        let step_and_flag = ((view.step - chunk.first_step) as u32) << 1;
-        let step_and_flag = step_and_flag | u32::from(view.event.kind.is_landmark());
+        // The upper 31 bits hold the step's offset in the chunk, and the lowest bit whether the
+        // event is notable.
+        let step_offset = (view.step - chunk.first_step) as u32;
+        let is_notable = view.event.kind.is_landmark();
+        let step_and_flag = (step_offset << 1) | u32::from(is_notable);
         chunk.headers.push(EventHeader {
             end: chunk.bytes.len() as u32,
             step_and_flag,

@@ -52,14 +52,14 @@ pub struct MessageCache {
     run: Arc<()>,
     branch: usize,
     replay_world: World,
-    /// The replayed event intervals `(from, to]`, sorted and disjoint.
-    cached: Vec<(u64, u64)>,
+    /// The intervals `(from, to]` of event numbers that have been replayed, sorted and disjoint.
+    cached_intervals: Vec<(u64, u64)>,
     by_id: BTreeMap<u64, TracedMessage>,
     events: BTreeMap<u64, EventView>,
     /// IDs of the messages in flight in the replayed world.
     in_flight: Vec<u64>,
     /// The highest message ID seen during the replay.
-    newest: u64,
+    newest_message_id: u64,
 }
 
 impl MessageInFlight {
@@ -94,7 +94,7 @@ impl MessageInFlight {
         matches!(self, MessageInFlight::Peer(packet) if packet.content.kind == "Append" && packet.content.entries == 0)
     }
 
-    fn is_accepted(&self) -> bool {
+    fn is_successful_append_reply(&self) -> bool {
         matches!(self, MessageInFlight::Peer(packet)
             if packet.content.kind == "AppendReply" && packet.content.accepted == Some(true))
     }
@@ -108,11 +108,11 @@ impl MessageCache {
             run: history.run.clone(),
             branch: history.branch(),
             replay_world: history.world.clone(),
-            cached: Vec::new(),
+            cached_intervals: Vec::new(),
             by_id: BTreeMap::new(),
             events: BTreeMap::new(),
             in_flight: Vec::new(),
-            newest: 0,
+            newest_message_id: 0,
         };
         let is_start = true;
         messages.record_step(is_start);
@@ -145,51 +145,56 @@ impl MessageCache {
     fn restart_at(&mut self, world: &World) {
         self.replay_world = world.clone();
         self.in_flight.clear();
-        self.newest = 0;
+        self.newest_message_id = 0;
         let is_start = true;
         self.record_step(is_start);
     }
 
-    /// Records the effects of the last replayed event. `is_start` is set at the start of a replay.
+    /// Compares the messages now in flight with those before the last replayed event, to find which
+    /// messages that event sent, delivered or lost. With `is_start`, no event has been replayed
+    /// yet: the messages in flight were sent at some unknown earlier event.
     fn record_step(&mut self, is_start: bool) {
         let replay_world = &self.replay_world;
         let messages = &mut self.by_id;
         let event = replay_world.events();
         let time = replay_world.now();
         let envelopes = replay_world.network.in_flight(replay_world.index);
-        // A successful AppendEntries response counts as a heartbeat if it is sent in the event that
-        // delivers one. At the start of a replay the cause is unknown, so assume a heartbeat.
+        // A successful AppendEntries response is shown as heartbeat traffic if the event that sent
+        // it also delivered a heartbeat. At the start of a replay that is unknown, so assume it
+        // did.
         let mut delivered_heartbeat = is_start;
         // Update the messages that were in flight. Those that are gone have arrived or were lost.
         self.in_flight.retain(|id| {
-            let Some(message) = messages.get_mut(id) else {
+            let Some(traced) = messages.get_mut(id) else {
                 return false;
             };
             let found = envelopes.binary_search_by_key(id, |envelope| envelope.id);
             if let Ok(at) = found {
                 let envelope = envelopes[at];
                 let cut = replay_world.network.is_cut(envelope.from, envelope.to);
-                message
+                traced
                     .message
                     .update(envelope.arrival_time(), envelope.lost || cut);
             } else {
-                let is_delivered = message.message.due() == Some(time)
-                    && reaches_receiver(replay_world, &message.message);
-                message.outcome = Some(MessageOutcome {
+                let is_delivered = traced.message.due() == Some(time)
+                    && reaches_receiver(replay_world, &traced.message);
+                traced.outcome = Some(MessageOutcome {
                     event,
                     time,
                     delivered: is_delivered,
                 });
-                delivered_heartbeat |= is_delivered && message.message.is_heartbeat();
+                delivered_heartbeat |= is_delivered && traced.message.is_heartbeat();
             }
             found.is_ok()
         });
         // Add the messages that this event sent.
-        let (peers, clients) = replay_world.in_flight_messages(self.newest, |_| false);
+        let with_fields = |_| false;
+        let (peers, clients) = replay_world.in_flight_messages(self.newest_message_id, with_fields);
         let clients = clients.into_iter().map(MessageInFlight::Client);
         for sent in peers.into_iter().map(MessageInFlight::Peer).chain(clients) {
             let id = sent.id();
-            let is_heartbeat = sent.is_heartbeat() || (delivered_heartbeat && sent.is_accepted());
+            let is_heartbeat =
+                sent.is_heartbeat() || (delivered_heartbeat && sent.is_successful_append_reply());
             let sent_in_event = (!is_start).then_some(event);
             self.in_flight.push(id);
             let message = TracedMessage {
@@ -199,14 +204,15 @@ impl MessageCache {
                 is_heartbeat,
             };
             let message_entry = messages.entry(id).or_insert(message);
-            // The message may be cached from a replay that started while it was already in flight.
+            // An earlier replay may have started while this message was in flight, and cached it
+            // without knowing its origin. This replay has seen it being sent, so fill that in.
             if !is_start {
                 message_entry.sent_in_event = sent_in_event;
                 message_entry.is_heartbeat = is_heartbeat;
             }
         }
-        let newest = envelopes.last().map_or(0, |envelope| envelope.id);
-        self.newest = self.newest.max(newest);
+        let highest_id = envelopes.last().map_or(0, |envelope| envelope.id);
+        self.newest_message_id = self.newest_message_id.max(highest_id);
         // Keep the notable trace events, such as elections and commits.
         let notable = replay_world.last_step_events().iter();
         let notable = notable.filter(|event| event.event.kind.is_landmark());
@@ -216,7 +222,7 @@ impl MessageCache {
 
     /// The position just before the first uncached event in a range.
     fn first_missing(&self, from: u64, to: u64) -> Option<u64> {
-        let intervals = self.cached.iter();
+        let intervals = self.cached_intervals.iter();
         let mut intervals = intervals.filter(|(first, last)| *first <= from && from <= *last);
         let next = intervals.next().map_or(from, |(_, last)| *last);
         (next < to).then_some(next)
@@ -224,23 +230,30 @@ impl MessageCache {
 
     /// Marks the event after this position as cached, by extending or adding an interval.
     fn mark_cached(&mut self, position: u64) {
-        let index = self.cached.partition_point(|(_, last)| *last < position);
-        match self.cached.get_mut(index) {
+        let index = self
+            .cached_intervals
+            .partition_point(|(_, last)| *last < position);
+        match self.cached_intervals.get_mut(index) {
             Some((first, last)) if *first <= position => *last = (*last).max(position + 1),
-            _ => self.cached.insert(index, (position, position + 1)),
+            _ => self
+                .cached_intervals
+                .insert(index, (position, position + 1)),
         }
         // Merge with the next interval if the two now touch.
-        if let Some((next, last)) = self.cached.get(index + 1).copied()
-            && next <= self.cached[index].1
+        let (_, end) = self.cached_intervals[index];
+        if let Some((next_start, next_end)) = self.cached_intervals.get(index + 1).copied()
+            && next_start <= end
         {
-            self.cached[index].1 = last;
-            self.cached.remove(index + 1);
+            let (_, end) = &mut self.cached_intervals[index];
+            *end = next_end;
+            self.cached_intervals.remove(index + 1);
         }
     }
 }
 
 /// Whether an arriving message reaches a running receiver.
 fn reaches_receiver(world: &World, sent: &MessageInFlight) -> bool {
+    // The receiving node is `None` for a response to a client, because clients never crash.
     let (lost, node) = match sent {
         MessageInFlight::Peer(packet) => (packet.lost, Some(packet.to)),
         MessageInFlight::Client(packet) => {
@@ -269,15 +282,15 @@ impl History {
         }
         let to = to.min(self.end());
         for played in 0..max_events {
-            let Some(next) = cache.first_missing(from, to) else {
+            let Some(gap_start) = cache.first_missing(from, to) else {
                 return played;
             };
             let position = cache.replay_world.events();
-            let snapshot = self.nearest_snapshot(next);
-            // Restart from a snapshot if the replay is past the gap, or if the snapshot is closer
-            // to it.
+            let snapshot = self.nearest_snapshot(gap_start);
+            // The replay can only move forward. Restart it from a saved copy of the world if it has
+            // already passed the uncached events, or if that copy is closer to them.
             if let Some(snapshot) =
-                snapshot.filter(|snapshot| position > next || snapshot.events() > position)
+                snapshot.filter(|snapshot| position > gap_start || snapshot.events() > position)
             {
                 cache.restart_at(snapshot);
             }

@@ -48,14 +48,15 @@ impl History {
     pub fn notable_events(&self, after: u64) -> Vec<(u64, u64)> {
         let ancestry: Vec<(&Branch, u64)> = self.ancestry().collect();
         let mut all = Vec::new();
-        // Walk from the root to the current branch. Each ancestor contributes the positions up to
-        // `last`.
+        // Walk from the root to the current branch. Each ancestor contributes the positions from
+        // its own fork up to `last`, where the next branch forks from it.
         for (branch, last) in ancestry.into_iter().rev() {
             let from = after.max(branch.fork_position);
             if from >= last {
                 continue;
             }
             let actions = branch.actions.range(from..last);
+            // An action is stored under the position before it, so add one to get its own position.
             let actions = actions.map(|(position, _)| position + 1);
             let mut positions: Vec<u64> = branch
                 .events
@@ -64,6 +65,7 @@ impl History {
                 .collect();
             positions.sort_unstable();
             positions.dedup();
+            // `times` starts with the first event after the branch's fork.
             let time = |position: u64| {
                 branch
                     .times

@@ -67,9 +67,10 @@ impl<S: Simulation> History<S> {
         }
     }
 
-    /// Replays a recording from its initial state. A recording may *claim* the violation that it
-    /// reproduces. If that is a panic, the replay stops there so that the caller does not panic
-    /// too.
+    /// Replays a recording from its initial state, and seeks to its saved position.
+    ///
+    /// A recording of a failed run names the failure and its event number in its `claim`. If that
+    /// failure is a panic, the replay stops at that event number, so that it does not panic too.
     #[must_use]
     pub fn replayed<T>(start: S, recording: &Recording<T, S::Action>) -> Self {
         let mut history = History::starting_at(start);
@@ -102,6 +103,7 @@ impl<S: Simulation> History<S> {
             history.seek(history.position_of_time(saved.at));
             history.play_until(saved.at, last);
             if let Some(claim) = claim {
+                // Show the failure that the recording reproduces.
                 history.seek(claim.event);
             }
         }
@@ -118,6 +120,7 @@ impl<S: Simulation> History<S> {
                 Some(event) => self.play_to(event.min(last)),
                 // An action without an event number follows all events up to its time. Further
                 // actions with the same time follow it immediately.
+                // (`replace` stores this action's time and returns that of the previous one.)
                 None if previous_time.replace(action.at) != Some(action.at) => {
                     self.play_until(action.at, last)
                 }

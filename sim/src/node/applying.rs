@@ -30,7 +30,8 @@ impl NodeRef<'_> {
         self.replica().map_or(0, |replica| replica.applied().0)
     }
 
-    /// The last index that the core has emitted for applying in this incarnation.
+    /// The last committed index that the Raft core has handed to the state machine since the node
+    /// last started. The state machine may not have applied it yet.
     pub fn last_emitted_index(&self) -> u64 {
         self.replica().map_or(0, |replica| replica.applicable().0)
     }
@@ -45,8 +46,10 @@ impl NodeRef<'_> {
 }
 
 impl NodeMut<'_> {
-    /// Starts the next batch if the state machine is idle and has work. Returns true if the batch
-    /// takes no time and is therefore already done.
+    /// Starts the next batch if the state machine is idle and has work. A batch is either a
+    /// snapshot to load or up to `model.apply_entries` entries. Returns true if the batch takes no
+    /// simulated time, in which case the caller must complete it at once with
+    /// [`apply`](Self::apply).
     pub fn begin_apply(&mut self, now: u64, model: &HostModel) -> bool {
         let applied = self.reborrow().applied();
         let is_batch_running = self.apply_batch_end > applied;
@@ -63,7 +66,9 @@ impl NodeMut<'_> {
         };
         let latency = self.apply_rng.within(model.apply_min, model.apply_max);
         self.apply_at = now + latency;
-        self.apply_cause = 0;
+        // No trace event is known yet as this batch's cause. `World::attribute_causes` sets it.
+        let no_cause = 0;
+        self.apply_cause = no_cause;
         latency == 0
     }
 
@@ -74,8 +79,8 @@ impl NodeMut<'_> {
         self.apply_at = NEVER;
         let node = self.id;
         let now = self.time(now);
-        let to = Index(self.apply_batch_end);
-        let loading = self.loading.take();
+        let batch_end = Index(self.apply_batch_end);
+        let queued_snapshot = self.loading.take();
         let Some((process, mut host)) = self.process_and_host() else {
             return;
         };
@@ -83,12 +88,13 @@ impl NodeMut<'_> {
         if let Some(apply_limiter) = host.apply_limiter() {
             apply_limiter.begin();
         }
-        let Some(snapshot) = loading else {
-            // No snapshot is queued, so apply entries. A replica that nevertheless waits for a
-            // snapshot has hit a bug, which a check has already reported.
+        let Some(snapshot) = queued_snapshot else {
+            // No snapshot is queued, so apply entries. If the replica nevertheless waits for a
+            // snapshot, that snapshot could not be queued, and no entry may be applied without it.
             if !replica.is_installing() {
-                process.step(now, host.group, ReplicaWork::Apply(to), &mut host);
-                // Entries that did not fit in the apply budget belong to the next batch.
+                process.step(now, host.group, ReplicaWork::Apply(batch_end), &mut host);
+                // The limiter bounds the work of one batch. If it has deferred some entries, end
+                // the batch before them, so that they become part of the next batch.
                 let limiter = host.apply_limiter();
                 if limiter.is_some_and(|limiter| limiter.has_deferred_entries()) {
                     self.apply_batch_end = self.reborrow().applied();
@@ -97,13 +103,13 @@ impl NodeMut<'_> {
             return;
         };
         // Decode the snapshot, let the checks verify it, and replace the store with it.
-        let last = snapshot.meta.last.index.0;
+        let snapshot_index = snapshot.meta.last.index.0;
         let checks = &mut *host.checks;
         let store = snapshot.load().unwrap_or_else(|err| {
-            checks.on_unreadable(node, last, &err.to_string());
+            checks.on_unreadable(node, snapshot_index, &err.to_string());
             replica.store().clone()
         });
-        checks.on_installed(node, last, &store);
+        checks.on_installed(node, snapshot_index, &store);
         checks
             .node_events
             .add(node, &store, || NodeEvent::Installed);

@@ -122,6 +122,7 @@ impl Host for CheckedHost<'_> {
         }
         // Only nodes with the real server's options upgrade key migration commands to the newest
         // format. Runs that were saved in the web UI depend on the old format.
+        // A node has a `state` only if it runs with the server's options.
         let has_server_options = self.state.is_some();
         if !has_server_options || !Request::is_migration(&command) {
             return Ok(command);
@@ -150,7 +151,7 @@ impl Host for CheckedHost<'_> {
         Some(&mut self.state.as_mut()?.watches)
     }
 
-    /// Notes that a watcher has new events to read.
+    /// Notes that a watch has new events. `reader` identifies the client that reads from it.
     fn wake(&mut self, reader: usize) {
         if let Some(state) = self.state.as_mut() {
             state.woken.push(reader);

@@ -73,8 +73,10 @@ impl Snapshots {
     /// Simulates a crash. A file being written or synced survives completely or not at all. A
     /// partly received snapshot may leave a prefix, possibly with a torn end.
     pub fn crash(&mut self, disk: &mut Disk, model: &DiskModel, rng: &mut Stream) {
-        // Each of the three kinds of unfinished file survives independently.
+        // Up to three files are unfinished: the node's own snapshot (`taking`), a received snapshot
+        // that awaits its fsync (`syncing`), and a partly received snapshot (`incoming`).
         let before_crash = std::mem::replace(self, Snapshots::new(self.rng));
+        // A file survives if the crash keeps unsynced data, and then only half of the time.
         let mut survives = || rng.chance(model.keep_per_million) && rng.below(2) == 0;
         if let Some((snapshot, _)) = before_crash.taking.filter(|_| survives()) {
             disk.activate_snapshot(snapshot);

@@ -245,7 +245,7 @@ impl Cluster {
     /// `main`.
     fn check_placement(&self) -> Result<(), ClusterError> {
         let map = self.map();
-        let nodes = self.nodes().count();
+        let node_count = self.nodes().count();
         let eligible_nodes: Vec<u64> = self
             .nodes()
             .map(|(id, _)| id)
@@ -267,9 +267,9 @@ impl Cluster {
                 && range.replicas.len() == replica_count.max(1)
                 && voters.iter().map(|id| id.0).eq(range.target_voters())
         };
-        // The number of replicas per node. Without zones or pinned ranges, they differ by at most
-        // one.
-        let loads = || {
+        // The nodes' replica counts must differ by at most one, unless zones or ranges that cannot
+        // move restrict the placement.
+        let replicas_per_node = || {
             eligible_nodes
                 .iter()
                 .map(|node| map.groups_on(*node).count())
@@ -277,17 +277,20 @@ impl Cluster {
         let may_move = |range: &KeyRange| !range.pinned && range.replicas.len() > 1;
         let has_no_zones = self.world.initial_setup.zones == Some(0);
         let is_unconstrained = has_no_zones && map.ranges.iter().all(may_move);
-        let is_unbalanced = loads().max() > loads().min().map(|min| min + 1);
-        // `main` must have the largest odd number of voters that its nodes allow, up to seven.
-        let voters = self.group(MAIN).members().voters.len();
-        let has_wrong_voter_count = voters.is_multiple_of(2) || voters + 1 < nodes.min(7);
+        let is_unbalanced =
+            replicas_per_node().max() > replicas_per_node().min().map(|min| min + 1);
+        // `main`, the Raft group with a replica on every node, must have the largest odd number of
+        // voters that the nodes allow, up to seven.
+        let voter_count = self.group(MAIN).members().voters.len();
+        let has_wrong_voter_count =
+            voter_count.is_multiple_of(2) || voter_count + 1 < node_count.min(7);
         let problem = if !map.ranges.iter().all(is_placed) {
             "a range has the wrong replicas"
         } else if is_unconstrained && is_unbalanced {
             "the replicas are not spread evenly"
-        } else if nodes >= MIN_NODES && has_wrong_voter_count {
+        } else if node_count >= MIN_NODES && has_wrong_voter_count {
             "the voters do not follow the nodes"
-        } else if nodes < MIN_NODES.min(self.world.initial_setup.nodes as usize) {
+        } else if node_count < MIN_NODES.min(self.world.initial_setup.nodes as usize) {
             "too few nodes are left"
         } else {
             return Ok(());

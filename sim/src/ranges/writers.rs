@@ -38,7 +38,7 @@ pub struct Route {
 /// A pending write.
 #[derive(Clone)]
 pub(super) struct Write {
-    /// The group that was asked.
+    /// The Raft group to which the write was sent.
     group: u32,
     value: String,
     /// The record to keep once the write is acknowledged, at which point its revision is set.
@@ -56,10 +56,13 @@ pub(super) struct Writers {
 }
 
 impl Writers {
-    /// Forgets the writes to a range after its forced recovery, which may have lost any of them.
+    /// Forgets the writes to Raft group `group`, which an operator has replaced by force. The new
+    /// group may lack any of them, so the checks must not expect them.
     pub fn on_range_recovered(&mut self, group: u32) {
         self.acked_writes.retain(|record| record.group != group);
         for write in &mut self.waiting {
+            // A key migration may have moved the key since the write was sent, so the group that
+            // received the write and the group that now owns its key can differ.
             write.take_if(|write| write.group == group || write.record.group == group);
         }
     }
@@ -104,15 +107,16 @@ impl Cluster {
                 leader: node,
             };
         };
-        let report = view.report(range.group);
+        // Send to the range's leader as last reported to this node, or else to its first replica.
+        let leader_report = view.report(range.group);
         Route {
             group: range.group,
             local_replica: range.serving_on(node).map(|replica| replica.id),
-            leader: report.map_or(range.replicas[0].id, |report| report.replica),
+            leader: leader_report.map_or(range.replicas[0].id, |report| report.replica),
         }
     }
 
-    /// Collects responses, and may start a write.
+    /// Collects each writer's response, and then starts a random write with probability `rate`.
     pub(super) fn step_writers(&mut self) {
         for writer in 0..WRITERS {
             self.end_write(writer);
@@ -133,30 +137,32 @@ impl Cluster {
             return self.keys[self.rng.below(self.keys.len() as u64) as usize].to_string();
         }
         let group = self.rng.below(self.groups().len() as u64) as u32;
-        let number = self.rng.below(8);
-        // For a range, use its lower bound as the prefix. In `main`, write only keys with the
-        // prefix for DNS records: any other key could prevent a range from being created.
+        let key_suffix = self.rng.below(8);
+        // A key that starts with a range's lower bound (`from`) is meant for that range. The first
+        // group, `main`, has no range. A range cannot be created over ordinary keys in `main`, so
+        // write only keys with the prefix for DNS records to that group.
         let prefix = self
             .map()
             .group(group)
             .map_or(DNS_PREFIX, |range| &range.from);
-        format!("{prefix}{number}")
+        format!("{prefix}{key_suffix}")
     }
 
     pub(super) fn begin_write(&mut self, node: u64, key: String) -> Option<()> {
         self.send_write(node, key, None)
     }
 
-    /// Sends a write from the first idle writer. `value` is set when a misrouted write is resent.
-    fn send_write(&mut self, node: u64, key: String, value: Option<String>) -> Option<()> {
+    /// Sends a write from the first idle writer, routed by the routing table of `node`. Generates a
+    /// new value unless `resent_value` is given. Returns `None` if the write could not be sent.
+    fn send_write(&mut self, node: u64, key: String, resent_value: Option<String>) -> Option<()> {
         let writer = self.writers.waiting.iter().position(Option::is_none)?;
-        // The value is the current time in milliseconds. If a test has added its own clients, it
-        // identifies writes by their values, so the writer's index is added to make them unique.
-        // Without such clients nothing is added, because saved runs depend on the plain value.
+        // A new value is the current time in milliseconds. A test that has added its own clients
+        // identifies writes by their values, so for such a test the writer's index is added to make
+        // the values unique. Other runs keep the plain time, because saved runs depend on it.
         let needs_unique_value = self.world.setup.clients > super::WRITER_CLIENTS;
         let offset = if needs_unique_value { writer as u64 } else { 0 };
-        let number = self.world.now / 1_000 + offset;
-        let value = value.unwrap_or_else(|| number.to_string());
+        let new_value = self.world.now / 1_000 + offset;
+        let value = resent_value.unwrap_or_else(|| new_value.to_string());
         let route = self.route(node, &key);
         let group = route.group;
         // The real revision is filled in when the write is acknowledged.
@@ -171,8 +177,7 @@ impl Cluster {
             revision,
         };
         let client = writer as u64 + 1;
-        let node = route.leader;
-        let is_sent = self.send_request(group, client, node, op);
+        let is_sent = self.send_request(group, client, route.leader, op);
         is_sent.then(|| {
             self.writers.waiting[writer] = Some(Write {
                 group,
@@ -182,26 +187,30 @@ impl Cluster {
         })
     }
 
-    /// Collects a writer's response, if there is one. Records a successful write, and resends a
-    /// write that reached a Raft group that does not own its key.
+    /// Ends a writer's pending write, if its client has finished. There are three cases:
+    ///
+    /// - The write succeeded. It is recorded, so that the final checks can look for it.
+    /// - The Raft group rejected it because it does not own the key. It is routed again.
+    /// - The client gave up without a result from the store. The write is dropped.
     fn end_write(&mut self, writer: usize) -> Option<()> {
         let client = writer as u64 + 1;
         let group = self.writers.waiting[writer].as_ref()?.group;
         let group_view = self.world.group_at(self.group(group).index);
-        // A key migration *seals* the moving keys against writes, and the client keeps retrying. If
-        // the range has given away all its keys, the seal is never lifted, so stop waiting.
-        let has_keys =
+        // While keys migrate to another group, their old group rejects writes to them as *sealed*,
+        // and the client keeps retrying. A group that has given away all its keys rejects them
+        // forever, so its client would not finish: treat that write as misrouted.
+        let group_owns_keys =
             || group == MAIN || self.map().ranges.iter().any(|range| range.group == group);
-        let is_sealed_forever = group_view.is_rejected_as_sealed(client) && !has_keys();
+        let is_sealed_forever = group_view.is_rejected_as_sealed(client) && !group_owns_keys();
         let has_ended = group_view.is_idle(client) || is_sealed_forever;
         let Write {
             value, mut record, ..
         } = self.writers.waiting[writer].take_if(|_| has_ended)?;
-        let result = || match &group_view.last_operation(client)?.outcome {
+        let store_result = || match &group_view.last_operation(client)?.outcome {
             OperationOutcome::Written(result) => Some(result),
             _ => None,
         };
-        if !is_sealed_forever && let CommandResult::Put { revision, .. } = *result()? {
+        if !is_sealed_forever && let CommandResult::Put { revision, .. } = *store_result()? {
             self.totals.written += 1;
             record.revision = revision;
             let mut acked_writes = self.writers.acked_writes.iter_mut();

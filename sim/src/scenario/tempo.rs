@@ -67,6 +67,8 @@ impl Tempo {
     /// if no speed is set there.
     #[must_use]
     pub fn time_after(&self, from: u64, elapsed: u64) -> Option<u64> {
+        // Walk through the segments, each of which has one speed, until `elapsed` is used up. `at`
+        // is in simulated time, and `remaining` in playback time.
         let mut at = from;
         let mut remaining = elapsed;
         let is_ahead = |segment: &&Segment| segment.until > from;
@@ -86,6 +88,7 @@ impl Tempo {
             remaining -= rest.playback_time();
             at = segment.until;
         }
+        // After the last segment, continue at normal speed.
         Some(at + remaining)
     }
 

@@ -14,9 +14,9 @@ const MAX_ENTRIES_BEHIND: u64 = 6;
 #[derive(Clone, Debug)]
 struct Write {
     entry: Entry,
-    /// The positions in the run at which it was appended and committed.
-    appended: u64,
-    committed: Option<u64>,
+    /// The positions in the run, as event numbers, at which it was appended and committed.
+    appended_at: u64,
+    committed_at: Option<u64>,
 }
 
 /// The last [`MAX_WRITES`] commands that leaders appended on one branch.
@@ -40,18 +40,22 @@ impl Writes {
                 Kind::AppendedCommand { id, .. } => {
                     self.0.extend(entry_at(id.index).map(|entry| Write {
                         entry: entry.clone(),
-                        appended: world.events(),
-                        committed: None,
+                        appended_at: world.events(),
+                        committed_at: None,
                     }))
                 }
-                // The node's commit index has advanced. It commits a write only if its log has that
-                // entry.
+                // The node's commit index has advanced to `to`. That commits a write only if the
+                // node's log has the write's entry, and not another entry at the same index.
                 Kind::Committed { to, .. } => {
-                    for write in self.0.iter_mut().filter(|write| write.committed.is_none()) {
+                    for write in self
+                        .0
+                        .iter_mut()
+                        .filter(|write| write.committed_at.is_none())
+                    {
                         let id = write.entry.id;
                         if id.index <= to && entry_at(id.index).is_some_and(|entry| entry.id == id)
                         {
-                            write.committed = Some(world.events());
+                            write.committed_at = Some(world.events());
                         }
                     }
                 }
@@ -72,24 +76,26 @@ impl Writes {
 
     /// Forgets what happened after `position`.
     pub fn truncate(&mut self, position: u64) {
-        self.0.retain(|write| write.appended <= position);
+        self.0.retain(|write| write.appended_at <= position);
         for write in &mut self.0 {
-            write.committed.take_if(|at| *at > position);
+            write.committed_at.take_if(|at| *at > position);
         }
     }
 
-    /// The newest write that is lost in `view`, the view at `position`. Committed writes take
-    /// precedence.
+    /// Finds a write that the logs in `view` no longer contain, for the web UI to point out. `view`
+    /// must show the run at `position`. If several writes are lost, returns the newest committed
+    /// write, or else the newest uncommitted write.
     pub fn lost(&self, view: &ClusterView, position: u64) -> Option<LostEntry> {
-        let writes = self.0.iter().filter(|write| write.appended <= position);
+        let writes = self.0.iter().filter(|write| write.appended_at <= position);
         writes
             .filter(|write| is_overwritten(&write.entry, view) && changes_data(&write.entry))
             .map(|write| LostEntry {
                 entry: EntryView::from(&write.entry),
-                committed: write.committed.is_some_and(|at| at <= position),
+                committed: write.committed_at.is_some_and(|at| at <= position),
             })
             // An uncommitted write is only shown while it is recent.
             .filter(|lost| lost.committed || view.committed < lost.entry.index + MAX_ENTRIES_BEHIND)
+            // `true` sorts above `false`, and among equals the last, which is the newest, wins.
             .max_by_key(|lost| lost.committed)
     }
 }
@@ -106,13 +112,14 @@ fn changes_data(entry: &Entry) -> bool {
     })
 }
 
-/// Whether no running node has the entry, although its index is committed. A copy on a crashed node
-/// may still return, unless a node has committed a different entry there.
+/// Whether the entry has lost its place in the log. That requires that no running node has it, and
+/// either a node has committed a different entry at its index, or the index is committed and not
+/// even a crashed node has a copy that could return.
 fn is_overwritten(entry: &Entry, view: &ClusterView) -> bool {
     let index = entry.id.index.0;
     let term = entry.id.term.0;
-    let mut on_crashed_node = false;
-    let mut replaced = false;
+    let mut is_on_crashed_node = false;
+    let mut is_other_entry_committed = false;
     for node_card in &view.nodes {
         // If the index lies before the part of the log that the view shows, this node may still
         // have the entry, in its log or its snapshot.
@@ -128,11 +135,11 @@ fn is_overwritten(entry: &Entry, view: &ClusterView) -> bool {
             .entries
             .get((index - node.log.first_shown) as usize)
         {
-            Some(other) if other.term != term => replaced |= node.commit >= index,
-            Some(_) if node_card.condition == NodeCondition::Crashed => on_crashed_node = true,
+            Some(other) if other.term != term => is_other_entry_committed |= node.commit >= index,
+            Some(_) if node_card.condition == NodeCondition::Crashed => is_on_crashed_node = true,
             Some(_) => return false,
             None => {}
         }
     }
-    replaced || (!on_crashed_node && index <= view.committed)
+    is_other_entry_committed || (!is_on_crashed_node && index <= view.committed)
 }

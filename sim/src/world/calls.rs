@@ -142,9 +142,10 @@ impl World {
         }
     }
 
-    /// Feeds a node's replica all the work that its process has queued for it. Each item is also
-    /// recorded as an action in the group's *journal*, so that the group can be replayed without
-    /// the rest of its cluster.
+    /// Feeds a node's replica the requests and elections that its server process has queued for it.
+    ///
+    /// If the Raft group keeps a *journal* (a list of actions from which it can be replayed without
+    /// the rest of its cluster), each item is also recorded there as the equivalent action.
     pub(crate) fn drain_inputs(&mut self, node: u64) {
         let node_index = node as usize - 1;
         while let Some(process) = self.node(node_index).process
@@ -154,7 +155,8 @@ impl World {
                 .journal
                 .as_ref()
                 .and_then(|_| self.action_for(node, work));
-            // An admin request that the core rejects changes nothing, so it is not recorded.
+            // Leave out an admin request that the core is going to reject, because it changes
+            // nothing. Runs with the real server's options (`as_server`) skip this validation.
             let action = action.filter(|action| match work {
                 Work::Request(Request::Admin(_)) => {
                     self.setup.as_server || self.validate_action(action).is_ok()
@@ -167,16 +169,17 @@ impl World {
             }
             self.step_queued_work(node_index);
             // With `as_server`, feed all queued items before polling for outputs, as the real
-            // server does. Otherwise feed one item per event, because the journal has no batches.
+            // server does. Otherwise poll after each item, as a replay does after each action.
             while self.setup.as_server && self.step_queued_work(node_index) {}
             self.drain(node_index, NO_CAUSE);
             self.end_event();
         }
     }
 
-    /// The action that has the same effect as a work item, for the journal.
+    /// The action that has the same effect as a work item, so that a replay can repeat the item.
+    /// `None` if there is no such action.
     fn action_for(&self, node: u64, work: Work) -> Option<Action> {
-        // The only other kind of work is an election.
+        // Work is either a request or an order to start an election.
         let Work::Request(request) = work else {
             return Some(Action::TimeOut(node));
         };
@@ -194,6 +197,7 @@ impl World {
             Request::Admin(AdminRequest::Reconfigure(members)) => reconfigure(node, members),
             Request::Admin(AdminRequest::Change(change)) => {
                 let active = &self.raft(node)?.view().membership()?.members;
+                // The action names the whole new membership, so compute it from the single change.
                 let target = apply_change(active, change, |_| false).ok()?;
                 reconfigure(node, &target)
             }

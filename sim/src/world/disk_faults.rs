@@ -56,19 +56,22 @@ impl World {
             self.nodes[node_index].wipe(initial_disk);
             return self.boot(node_index);
         }
+        // The wiped disk's entries still count toward the quorums of past commits, so carry a copy
+        // of it, and any earlier copies, over to the empty disk for the durability checks.
         let mut lost_copies =
             std::mem::take(&mut self.nodes[node_index].disk.corruption.copies_before_loss);
         lost_copies.push(Arc::new(self.nodes[node_index].disk.device().clone()));
         self.nodes[node_index].wipe(Durable::default());
         self.nodes[node_index].disk.corruption.copies_before_loss = lost_copies;
         self.nodes[node_index].presence = Presence::Wiped;
-        if let Some(spare) = self.next_spare() {
-            self.nodes[spare].presence = Presence::Present;
+        // The machine returns under the ID of an unused spare node.
+        if let Some(spare_index) = self.next_spare() {
+            self.nodes[spare_index].presence = Presence::Present;
             self.faults
                 .wipe
-                .on_machine_returned(self.now, node, spare as u64 + 1);
+                .on_machine_returned(self.now, node, spare_index as u64 + 1);
             self.schedule_faults();
-            self.boot(spare);
+            self.boot(spare_index);
         }
     }
 }

@@ -140,8 +140,8 @@ impl World {
             return false;
         }
         if replica.raft().view().commit().0 > node.summary.commit {
-            // A membership change has committed more entries: the checks must see them before any
-            // client gets a response.
+            // Polling alone has advanced the commit index, which a membership change can cause. The
+            // checks must record those commits before any client gets a response, so run them now.
             self.groups.check_input(node_index, &self.machines);
         }
         true
@@ -231,11 +231,12 @@ impl World {
         }
         let timer = self.node(node_index).local_deadline();
         let node = &mut self.groups.nodes[node_index];
-        let newest = self.step_events.last();
-        let node_event = newest.filter(|event| event.event.node.0 == node.id);
+        let newest_event = self.step_events.last();
+        let node_event = newest_event.filter(|event| event.event.node.0 == node.id);
         let new_cause = node_event.map_or(cause, |event| event.id);
         node.disk.caused_by(first_new_write, new_cause);
         self.network.caused_by(new_cause);
+        // A batch of entries to apply and the timer keep their cause, unless they are new.
         if node.apply_cause == NO_CAUSE {
             node.apply_cause = new_cause;
         }
@@ -270,8 +271,9 @@ impl World {
                 event,
             });
         }
-        // If processes run their own event loops, an event of another Raft group may be nested in
-        // this one and clear `step_events`, so notify the external checkers now.
+        // External checkers (observers) normally read `step_events` when the simulation event ends.
+        // If machines run whole server processes, an event of another Raft group may begin before
+        // that and clear the list, so let the checkers read it now.
         if self.machines[0].runs_event_loop {
             self.notify_observers();
         }

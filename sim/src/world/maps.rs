@@ -48,37 +48,40 @@ impl Maps {
         main: &Group,
         notices: &mut Vec<Notice>,
     ) -> Result<bool, ClusterError> {
-        // `all` starts with the empty map, which has no settings revision.
-        let Some((index, json)) = main.checks.settings().get(self.all.len() - 1) else {
+        // `all` has one map per settings revision, plus the initial empty map.
+        let added_revision_count = self.all.len() - 1;
+        let Some((index, json)) = main.checks.settings().get(added_revision_count) else {
             return Ok(false);
         };
         let unused_revision = 0;
         let settings = Settings::read(unused_revision, json);
-        // The map is one part of the cluster settings. A write that reserves a node ID or changes
-        // permissions also creates a settings revision, but leaves the map unchanged.
-        let has_other_writers = settings.last_id > 0 || !settings.access.users.is_empty();
-        let map = self.at(*index);
-        let next = settings.ranges;
-        let is_unrelated_change = next == *map && has_other_writers;
-        if !next.follows(map) && !is_unrelated_change {
-            let next = next.generation;
-            let before = map.generation;
+        // Each new map must be a successor of the previous map, with one exception. The settings
+        // also hold reserved node IDs and permissions, and a write to those leaves the map as it
+        // is.
+        let has_other_settings = settings.last_id > 0 || !settings.access.users.is_empty();
+        let old_map = self.at(*index);
+        let new_map = settings.ranges;
+        let is_unrelated_change = new_map == *old_map && has_other_settings;
+        if !new_map.follows(old_map) && !is_unrelated_change {
+            let next = new_map.generation;
+            let before = old_map.generation;
             return Err(ClusterError::Violation(format!(
                 "map {next} at index {index} does not follow map {before}"
             )));
         }
-        // Counts the ranges with a replica move in progress. `range.moving` is 0 for all others.
-        let moving = |map: &RangeMap| map.ranges.iter().filter(|range| range.moving > 0).count();
-        let begins_move = moving(&next) > moving(map);
+        // `range.moving` is 0 unless one of the range's replicas is being moved.
+        let move_count =
+            |map: &RangeMap| map.ranges.iter().filter(|range| range.moving > 0).count();
+        let begins_move = move_count(&new_map) > move_count(old_map);
         // A key migration leaves its copying phase either by *switching* the keys to the target
         // group, or by aborting.
-        if let (Some(before), Some(state)) = (&map.migration, &next.migration) {
-            match state.phase {
-                phase if phase == before.phase => {}
+        if let (Some(old_migration), Some(migration)) = (&old_map.migration, &new_map.migration) {
+            match migration.phase {
+                phase if phase == old_migration.phase => {}
                 MigrationPhase::Switched => {
                     notices.push(Notice::MigrationSwitched {
-                        source: state.source,
-                        target: state.target,
+                        source: migration.source,
+                        target: migration.target,
                         index: *index,
                     });
                     self.switches += 1;
@@ -87,7 +90,7 @@ impl Maps {
             }
         }
         self.moves += u64::from(begins_move);
-        self.all.push((*index, next));
+        self.all.push((*index, new_map));
         Ok(true)
     }
 }

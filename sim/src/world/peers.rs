@@ -63,13 +63,15 @@ impl World {
         if is_down || (connection.is_none() && !can_connect) {
             return self.fail(from, attempt.id, AttemptOutcome::NotExecuted);
         }
-        let (connection, pending) = connection.get_or_insert_with(|| {
+        // Open a connection if there is none. Each gets a new number, and has its own table of the
+        // requests that await a response.
+        let (connection_number, pending) = connection.get_or_insert_with(|| {
             machine.connections += 1;
             (machine.connections, Pending::default())
         });
         let id = RequestId {
             sender: from,
-            connection: *connection,
+            connection: *connection_number,
             id: pending.register(attempt.id),
         };
         let packet = Packet::Request(id, attempt.group, attempt.request);
@@ -79,7 +81,7 @@ impl World {
         // The connection breaks. Three times in four, the request still arrives, possibly much
         // later.
         if machine.rng.below(4) > 0 {
-            // The shift makes short delays much more common than long ones.
+            // Halve the delay up to seven times, so that short delays are much more common.
             let delay = machine.rng.below(MAX_LATE_DELAY) >> machine.rng.below(8);
             self.send_packet(from, to, self.now + delay, packet);
         }

@@ -223,20 +223,22 @@ impl World {
         else {
             return;
         };
-        // A process changes a range's membership to match its routing table. With a stale table,
-        // that could revert a replica move, so it must have confirmed the table first.
+        // A process changes a range's membership to match its own copy of the routing table. With
+        // an outdated copy, that could revert a replica move. So it is a violation to request such
+        // a change with an outdated copy, unless the process has just confirmed that it was
+        // current.
         let process = self.machines[machine as usize - 1]
             .process
             .as_ref()
             .expect("its replica runs");
-        let is_reconciling = group != MAIN
+        let is_range_admin_request = group != MAIN
             && matches!(
                 process.next_work(group),
                 Some(Work::Request(Request::Admin(_)))
             );
         let newest_map = self.sharding.maps.newest();
         let is_stale = process.view().map.generation < newest_map.generation;
-        if is_reconciling && !has_confirmed_map && is_stale {
+        if is_range_admin_request && !has_confirmed_map && is_stale {
             self.sharding.violation = Some(format!(
                 "node {machine} changes the members of group {group} using a stale range map"
             ));

@@ -79,7 +79,7 @@ impl World {
         }
     }
 
-    /// Reports that a node's files have lost data that was reported as synced.
+    /// Fails the run because a node's real files misbehave, for example by losing synced data.
     pub fn report_files(&mut self, detail: String) {
         self.checks.fail(Check::Files, detail);
     }

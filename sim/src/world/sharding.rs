@@ -57,19 +57,20 @@ impl World {
             .collect()
     }
 
-    /// Runs `work` on the world, whose methods then address this replica's Raft group, even if a
-    /// forced recovery has replaced that group.
+    /// Runs `work` with the Raft group of this replica selected, so that the world's methods
+    /// address that group.
     ///
     /// # Panics
-    /// If no map has named this replica.
+    /// If no version of the routing table has listed this replica.
     pub fn in_replica<T>(
         &mut self,
         group: u32,
         replica: u64,
         work: impl FnOnce(&mut World) -> T,
     ) -> T {
-        // A recovered range keeps its group number and continues its replica IDs, so the oldest
-        // group that has this ID owns the replica.
+        // When an operator recovers a range by force, a new group replaces the old group under the
+        // same number, and its replica IDs continue where the old group's ended. So the replica
+        // belongs to the oldest group with this number whose IDs reach up to `replica`.
         let index = self.groups.all.iter().position(|candidate| {
             candidate.number == group && replica <= candidate.nodes.len() as u64
         });
@@ -78,22 +79,24 @@ impl World {
 
     /// Queues a notification for the simulated operator, which only a sharded cluster has.
     pub(super) fn notify(&mut self, notice: Notice) {
-        if self.setup.zones.is_some() {
+        let is_sharded = self.setup.zones.is_some();
+        if is_sharded {
             self.sharding.notices.push(notice);
         }
     }
 
-    /// Extends a fault from a node of `main`, the first Raft group, to the machine's replicas of
-    /// all other groups. `action` builds the fault for a replica ID.
+    /// Repeats a fault of a whole machine on each of its range replicas. `action` builds the fault
+    /// for a replica ID. Only a fault in `main`, the Raft group that has a replica on every
+    /// machine, stands for the whole machine, so this does nothing while another group is selected.
     pub(super) fn mirror_to_ranges(&mut self, machine: u64, action: impl Fn(u64) -> Action) {
         if self.index != MAIN_INDEX {
             return;
         }
-        for index in 1..self.groups.all.len() {
+        for index in MAIN_INDEX + 1..self.groups.all.len() {
             for node_index in 0..self.groups.all[index].nodes.len() {
                 let node = &self.groups.all[index].nodes[node_index];
                 if node.machine_id == machine && node.stage != Stage::Destroyed {
-                    // Most actions are rejected for a replica that is not running.
+                    // Ignore the error: most faults do not apply to a replica that is not running.
                     let _ = self.in_group(index, |world| world.act(&action(node_index as u64 + 1)));
                 }
             }
@@ -126,19 +129,23 @@ impl World {
     }
 
     /// Makes sure that a range has a Raft group, with a simulated disk and clock for each replica.
-    /// After a forced recovery, the range gets a new group.
+    ///
+    /// An operator may recover a range by force after it has lost its quorum, which increments
+    /// `range.recoveries`. A new group then replaces the old one. The old group stays in the world,
+    /// because its replicas may still be running.
     fn plan_range(&mut self, range: &KeyRange) {
         let index = match self.groups.current(range.group) {
             Some(index) if self.groups.all[index].recoveries >= range.recoveries => index,
-            Some(replaced) => {
-                self.groups.all[replaced].replaced_at = Some(self.now);
+            Some(old_index) => {
+                self.groups.all[old_index].replaced_at = Some(self.now);
                 self.notify(Notice::RangeRecovered(range.group));
                 self.add_range(range)
             }
             None => self.add_range(range),
         };
         self.in_group(index, |world| {
-            for id in world.nodes.len() as u64 + 1..=range.last_replica {
+            let first_new_id = world.nodes.len() as u64 + 1;
+            for id in first_new_id..=range.last_replica {
                 world.plan_replica(range, id);
             }
         });
@@ -147,14 +154,16 @@ impl World {
     /// Creates the group for a range, with a setup derived from that of `main`. Returns its index.
     fn add_range(&mut self, range: &KeyRange) -> usize {
         let mut setup = (*self.groups.all[MAIN_INDEX].initial_setup).clone();
-        // Give every incarnation of every range its own random streams.
+        // Mix the group number and the recovery count into the seed, so that every group draws
+        // different random numbers.
         setup.seed ^= (u64::from(range.group) << 32) ^ (range.recoveries << 48);
         setup.nodes = range.last_initial_replica;
         if range.recoveries > 0 {
-            // A recovered range starts from one replica. All earlier IDs belong to the replaced
-            // group.
+            // A recovered range does not start with its initial replicas. `plan_replica` adds each
+            // ID above 1 as a node that joins later.
             setup.nodes = 1;
-            // Mark those IDs as dead, by setting bits 0 to `last_lost_replica`.
+            // The IDs up to `last_lost_replica` belong to the replaced group. Set their bits, so
+            // that clients do not try them.
             setup.dead_replicas = (2 << range.last_lost_replica) - 1;
         }
         if setup.as_server || setup.has_migrations {
@@ -169,8 +178,11 @@ impl World {
         index
     }
 
-    /// Adds a range replica that has yet to start. The group's journal, from which the range can be
-    /// replayed alone, shows it as a node that joins and crashes at once.
+    /// Adds the simulated disk and clock of a range replica that its machine has yet to create.
+    ///
+    /// The group's actions are recorded, so that the range can be replayed without the rest of the
+    /// cluster. Such a replay has no replicas that are merely planned, so the new replica is
+    /// recorded as a node that joins, unless it is an initial member, and crashes at once.
     fn plan_replica(&mut self, range: &KeyRange, id: u64) {
         if id > self.setup.nodes {
             let setup = Arc::make_mut(&mut self.setup);
@@ -178,7 +190,8 @@ impl World {
             setup.spares += 1;
             self.record_action(Action::Join(id));
             // In a replay, `Join` would cut the new node off from every node that the leader cannot
-            // reach. Record that all links heal instead; `record_cuts` then records the real cuts.
+            // reach, which may differ from the real cuts. So record that all links heal, and forget
+            // the recorded cuts: `record_cuts` then records the real cuts again.
             if !std::mem::take(&mut self.recorded_cuts).is_empty() {
                 self.record_action(Action::Heal);
             }
@@ -188,8 +201,8 @@ impl World {
         node.skip_first_start(&self.setup.disk);
         node.group = range.group;
         node.presence = Presence::Present;
-        // After a forced recovery, the old replica IDs have no machine. They become placeholders on
-        // machine 1 that never start.
+        // An ID that the routing table does not place on any machine, such as one from before a
+        // forced recovery, becomes a placeholder on machine 1 that never starts.
         let machine = range.node_of(id);
         node.machine_id = machine.unwrap_or(1);
         node.stage = if machine.is_some() {
@@ -197,10 +210,12 @@ impl World {
         } else {
             Stage::Destroyed
         };
-        // All replicas on a machine share its clock and disk state.
-        let main = self.main_node(node.machine_id);
-        node.clock = main.clock;
-        node.stalled = main.stalled;
+        // All replicas on a machine share its clock, and stall when its disk stalls.
+        let main_replica = self.main_node(node.machine_id);
+        node.clock = main_replica.clock;
+        node.stalled = main_replica.stalled;
+        // `Node::new` has bootstrapped the disk from the setup, but a recovered range derives its
+        // first entries from the routing table.
         if range.recoveries > 0 {
             node.wipe(initial_log(range, id));
         }
@@ -229,13 +244,16 @@ impl World {
         self.in_replica(range.group, id, |world| {
             let node = &mut world.nodes[id as usize - 1];
             let previous_stage = std::mem::replace(&mut node.stage, stage);
-            // Only a bug creates a replica twice, and the checks must see the resulting data loss.
+            // A replica is normally created only once, from the `Planned` stage. If a bug creates
+            // it again, reset its disk, so that the checks can detect the lost log and vote.
             if stage == Stage::Created && previous_stage != Stage::Planned {
                 node.wipe(initial_log(range, id));
             }
             if destroyed {
                 world.mark_destroyed(id);
             }
+            // Only a started replica runs. The action fails harmlessly if the replica is already in
+            // the wanted state.
             let _ = world.act(&match stage {
                 Stage::Started => Action::Restart(id),
                 _ => Action::Crash(id),
@@ -252,7 +270,8 @@ impl World {
         }
     }
 
-    /// The cut directions between the selected group's replicas, in order.
+    /// The links between the selected group's replicas that drop all messages, as (sender,
+    /// receiver) replica IDs in ascending order.
     pub(crate) fn cuts(&self) -> Vec<(u64, u64)> {
         let pairs = self
             .nodes
@@ -267,10 +286,10 @@ impl World {
             .collect()
     }
 
-    /// Records the cut links as actions of each range for which they have changed, so that the
-    /// range can be replayed alone.
+    /// Links are cut between machines, but a range that is replayed alone knows only its replicas.
+    /// So for each range whose cut links have changed, records actions that reproduce those cuts.
     pub(super) fn record_cuts(&mut self) {
-        for index in 1..self.groups.all.len() {
+        for index in MAIN_INDEX + 1..self.groups.all.len() {
             self.in_group(index, |world| {
                 let cuts = world.cuts();
                 if cuts != world.recorded_cuts {
@@ -308,7 +327,7 @@ fn initial_log(range: &KeyRange, id: u64) -> Durable {
         return Durable::default();
     }
     let entries = range.initial_entries(id);
-    // As in the server, a log must not be ahead of its term.
+    // As in the server, currentTerm starts at the last entry's term, which it must not be below.
     let term = entries
         .last()
         .map(|entry| entry.id.term)

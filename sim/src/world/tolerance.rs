@@ -34,7 +34,7 @@ impl World {
     fn validate_node_loss(&self, node: u64, change: PlannedChange) -> Result<(), ActionError> {
         self.require_present(node)?;
         let is_spare = |node: &&Node| node.presence == Presence::Spare;
-        // A node that cannot restart has a spare ID reserved.
+        // A node with a corrupt hard state cannot restart under its ID, so it will use up a spare.
         let others = self.nodes.iter().filter(|other| other.id != node);
         let reserved = others
             .filter(|other| other.disk.corruption.hard_state)
@@ -77,13 +77,13 @@ impl World {
     /// Whether every possible membership would keep a quorum after this change. Wiped nodes are
     /// lost permanently, and nodes with corrupt disks do not vote until they are repaired.
     fn survives(&self, change: PlannedChange) -> bool {
-        let mut wiped = None;
-        let mut corrupted = None;
-        let mut target = None;
+        let mut wiped_node = None;
+        let mut corrupted_node = None;
+        let mut requested_members = None;
         match change {
-            PlannedChange::Wipe(node) => wiped = Some(node),
-            PlannedChange::Corruption(node) => corrupted = Some(node),
-            PlannedChange::Members(members) => target = Some(members),
+            PlannedChange::Wipe(node) => wiped_node = Some(node),
+            PlannedChange::Corruption(node) => corrupted_node = Some(node),
+            PlannedChange::Members(members) => requested_members = Some(members),
         }
         // Collect every membership that may take effect, also after a restart or at the end of the
         // run.
@@ -91,21 +91,21 @@ impl World {
         let after_healing = self.voters_after_healing();
         let memberships: Vec<&Members> = (self.selected().possible_memberships().chain(&on_disk))
             .chain(after_healing.as_ref())
-            .chain(target)
+            .chain(requested_members)
             .collect();
-        let is_lost = |node: &Node| !node.is_present() || wiped == Some(node.id);
-        let lost = |id: NodeId| self.nodes.get(id.0 as usize - 1).is_none_or(is_lost);
-        // Count the nodes that still exist but cannot vote for now.
-        let abstaining = self.nodes.iter().filter(|node| {
+        let is_lost = |node: &Node| !node.is_present() || wiped_node == Some(node.id);
+        let is_lost_id = |id: NodeId| self.nodes.get(id.0 as usize - 1).is_none_or(is_lost);
+        // These nodes still exist, but an election cannot rely on their votes.
+        let abstaining_nodes = self.nodes.iter().filter(|node| {
             let is_corrupt = node.disk.corruption.hard_state || node.disk.is_corrupt();
             let abstains = is_corrupt
-                || corrupted == Some(node.id)
-                || self.will_be_lost(node.id, &memberships);
+                || corrupted_node == Some(node.id)
+                || self.permanent_failure_costs_vote(node.id, &memberships);
             abstains && !is_lost(node)
         });
-        let abstaining = abstaining.count();
-        keeps_quorum_without(memberships.iter().copied(), lost, abstaining)
-            && self.smallest_voter_set_survives(&memberships, lost, abstaining)
+        let abstaining_count = abstaining_nodes.count();
+        keeps_quorum_without(memberships.iter().copied(), is_lost_id, abstaining_count)
+            && self.smallest_voter_set_survives(&memberships, is_lost_id, abstaining_count)
     }
 
     /// The memberships that crashed nodes will load from disk.
@@ -122,40 +122,43 @@ impl World {
         self.setup.autopilot.is_none().then_some(voters)
     }
 
-    /// Whether the fault plan's permanent failure of this node can cost a vote. It can if the node
-    /// is a voter in one of these memberships, or has not failed yet and so may still become one.
-    /// In runs with random membership changes, the node is restarted at the end, so it is not lost.
-    fn will_be_lost(&self, node: u64, memberships: &[&Members]) -> bool {
-        let is_failure_permanent = !self.setup.faults.churn.changes_membership();
+    /// The fault plan may choose one node to crash and stay down. Returns whether `node` is that
+    /// node and its absence can cost a vote: it is a voter in one of `memberships`, or it has not
+    /// crashed yet and so may still become a voter.
+    fn permanent_failure_costs_vote(&self, node: u64, memberships: &[&Members]) -> bool {
+        // Runs with random membership changes restart the failed node at the end.
+        let stays_down = !self.setup.faults.churn.changes_membership();
         let is_voter = memberships
             .iter()
             .any(|members| members.is_voter(NodeId(node)));
-        let is_dead = self.faults.failed_node() == Some(node);
-        is_failure_permanent
-            && self.faults.permanent_failure() == Some(node)
-            && (is_voter || !is_dead)
+        let has_failed = self.faults.failed_node() == Some(node);
+        stays_down && self.faults.permanent_failure() == Some(node) && (is_voter || !has_failed)
     }
 
-    /// If both requests and an autopilot change the membership, checks that any voter set of the
-    /// autopilot's target size keeps a quorum. Placement may demote voters down to [`MIN_NODES`].
+    /// The cluster may reduce its number of voters on its own. Returns whether the smallest voter
+    /// set that it may reach keeps a quorum, even if all abstaining nodes are among those voters.
     fn smallest_voter_set_survives(
         &self,
         memberships: &[&Members],
-        lost: impl Fn(NodeId) -> bool,
-        abstaining: usize,
+        is_lost: impl Fn(NodeId) -> bool,
+        abstaining_count: usize,
     ) -> bool {
-        // Machines that run their own event loops also run replica placement, which may shrink the
-        // voters to `MIN_NODES`.
+        // Machines that run the whole server process may demote voters down to `MIN_NODES`.
         if self.machines.iter().any(|machine| machine.runs_event_loop) {
-            return keeps_quorum_despite(MIN_NODES as u64, abstaining as u64);
+            return keeps_quorum_despite(MIN_NODES as u64, abstaining_count as u64);
         }
+        // Otherwise only an autopilot demotes voters, down to its target count. It has voters to
+        // demote only if random membership requests may have added some.
         let policy = self.setup.autopilot.as_ref();
         let Some(policy) = policy.filter(|_| self.setup.faults.churn.changes_membership()) else {
             return true;
         };
+        // In the worst case, the autopilot keeps the lost voters too.
         let nodes = (1..=self.setup.nodes).map(NodeId);
         let is_voter = |node: &NodeId| memberships.iter().any(|members| members.is_voter(*node));
-        let lost = nodes.filter(|node| lost(*node) && is_voter(node)).count();
-        keeps_quorum_despite(policy.target, (lost + abstaining) as u64)
+        let lost_voter_count = nodes
+            .filter(|node| is_lost(*node) && is_voter(node))
+            .count();
+        keeps_quorum_despite(policy.target, (lost_voter_count + abstaining_count) as u64)
     }
 }

@@ -51,7 +51,8 @@ impl Checks {
 }
 
 impl Oracle {
-    /// Adopts the keys, leases and revision of the real store after a migration step.
+    /// Makes the reference store equal to the real store after a step of a key migration, whose
+    /// effect the reference store cannot compute itself.
     fn copy_changes_from(&mut self, store: &Store) {
         self.last_migration_index = store.applied();
         self.revision = store.revision();
@@ -59,6 +60,7 @@ impl Oracle {
         if store.last_migration_id() > known_migration_id {
             self.migration = (store.last_migration_id(), self.last_migration_index);
         }
+        // Compare every key that either store knows, so that removed keys are found too.
         let mut keys: Vec<Payload> = self.newest.keys().cloned().collect();
         for item in store.range(b"", None, usize::MAX).items {
             keys.push(item.key);

@@ -55,7 +55,8 @@ impl Oracle {
 
     /// Starts the version history, unless it has started.
     pub fn keep_versions(&mut self) {
-        // Revision 1 is the empty store, so no earlier version is missing.
+        // Versions before the current revision were not kept, so they count as compacted. At
+        // revision 1 the store is still empty and no version is missing, which 0 stands for.
         let oldest = if self.revision == 1 { 0 } else { self.revision };
         self.compacted.get_or_insert(oldest);
     }
@@ -65,6 +66,8 @@ impl Oracle {
         if target > revision {
             return CommandResult::Rejected(StoreError::Future { revision });
         }
+        // Reject a target that is already compacted. An oldest revision of 0 means that nothing is,
+        // so `max(1)` keeps it from matching a target of 0.
         if let Some(revision) = self.compacted.filter(|oldest| *oldest >= target.max(1)) {
             return CommandResult::Rejected(StoreError::Compacted { revision });
         }
@@ -97,6 +100,7 @@ impl Oracle {
 
     /// Whether a put names a lease that does not exist.
     pub(super) fn lacks_lease(&self, operations: &[Operation]) -> bool {
+        // Lease ID 0 means that the put has no lease.
         let is_missing = |lease| lease != 0 && !self.leases.contains(&lease);
         operations
             .iter()

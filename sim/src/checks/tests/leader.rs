@@ -134,12 +134,14 @@ fn detects_incorrect_backtracking() {
         violation_name,
         "the hint's term is above the probe's"
     );
-    // A broken connection (`link(.., false)`) makes the leader probe the follower. From then on,
-    // only the rejection of its last probe may change nextIndex.
+    // After a broken connection, the leader probes for the follower's last matching entry. From
+    // then on, it must ignore `valid_rejection`, which does not respond to its latest probe.
     let mut probing = raft.clone();
-    probing.link(now, peer, false);
+    let is_connected = false;
+    probing.link(now, peer, is_connected);
     while probing.poll().is_some() {}
-    // Reconnecting changes the replication state, which stands in for a wrong reaction.
+    // A correct leader does ignore it, so imitate a faulty leader: reconnecting changes the
+    // follower's replication state, and the check attributes that change to the rejection.
     let reconnect = |raft: &mut Raft| raft.link(now, peer, true);
     assert_eq!(
         failure(&probing, &valid_rejection, &reconnect),

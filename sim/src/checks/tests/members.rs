@@ -50,11 +50,19 @@ fn blocking_learner_may_campaign_once() {
     let mut raft = Raft::boot(config, disk, Time(0)).unwrap();
     // Mark the whole log as committed, so that the learner role is certain.
     assert!(raft.recall(id));
-    // The candidate's last (term, index) is before the membership entry, between that entry and the
-    // learner's last entry, or equal to the latter. Only the second case blocks the candidate.
-    for (candidate_last, allowed_campaigns) in [((0, 1), 0), ((1, 2), 1), ((2, 2), 0)] {
+    // The learner may campaign once, and only after rejecting a candidate whose log goes beyond the
+    // learner's membership entry but is behind the learner's log.
+    let not_beyond_membership = (0, 1);
+    let behind_learner = (1, 2);
+    let same_as_learner = (2, 2);
+    for (candidate_last, allowed_campaigns) in [
+        (not_beyond_membership, 0),
+        (behind_learner, 1),
+        (same_as_learner, 0),
+    ] {
         let mut checks = Checks::default();
-        checks.on_vote_request(&raft, LogId::new(candidate_last.0, candidate_last.1));
+        let (term, index) = candidate_last;
+        checks.on_vote_request(&raft, LogId::new(term, index));
         for _ in 0..allowed_campaigns {
             // A pre-vote and the election that follows it count as one campaign. The flag says
             // whether the call is for an election that follows a pre-vote.

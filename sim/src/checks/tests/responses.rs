@@ -9,6 +9,13 @@ use raftwerk_core::LogId;
 use raftwerk_kv::{Command, CommandResult, KeyValue, Request, SessionTag};
 use raftwerk_wire::client::ReadMode;
 
+/// The node that applies entries and serves reads in the tests that have no cluster.
+const NODE: u64 = 1;
+
+/// The log index at which x is set to 1, and at which it is set to 2.
+const FIRST_WRITE_INDEX: u64 = 2;
+const SECOND_WRITE_INDEX: u64 = 3;
+
 /// Index 1 opens a session; indexes 2 and 3 set x to 1 and to 2 in it; all in term 1.
 fn checks_after_two_writes() -> Checks {
     let mut checks = Checks::default();
@@ -28,7 +35,8 @@ fn checks_after_two_writes() -> Checks {
             leader_term,
             quorum: Default::default(),
         });
-        checks.on_apply(1, index, index, &request.encode(), &response);
+        let digest = index;
+        checks.on_apply(NODE, index, digest, &request.encode(), &response);
     }
     assert_eq!(checks.violation(), None);
     checks
@@ -91,47 +99,67 @@ fn acknowledge(
 
 #[test]
 fn detects_false_write_acknowledgement() {
-    let id = LogId::new(1, 3);
+    // The true acknowledgement: the session's second request was committed in term 1 and replaced
+    // x=1. The request began after the first write had completed.
+    let id = LogId::new(1, SECOND_WRITE_INDEX);
     let response = put(3, Some(item(1)));
-    // The numbers are the request's sequence number and the index completed when it began.
-    assert_eq!(acknowledge(id, &response, 2, 2), None);
+    let sequence = 2;
+    let completed_at_start = FIRST_WRITE_INDEX;
+    assert_eq!(
+        acknowledge(id, &response, sequence, completed_at_start),
+        None
+    );
+
+    // The acknowledgement names an entry that is not committed.
     let violation_name = Some(check_name(Check::Acknowledged));
-    // The acknowledged entry has the wrong term, and then an index that is not committed.
+    let wrong_term = LogId::new(2, SECOND_WRITE_INDEX);
     assert_eq!(
-        acknowledge(LogId::new(2, 3), &response, 2, 2),
+        acknowledge(wrong_term, &response, sequence, completed_at_start),
         violation_name
     );
+    let uncommitted_index = LogId::new(1, SECOND_WRITE_INDEX + 1);
     assert_eq!(
-        acknowledge(LogId::new(1, 4), &response, 2, 2),
+        acknowledge(uncommitted_index, &response, sequence, completed_at_start),
         violation_name
     );
+
+    // The entry is committed, but the request was not executed while its client waited.
     let violation_name = Some(check_name(Check::Linearizable));
     assert_eq!(
-        acknowledge(id, &response, 3, 2),
+        acknowledge(id, &response, sequence + 1, completed_at_start),
         violation_name,
         "the write never happened"
     );
+    let nothing_completed = 0;
     assert_eq!(
-        acknowledge(id, &put(3, None), 1, 0),
+        acknowledge(id, &put(3, None), sequence - 1, nothing_completed),
         violation_name,
         "not the session's latest request"
     );
     assert_eq!(
-        acknowledge(id, &response, 2, 3),
+        acknowledge(id, &response, sequence, SECOND_WRITE_INDEX),
         violation_name,
         "executed before the request began"
     );
+    let earlier_entry = LogId::new(1, FIRST_WRITE_INDEX);
     assert_eq!(
-        acknowledge(LogId::new(1, 2), &response, 2, 1),
+        acknowledge(earlier_entry, &response, sequence, FIRST_WRITE_INDEX - 1),
         violation_name,
         "executed after the acknowledged entry"
     );
+    // The response claims that the session is unknown, although it is still open.
+    let unknown_session = CommandResult::UnknownSession;
     assert_eq!(
-        acknowledge(id, &CommandResult::UnknownSession, 4, 2),
+        acknowledge(id, &unknown_session, sequence + 2, completed_at_start),
         violation_name
     );
+
+    // The request was executed, but the response omits the value that it replaced.
     let violation_name = Some(check_name(Check::SessionResponses));
-    assert_eq!(acknowledge(id, &put(3, None), 2, 2), violation_name);
+    assert_eq!(
+        acknowledge(id, &put(3, None), sequence, completed_at_start),
+        violation_name
+    );
 }
 
 /// The client sent `put x=blue`, but its session executed `put x=2` under that sequence number.
@@ -166,14 +194,17 @@ fn detects_wrong_session_id() {
         failed_check(&checks)
     };
     let violation_name = Some(check_name(Check::Linearizable));
-    assert_eq!(acknowledge(&opened(1), 0), None);
-    assert_eq!(acknowledge(&opened(2), 0), violation_name);
+    // The second argument is the highest index that had completed when the request began.
+    let nothing_completed = 0;
+    assert_eq!(acknowledge(&opened(1), nothing_completed), None);
+    assert_eq!(acknowledge(&opened(2), nothing_completed), violation_name);
     assert_eq!(
-        acknowledge(&CommandResult::SessionClosed, 0),
+        acknowledge(&CommandResult::SessionClosed, nothing_completed),
         violation_name
     );
+    let opening_index = 1;
     assert_eq!(
-        acknowledge(&opened(1), 1),
+        acknowledge(&opened(1), opening_index),
         violation_name,
         "opened before the request began"
     );
@@ -181,10 +212,14 @@ fn detects_wrong_session_id() {
 
 #[test]
 fn detects_wrong_state_machine_response() {
-    // Applies a request as index 4 with this result, and returns the check that fails.
+    // `request(n)` is the session's nth request, which sets x to n, and `item(n)` is the resulting
+    // record. Requests 1 and 2 have been executed, and the store is at revision 3. This applies one
+    // more entry with the given response, and returns the check that fails.
     let apply = |request: Request, response: &CommandResult| {
         let mut checks = checks_after_two_writes();
-        checks.on_apply(1, 4, 4, &request.encode(), response);
+        let index = SECOND_WRITE_INDEX + 1;
+        let digest = index;
+        checks.on_apply(NODE, index, digest, &request.encode(), response);
         failed_check(&checks)
     };
     // The third request must create revision 4 and return the second request's value.
@@ -200,6 +235,7 @@ fn detects_wrong_state_machine_response() {
         violation_name,
         "executed twice"
     );
+    // A request older than the session's latest must be rejected as stale, and in no other way.
     let stale = CommandResult::StaleSequence { last: 2 };
     assert_eq!(apply(request(1), &stale), None);
     assert_eq!(
@@ -219,14 +255,17 @@ fn detects_execution_of_failed_request() {
         None,
         "only a session's latest request is tracked"
     );
+    // Request 2 is reported as failed after it was executed.
     checks.on_failed(tag(2));
     assert_eq!(failed_check(&checks), Some(check_name(Check::Linearizable)));
+    // Request 3 is executed after it was reported as failed.
     let mut checks = checks_after_two_writes();
     checks.on_failed(tag(3));
     assert_eq!(failed_check(&checks), None);
     let response = put(4, Some(item(2)));
-    // Node 1 applies the failed request at index 4. The second 4 is an arbitrary state digest.
-    checks.on_apply(1, 4, 4, &request(3).encode(), &response);
+    let index = SECOND_WRITE_INDEX + 1;
+    let digest = index;
+    checks.on_apply(NODE, index, digest, &request(3).encode(), &response);
     assert_eq!(failed_check(&checks), Some(check_name(Check::Linearizable)));
 }
 
@@ -246,51 +285,73 @@ fn detects_non_linearizable_reads() {
         });
         failed_check(&checks)
     };
+    // x is unset at index `before_writes`, is `first` at `first_index`, and `second` at
+    // `second_index`.
+    let before_writes = 1;
     let first = item(1);
+    let first_index = FIRST_WRITE_INDEX;
     let second = item(2);
-    assert_eq!(check_read(Some(&second), 3, Some(3)), None);
+    let second_index = SECOND_WRITE_INDEX;
+
+    // Correct reads.
     assert_eq!(
-        check_read(Some(&first), 2, Some(1)),
+        check_read(Some(&second), second_index, Some(second_index)),
+        None
+    );
+    assert_eq!(
+        check_read(Some(&first), first_index, Some(before_writes)),
         None,
         "the second write completed after the read began"
     );
-    assert_eq!(check_read(None, 1, Some(0)), None);
+    let nothing_completed = 0;
+    assert_eq!(
+        check_read(None, before_writes, Some(nothing_completed)),
+        None
+    );
+
+    // Reads whose value differs from the value of x at their applied index.
     let violation_name = Some(check_name(Check::Linearizable));
     assert_eq!(
-        check_read(Some(&first), 3, Some(3)),
+        check_read(Some(&first), second_index, Some(second_index)),
         violation_name,
         "stale"
     );
-    // x is `first` at applied index 2, and `second` at applied index 3.
-    assert_eq!(check_read(None, 3, Some(3)), violation_name, "lost");
     assert_eq!(
-        check_read(Some(&second), 2, Some(1)),
+        check_read(None, second_index, Some(second_index)),
+        violation_name,
+        "lost"
+    );
+    assert_eq!(
+        check_read(Some(&second), first_index, Some(before_writes)),
         violation_name,
         "from the future"
     );
     assert_eq!(
-        check_read(Some(&item(3)), 3, Some(3)),
+        check_read(Some(&item(3)), second_index, Some(second_index)),
         violation_name,
         "the write never happened"
     );
     let mut forged = second.clone();
     forged.value = b"blue".as_slice().into();
     assert_eq!(
-        check_read(Some(&forged), 3, Some(3)),
+        check_read(Some(&forged), second_index, Some(second_index)),
         violation_name,
         "never written"
     );
+
+    // The value matches its applied index, but misses a write that completed before the read began.
     assert_eq!(
-        check_read(Some(&first), 2, Some(3)),
+        check_read(Some(&first), first_index, Some(second_index)),
         Some(check_name(Check::FreshReads))
     );
+    let stale_read = None;
     assert_eq!(
-        check_read(Some(&first), 2, None),
+        check_read(Some(&first), first_index, stale_read),
         None,
         "a stale read may be old"
     );
     assert_eq!(
-        check_read(Some(&first), 3, None),
+        check_read(Some(&first), second_index, stale_read),
         violation_name,
         "it must match its applied index"
     );
@@ -314,10 +375,20 @@ fn detects_non_monotonic_reads() {
         });
         (checks.completed_index(), failed_check(&checks))
     };
-    // The numbers are the applied index and the highest index completed when the read began.
-    assert_eq!(read(&second, 3, 0), (3, None));
-    assert_eq!(read(&first, 2, 0), (3, None), "the reads were concurrent");
-    assert_eq!(read(&first, 2, 3).1, Some(check_name(Check::FreshReads)));
+    // The first read sees the second write. A read that overlaps it may still see the first write.
+    let nothing_completed = 0;
+    assert_eq!(
+        read(&second, SECOND_WRITE_INDEX, nothing_completed),
+        (SECOND_WRITE_INDEX, None)
+    );
+    assert_eq!(
+        read(&first, FIRST_WRITE_INDEX, nothing_completed),
+        (SECOND_WRITE_INDEX, None),
+        "the reads were concurrent"
+    );
+    // A read that begins after the first read has completed may not.
+    let (_, failure) = read(&first, FIRST_WRITE_INDEX, SECOND_WRITE_INDEX);
+    assert_eq!(failure, Some(check_name(Check::FreshReads)));
 }
 
 /// A read index that is too low stays wrong, even if the node happened to have applied more.
@@ -331,24 +402,34 @@ fn detects_stale_read_index() {
             key: "x",
             item: Some(&second),
             read_index,
-            applied: 3,
+            applied: SECOND_WRITE_INDEX,
             completed_at_start,
         });
         failed_check(&checks)
     };
-    // The arguments are the read index and the highest index completed when the read began.
-    assert_eq!(read(2, Some(2)), None);
-    assert_eq!(read(2, Some(3)), Some(check_name(Check::FreshReads)));
-    assert_eq!(read(2, None), None, "a stale read promises nothing");
+    // The second argument is the highest index that had completed when the read began.
+    let read_index = FIRST_WRITE_INDEX;
+    assert_eq!(read(read_index, Some(FIRST_WRITE_INDEX)), None);
+    assert_eq!(
+        read(read_index, Some(SECOND_WRITE_INDEX)),
+        Some(check_name(Check::FreshReads))
+    );
+    assert_eq!(
+        read(read_index, None),
+        None,
+        "a stale read promises nothing"
+    );
 }
 
 #[test]
 fn detects_read_released_before_its_entries() {
     let mut checks = Checks::default();
-    // The arguments are the node, the last index emitted for applying, and the read index.
-    checks.on_read_released(1, 5, 5);
+    // The Raft core must hand all entries up to the read index to the state machine first.
+    let read_index = 5;
+    let last_emitted_index = read_index;
+    checks.on_read_released(NODE, last_emitted_index, read_index);
     assert_eq!(failed_check(&checks), None);
-    checks.on_read_released(1, 4, 5);
+    checks.on_read_released(NODE, last_emitted_index - 1, read_index);
     assert_eq!(failed_check(&checks), Some(check_name(Check::FreshReads)));
 }
 
@@ -419,6 +500,7 @@ fn detects_read_from_deposed_leader() {
         let from = Endpoint::Node(leader);
         let to = Endpoint::Client(1);
         let content = Content::Reply(reply);
+        // With the shortest delay, the forged response needs one hop and the real response two.
         world.network.model.delay_max = world.network.model.delay_min;
         world.transmit(from, to, content);
         while !world.is_idle(1) {
@@ -438,36 +520,41 @@ fn detects_understated_staleness() {
         checks.mark_completed(index);
     }
     checks.now = 3_000_000;
-    // Arguments: the applied index, the claimed age in microseconds, and the clock drift in ppm.
-    let check_age = |applied, age, drift| {
+    // Returns the check that fails if a node at this applied index claims that its state is at most
+    // `age` microseconds old.
+    let check_age = |applied, age, drift_ppm| {
         let mut checks = checks.clone();
-        checks.on_stale_read(1, applied, age, drift);
+        checks.on_stale_read(NODE, applied, age, drift_ppm);
         failed_check(&checks)
     };
     let violation_name = Some(check_name(Check::FreshReads));
+    let no_drift = 0;
     // Index 3 completed two seconds ago and index 7 one second ago. A state that lacks either must
     // claim to be at least that old.
-    assert_eq!(check_age(7, Some(0), 0), None);
+    assert_eq!(check_age(7, Some(0), no_drift), None);
     assert_eq!(
-        check_age(6, Some(1_000_000), 0),
+        check_age(6, Some(1_000_000), no_drift),
         None,
         "index 7 completed within the claimed age"
     );
-    assert_eq!(check_age(6, Some(999_000), 0), violation_name);
-    assert_eq!(check_age(2, Some(1_999_000), 0), violation_name);
-    assert_eq!(check_age(2, Some(2_000_000), 0), None);
-    assert_eq!(check_age(0, None, 0), None, "no age is claimed");
+    assert_eq!(check_age(6, Some(999_000), no_drift), violation_name);
+    assert_eq!(check_age(2, Some(1_999_000), no_drift), violation_name);
+    assert_eq!(check_age(2, Some(2_000_000), no_drift), None);
+    assert_eq!(check_age(0, None, no_drift), None, "no age is claimed");
+    // A clock that runs 10% slow measures one second as 900 ms.
+    let ten_percent_drift = 100_000;
     assert_eq!(
-        check_age(6, Some(950_000), 100_000),
+        check_age(6, Some(950_000), ten_percent_drift),
         None,
         "drift explains the difference"
     );
     assert_eq!(
-        check_age(6, Some(850_000), 100_000),
+        check_age(6, Some(850_000), ten_percent_drift),
         violation_name,
         "drift cannot explain the difference"
     );
-    // Thinning out old samples must cause no false positives.
+    // The checks keep only a sample of the older completion times. With this many, some are
+    // dropped, which must not make a true age look too low.
     for index in 8..5_000 {
         checks.now += 1_000;
         checks.mark_completed(index);
@@ -476,11 +563,11 @@ fn detects_understated_staleness() {
     for age_ms in 1..1_900 {
         let applied = 4_999 - age_ms;
         let mut checks = checks.clone();
-        checks.on_stale_read(1, applied, Some(age_ms * 1_000), 0);
+        checks.on_stale_read(NODE, applied, Some(age_ms * 1_000), no_drift);
         assert_eq!(checks.violation(), None, "{age_ms}");
     }
     // The state at index 4,000 is about one second old, but claims 900 ms.
-    checks.on_stale_read(1, 4_000, Some(900_000), 0);
+    checks.on_stale_read(NODE, 4_000, Some(900_000), no_drift);
     assert_eq!(failed_check(&checks), violation_name);
 }
 
@@ -488,14 +575,15 @@ fn detects_understated_staleness() {
 #[test]
 fn detects_rollback_of_acknowledged_write() {
     let (mut world, leader) = stable_cluster();
-    let index = world.committed();
+    let last_acknowledged = world.committed();
+    let conflicting_entry = |index| LogId::new(99, index);
     world
         .checks
-        .on_commit_overwritten(leader, LogId::new(99, index + 1));
+        .on_commit_overwritten(leader, conflicting_entry(last_acknowledged + 1));
     assert_eq!(world.violation(), None, "no response depends on that index");
     world
         .checks
-        .on_commit_overwritten(leader, LogId::new(99, index));
+        .on_commit_overwritten(leader, conflicting_entry(last_acknowledged));
     let failed = world.violation().map(|violation| violation.check);
     assert_eq!(failed, Some(check_name(Check::Acknowledged)));
 }

@@ -63,11 +63,13 @@ fn detects_duplicate_or_mismatched_resolution() {
     };
     let entry = TicketKind::Entry(LogId::new(1, 2));
     let unknown = settled_output(7, Outcome::Unknown);
+    // A read and a proposal each get one outcome of their own kind.
     assert_eq!(
         failure(TicketKind::Read, std::slice::from_ref(&read_at)),
         None
     );
     assert_eq!(failure(entry, std::slice::from_ref(&unknown)), None);
+    // A request gets two outcomes.
     for twice in [[&read_at, &read_failed], [&read_failed, &read_at]] {
         assert_eq!(
             failure(TicketKind::Read, &twice.map(Clone::clone)),
@@ -78,8 +80,10 @@ fn detects_duplicate_or_mismatched_resolution() {
         failure(entry, &[unknown.clone(), unknown.clone()]),
         violation_name
     );
+    // A proposal gets the outcome of a read, and a read that of a proposal.
     assert_eq!(failure(entry, &[read_at]), violation_name);
     assert_eq!(failure(TicketKind::Read, &[unknown]), violation_name);
+    // The outcome is for ticket 8, but only ticket 7 is open.
     assert_eq!(
         failure(entry, &[settled_output(8, Outcome::Unknown)]),
         violation_name
@@ -122,8 +126,12 @@ fn detects_wrong_proposal_outcome() {
 fn detects_commit_of_entry_reported_lost() {
     let mut checks = Checks::default();
     let id = LogId::new(1, 4);
-    checks.on_ticket_opened(1, Ticket(7), TicketKind::Entry(id));
-    checks.check_ticket_resolution(1, 0, &settled_output(7, Outcome::Lost));
+    // The node reports its proposal as lost. Another entry may then be committed at that index, but
+    // the proposal's own entry may not.
+    let node = 1;
+    let last_emitted_index = 0;
+    checks.on_ticket_opened(node, Ticket(7), TicketKind::Entry(id));
+    checks.check_ticket_resolution(node, last_emitted_index, &settled_output(7, Outcome::Lost));
     checks.on_committed(LogId::new(2, 4));
     assert_eq!(checks.violation(), None);
     checks.on_committed(id);

@@ -48,7 +48,8 @@ pub(crate) enum StreamStart {
 }
 
 impl Outgoing {
-    /// Whether the snapshot may be sent. The hash is verified only at offset 0.
+    /// Whether the next chunk may be sent. The sender verifies the snapshot's hash only when it
+    /// sends the first chunk. Later corruption is left for the receiver to detect.
     fn may_send(&self) -> bool {
         self.received_bytes > 0 || self.snapshot.is_intact()
     }
@@ -94,7 +95,8 @@ impl NodeMut<'_> {
         let start = if outgoing.may_send() {
             StreamStart::Chunk(outgoing.chunk(now, model))
         } else {
-            // To the core this looks like an unresponsive peer.
+            // Send nothing, and tell the core that its snapshot is corrupt. The transfer stays
+            // open, as if the peer did not respond, until the resend timer ends it.
             outgoing.resend_at = now + model.resend;
             self.input(now, Input::SnapshotCorrupt);
             StreamStart::Corrupt

@@ -51,39 +51,43 @@ impl Lesson {
                 let fork = lesson.forks.iter().find(|fork| fork.name == *name);
                 fork.map(|fork| fork.position)
             };
-            // Several forks may share a position.
+            // Play until the lesson has offered this fork and moved past its position. Stopping as
+            // soon as it is offered could miss other forks at the same position.
             while fork_position(&lesson).is_none_or(|position| replay.position() <= position)
                 && lesson.advance_unattended(&mut replay)
             {}
             lesson.take_fork(&mut replay, name).ok()?;
         }
-        // The replay numbers its branches in the order of the forks. Map them to the saved
-        // history's IDs.
-        let branch_of = |replayed_branch: usize| match replayed_branch.checked_sub(1) {
+        // In the replay, branch 0 is the main path and branch n is the nth fork taken. The saved
+        // history may also have the reader's own branches, so its branch IDs can differ.
+        let saved_branch_id = |replayed_branch: usize| match replayed_branch.checked_sub(1) {
             None => Some(0),
             Some(fork) => saved.forks.get(fork).map(|(branch, _)| *branch),
         };
-        let branch = branch_of(saved.forks.len())?;
+        let branch = saved_branch_id(saved.forks.len())?;
         let branches = history.branches();
         let end = branches.iter().find(|info| info.id == branch)?.end;
-        // Play to the end of the saved branch, and compare the state hashes there.
+        // Play to the end of the saved branch or of the lesson, whichever comes first: the reader
+        // may have let the run continue after the lesson ended.
         while replay.position() < end && lesson.advance_unattended(&mut replay) {}
-        // The run may have continued after the lesson ended.
+        // If the lesson does not reach the same state as the saved run, its script has changed.
         if replay.position() > end || history.hash_at(branch, replay.position()) != replay.hash() {
             return None;
         }
+        // Fetch the next instruction, so that a caption at this last position is shown too.
         if lesson.directive.is_none() && lesson.status == LessonStatus::Running {
             lesson.prepare(&replay);
         }
         for (note_index, choice) in &saved.answers {
-            // A caption added since the save shifts the question to a later index.
+            // Restore the reader's answer. If captions were added to the lesson since the save, the
+            // question has a later index, so take the first question at or after the saved index.
             let mut later = lesson.notes_shown.iter_mut().skip(*note_index);
             let question = later.find(|shown| matches!(shown.note, Note::Question(..)))?;
             question.chosen = Some(*choice);
         }
         // Replace the replay's branch numbers with the branch IDs of the saved history.
         for fork in &mut lesson.forks {
-            fork.branch = branch_of(fork.branch)?;
+            fork.branch = saved_branch_id(fork.branch)?;
         }
         lesson.branch = branch;
         lesson.taken_forks = saved.forks.clone();
