@@ -46,7 +46,7 @@ pub fn describe(step: &Step) -> String {
     // Mention a new role, or a new term unless accepting the request already implies it.
     if before.role != after.role || before.term != after.term && step.accepted() != Some(true) {
         let article = if after.is_leader() { "the" } else { "a" };
-        parts.push(format!("is {article} {}", standing(after)));
+        parts.push(format!("is {article} {}", role_and_term(after)));
     }
     let received_snapshot = matches!(step.received_body(), Some(Body::InstallSnapshot { .. }));
     if after.log.len() > before.log.len() && step.accepted().is_none() && !received_snapshot {
@@ -139,7 +139,7 @@ fn entry_range(state: &State, prev: usize, last: usize) -> String {
 }
 
 /// The role and term.
-pub fn standing(state: &State) -> String {
+pub fn role_and_term(state: &State) -> String {
     let role = match state.role {
         Role::Follower | Role::PreCandidate => "follower",
         Role::Candidate => "candidate",
@@ -152,7 +152,7 @@ pub fn standing(state: &State) -> String {
 pub fn summary(state: &State) -> String {
     format!(
         "{}, voted_for {}, commit_index {}, log terms {}",
-        standing(state),
+        role_and_term(state),
         or_null(state.voted_for),
         state.index(state.commit),
         terms(&state.log)

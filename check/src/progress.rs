@@ -93,24 +93,27 @@ impl Progress {
 }
 
 impl Probe {
-    /// Waits until the write is replicated, committed, acknowledged and announced to the followers.
+    /// Waits until the current write is replicated, committed, acknowledged and announced to the
+    /// followers. `fresh_write` has not been sent yet, and is used if another write is needed.
     fn poll_write(
         &mut self,
         now: u64,
         cluster: &Cluster,
-        unused_write: Request,
+        fresh_write: Request,
     ) -> Result<Next, Failure> {
         let leader = self.leader;
         let Some((rule, problem)) = pending_write_requirement(cluster, leader, self.current) else {
-            // The write is complete, so queue a final read. It reads the list key if appends come
-            // first, and otherwise the key just written, because Maelstrom programs report a
-            // missing key as an error. `send` replaces the request ID 0.
+            // The write is complete, so queue a read behind the appends that remain to be retried.
+            // The read must be for a key that exists, because Maelstrom programs report a missing
+            // key as an error: the list that the appends extend, or else the key just written.
             let key = if self.remaining.is_empty() {
                 self.current.key
             } else {
                 LIST_KEY
             };
-            self.remaining.push_back(Request::read(0, key));
+            // `send` gives the read its real ID.
+            let placeholder_id = 0;
+            self.remaining.push_back(Request::read(placeholder_id, key));
             return Ok(self.advance(now, cluster));
         };
         if now >= self.deadline {
@@ -119,22 +122,24 @@ impl Probe {
             );
             return stalled(cluster, rule, detail);
         }
-        // Send a new write if the leader has dropped this one, or has yet to announce its commit.
-        let rejected = self
+        // Another write is needed in two cases. If the leader has dropped the current write, the
+        // fresh one replaces it.
+        let is_dropped = self
             .current
             .position_in(&cluster.state(leader).log)
             .is_none();
-        // `Rule::Arguments` means that only the announcement of the commit index is missing. Some
-        // leaders announce it only together with the next entry.
-        let needs_new_write = rejected || rule == Rule::Arguments;
+        // If only the announcement of the commit index is missing, the fresh write prompts it,
+        // because some leaders announce a commit only together with the next entry.
+        let awaits_announcement = rule == Rule::Arguments;
+        let needs_new_write = is_dropped || awaits_announcement;
         if now < self.sent_at + RETRY_INTERVAL || !needs_new_write {
             return Ok(Next::Wait);
         }
         self.sent_at = now;
-        if rejected {
-            self.current = unused_write;
+        if is_dropped {
+            self.current = fresh_write;
         }
-        Ok(Next::Send(leader, unused_write))
+        Ok(Next::Send(leader, fresh_write))
     }
 
     /// Repeats the current read or append until the client gets a successful response.
@@ -184,7 +189,7 @@ impl Probe {
         self.send(now, cluster)
     }
 
-    /// Sends the current request. An append keeps its ID, but reads are never repeated.
+    /// Sends the current request. An append keeps its ID, and a read gets a new ID each time.
     fn send(&mut self, now: u64, cluster: &Cluster) -> Next {
         if self.current.session.is_none() {
             self.current.id = cluster.next_request_id();

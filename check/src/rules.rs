@@ -54,9 +54,9 @@ pub struct Checker {
     match_index_is_exclusive: Option<bool>,
     /// Whether a leader has sent `first_index` - 1 as `prev_log_index`, which is the usual way to
     /// say that there is no previous entry.
-    sent_usual_none: bool,
+    has_sent_index_before_first: bool,
     /// Whether a follower has correctly handled a `prev_log_index` below `first_index` - 1.
-    accepted_low_prev: bool,
+    has_handled_too_low_prev_index: bool,
     /// The number of requests that sent a whole log to a peer that was known to have part of it.
     whole_log_resends: usize,
     /// Whether any request has carried entries that do not start at the beginning of the log.

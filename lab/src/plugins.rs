@@ -62,7 +62,7 @@ const BACKUP_CLIENT: u64 = STRAY_CLIENT + 1;
 const RECOVERY_CLIENT: u64 = BACKUP_CLIENT + 1;
 /// These IDs are otherwise unused in `main`.
 const TRANSACTION_CLIENTS: [u64; 2] = [STRAY_CLIENT, RECOVERY_CLIENT];
-/// A log index that selects a group's newest store in `Cluster::store_at`.
+/// The log index for which `Cluster::store_at` returns the store after a group's last migration step.
 const LATEST: u64 = u64::MAX;
 /// The number of clients that each group needs.
 pub const CLIENTS: u64 = RECOVERY_CLIENT;

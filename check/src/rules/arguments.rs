@@ -2,7 +2,7 @@
 
 use super::{Checker, Verdict};
 use crate::cluster::{Sent, Step};
-use crate::narrate::{or_null, standing, summary, terms};
+use crate::narrate::{or_null, role_and_term, summary, terms};
 use crate::protocol::{AppendEntries, Body, Role};
 use crate::{ErrorKind, Failure, Rule, Violation};
 
@@ -101,8 +101,9 @@ impl Checker {
             self.check_field(sent, "leader_commit", expected, request.leader_commit)?;
         }
         self.announced_commit = self.announced_commit.max(commit);
-        // Learn how this program says "no previous entry", which `blame_sender` needs.
-        self.sent_usual_none |= request.prev_log_index == state.index(0);
+        // `index(0)` is the index before the first entry. `blame_sender` needs to know whether this
+        // program uses that index to say that there is no previous entry.
+        self.has_sent_index_before_first |= request.prev_log_index == state.index(0);
         self.track_resends(sent, request);
         Ok(())
     }
@@ -129,40 +130,48 @@ impl Checker {
             "{} must not send `{}` as a {}.",
             sent.message.src,
             sent.message.body.name(),
-            standing(&sent.state)
+            role_and_term(&sent.state)
         );
         Ok(())
     }
 
-    /// Blames the leader if a follower mishandled a request whose `prev_log_index` is out of range.
+    /// Turns a follower's failure into a violation by the leader, if the leader's request had a
+    /// `prev_log_index` that is too low. Returns any other failure unchanged.
     ///
-    /// The protocol lets any index below the first entry mean "none", so such a request is not a
-    /// violation as long as the follower copes with it.
+    /// The lowest regular `prev_log_index` is the index just before the first entry. A leader that
+    /// lowers nextIndex too far sends less, and its follower may then crash or break a rule. The low
+    /// index alone is not a violation, because the protocol lets it mean "no previous entry".
     pub fn blame_sender(&self, step: &Step, failure: Failure) -> Failure {
         use Rule::{AppendEntries2, AppendEntries3, AppendEntries4, AppendEntries5, MatchIndex};
-        let Some(sent) = step.received() else {
+        let Some(delivered) = step.received() else {
             return failure;
         };
-        let lowest = sent.state.index(0);
-        let index = match sent.message.body {
+        // Positions count from 1, so position 0 is just before the first entry.
+        let lowest = delivered.state.index(0);
+        let index = match delivered.message.body {
             Body::AppendEntries(request) if request.prev_log_index < lowest => {
                 request.prev_log_index
             }
             _ => return failure,
         };
-        let caused_by_index = failure.error_kind() == Some(ErrorKind::Exit)
+        let could_be_caused_by_index = failure.error_kind() == Some(ErrorKind::Exit)
             || matches!(
                 failure.rule(),
                 Some(
                     AppendEntries2 | AppendEntries3 | AppendEntries4 | AppendEntries5 | MatchIndex
                 )
             );
-        // Some programs always use -1 or null for "none", and then the follower has a bug of its own.
-        let is_convention = self.accepted_low_prev && !self.sent_usual_none;
-        let is_unimplemented = step.completed && step.accepted().is_none();
-        if !caused_by_index
-            || is_convention
-            || is_unimplemented
+        // Some programs always send -1 or null for "no previous entry". Their leaders never send
+        // `lowest`, and their followers have handled a lower index before. The low index is then
+        // intended, so the follower is to blame.
+        let is_low_index_intended =
+            self.has_handled_too_low_prev_index && !self.has_sent_index_before_first;
+        // A follower that ends its step without a response probably has no handler for
+        // AppendEntries yet, which is not the leader's fault either.
+        let follower_did_not_respond = step.completed && step.accepted().is_none();
+        if !could_be_caused_by_index
+            || is_low_index_intended
+            || follower_did_not_respond
             || self.allowed.contains(&Rule::Arguments)
         {
             return failure;
@@ -172,17 +181,17 @@ impl Checker {
              Never lower nextIndex below {}, even on late or duplicate rejections. If your first \
              entry has another index, report it as `first_index`.\n\
              The effect on {}: {}",
-            sent.message.src,
-            sent.step,
+            delivered.message.src,
+            delivered.step,
             lowest + 1,
-            sent.message.dest,
+            delivered.message.dest,
             failure.detail()
         );
         Failure::Rule(Violation {
             rule: Rule::Arguments,
             detail,
             liveness: false,
-            cause: Some(sent.step),
+            cause: Some(delivered.step),
         })
     }
 }

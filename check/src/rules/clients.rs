@@ -16,14 +16,14 @@ const STALE_READ: &str = "The client had already seen newer data when the read b
 pub struct History {
     requests: BTreeMap<i64, Invocation>,
     /// The highest log position that responses have revealed to the client.
-    observed: usize,
+    revealed_position: usize,
 }
 
 #[derive(Clone, Copy)]
 struct Invocation {
     request: Request,
-    /// The value of `observed` when the request was first sent. A read must be at least this fresh.
-    observed: usize,
+    /// The value of `revealed_position` when the request was first sent. A read must be at least this fresh.
+    revealed_position: usize,
     responses: usize,
 }
 
@@ -62,7 +62,7 @@ impl Checker {
                 .entry(request.id)
                 .or_insert(Invocation {
                     request,
-                    observed: self.clients.observed,
+                    revealed_position: self.clients.revealed_position,
                     responses: 0,
                 });
         }
@@ -80,18 +80,22 @@ impl Checker {
             };
             invocation.responses += 1;
             let Invocation {
-                request, observed, ..
+                request,
+                revealed_position,
+                ..
             } = *invocation;
             match (response, request.key == LIST_KEY) {
                 // The wrong type for a real request means that another entry took its index.
                 _ if name != request.name() => self.violated(Rule::Leaders2, mismatch())?,
                 (Response::Written | Response::Appended, _) => self.check_write(step, request)?,
                 (Response::Read(value), false) => {
-                    self.check_read(step, request.key, observed, *value)?
+                    self.check_read(step, request.key, revealed_position, *value)?
                 }
-                (Response::Read(None), true) => self.check_list_read(step, observed, &[])?,
+                (Response::Read(None), true) => {
+                    self.check_list_read(step, revealed_position, &[])?
+                }
                 (Response::ReadList(values), true) => {
-                    self.check_list_read(step, observed, values)?
+                    self.check_list_read(step, revealed_position, values)?
                 }
                 (_, is_list) => {
                     let expected = if is_list {
@@ -114,7 +118,7 @@ impl Checker {
     fn check_write(&mut self, step: &Step, write: Request) -> Verdict {
         let (node, _, after) = step.parts();
         if let Some(position) = write.position_in(&self.committed) {
-            self.clients.observed = self.clients.observed.max(position);
+            self.clients.revealed_position = self.clients.revealed_position.max(position);
             return Ok(());
         }
         let reason = match write.position_in(&after.log) {
@@ -136,22 +140,29 @@ impl Checker {
         self.violated(Rule::Leaders2, detail)
     }
 
-    /// Accepts a read if `matches` holds for a committed prefix of at least `oldest` entries. Later
+    /// Accepts a read if `matches` holds for a committed prefix of at least `min_position` entries. Later
     /// reads must then be at least as fresh as the shortest such prefix.
-    fn accept_read(&mut self, oldest: usize, matches: impl Fn(&[Entry]) -> bool) -> bool {
-        let found =
-            (oldest..=self.committed.len()).find(|&length| matches(&self.committed[..length]));
-        self.clients.observed = self.clients.observed.max(found.unwrap_or(0));
+    fn accept_read(&mut self, min_position: usize, matches: impl Fn(&[Entry]) -> bool) -> bool {
+        let found = (min_position..=self.committed.len())
+            .find(|&length| matches(&self.committed[..length]));
+        self.clients.revealed_position = self.clients.revealed_position.max(found.unwrap_or(0));
         found.is_some()
     }
 
-    /// Fresh reads: the value comes from a committed prefix of at least `oldest` entries.
-    fn check_read(&mut self, step: &Step, key: i64, oldest: usize, value: Option<i64>) -> Verdict {
+    /// Fresh reads: the value comes from a committed prefix of at least `min_position` entries.
+    fn check_read(
+        &mut self,
+        step: &Step,
+        key: i64,
+        min_position: usize,
+        value: Option<i64>,
+    ) -> Verdict {
         let value_after = |log: &[Entry]| values_written(log, key).next_back();
-        if self.accept_read(oldest, |log| value_after(log) == value) {
+        if self.accept_read(min_position, |log| value_after(log) == value) {
             return Ok(());
         }
-        let is_stale = (0..oldest).any(|length| value_after(&self.committed[..length]) == value);
+        let is_stale =
+            (0..min_position).any(|length| value_after(&self.committed[..length]) == value);
         let reason = if is_stale {
             STALE_READ
         } else {
@@ -168,8 +179,8 @@ impl Checker {
 
     /// Like `check_read`, for the list key. A list that is not a committed prefix breaks Exactly
     /// once.
-    fn check_list_read(&mut self, step: &Step, oldest: usize, values: &[i64]) -> Verdict {
-        if self.accept_read(oldest, |log| list_after(log) == values) {
+    fn check_list_read(&mut self, step: &Step, min_position: usize, values: &[i64]) -> Verdict {
+        if self.accept_read(min_position, |log| list_after(log) == values) {
             return Ok(());
         }
         let expected = list_after(&self.committed);

@@ -3,7 +3,7 @@
 use super::{Checker, Verdict};
 use crate::Rule;
 use crate::cluster::{Sent, Step, Trigger};
-use crate::narrate::{join, or_null, response, standing, unknown_type_hint};
+use crate::narrate::{join, or_null, response, role_and_term, unknown_type_hint};
 use crate::protocol::{Body, Node, Role};
 
 impl Checker {
@@ -26,8 +26,8 @@ impl Checker {
             "{node} received `{}` with term {term}.\n\
              {node}'s state: before {}, expected follower in term {term}, yours {}.",
             body.name(),
-            standing(before),
-            standing(after)
+            role_and_term(before),
+            role_and_term(after)
         );
         Ok(())
     }
@@ -171,9 +171,9 @@ impl Checker {
             "{node}'s state: before {}, expected candidate in term {}, yours {}.\n\
              Implement `election_timeout` first: become a candidate, increment the term, vote for \
              yourself and send `request_vote` to every other node.",
-            standing(before),
+            role_and_term(before),
             before.term + 1,
-            standing(after)
+            role_and_term(after)
         );
         Ok(())
     }
@@ -259,7 +259,7 @@ impl Checker {
             Rule::Candidates2,
             !(won && just_counted_vote) || after.is_leader(),
             "{node}'s state: expected leader, yours {}.\n{}",
-            standing(after),
+            role_and_term(after),
             describe_votes()
         );
         Ok(())

@@ -2,7 +2,7 @@
 
 use super::{Checker, Verdict};
 use crate::cluster::{Sent, Step};
-use crate::narrate::{commit_change, log_change, response, standing, terms};
+use crate::narrate::{commit_change, log_change, response, role_and_term, terms};
 use crate::protocol::{AppendEntries, Entry, Node, Role, common_prefix};
 use crate::{Advisory, Failure, Rule};
 
@@ -36,8 +36,9 @@ impl Checker {
             self.check_consistency(step, sent, request)?;
         }
         self.check_match_index(step, sent, request)?;
-        // The follower has coped with a `prev_log_index` below the usual value for "none".
-        self.accepted_low_prev |= request.prev_log_index < before.index(0);
+        // The checks above have passed, so the follower has coped with this request. Remember if
+        // its `prev_log_index` was even lower than the index before the first entry.
+        self.has_handled_too_low_prev_index |= request.prev_log_index < before.index(0);
         require!(
             self,
             Rule::Followers2,
@@ -57,13 +58,16 @@ impl Checker {
             Rule::Candidates3,
             after.role != Role::Candidate,
             "{node}'s state: expected follower, yours {}.\n{leader} has already won term {}.",
-            standing(after),
+            role_and_term(after),
             after.term
         );
         Ok(())
     }
 
-    /// Whether the node safely left a request unprocessed because it starts in the committed prefix.
+    /// Whether the follower has taken a safe shortcut, which exempts it from the consistency check.
+    ///
+    /// Some designs do not process an AppendEntries whose previous entry lies below their commit
+    /// index. They leave their log and commit index as they are, and only respond.
     fn skips_committed_request(
         &mut self,
         step: &Step,
@@ -79,12 +83,13 @@ impl Checker {
         if prev < before.snapshot {
             return Ok(true);
         }
-        // Skipping the request deviates from Figure 2 only if the node acknowledged it although it
-        // carried entries or a commit index that the node did not have.
+        // If the follower already had the request's entries and commit index, Figure 2 changes
+        // nothing either. That case and a rejection are left to the consistency check. Any other
+        // acknowledgment is the shortcut, which is reported as a safe deviation from Figure 2.
         let last_new = prev + request.entries;
-        let has_entries = common_prefix(&before.log, &sent.state.log) >= last_new;
-        let has_commit = before.commit >= before.position(request.leader_commit).min(last_new);
-        if step.accepted() != Some(true) || has_entries && has_commit {
+        let had_entries = common_prefix(&before.log, &sent.state.log) >= last_new;
+        let had_commit = before.commit >= before.position(request.leader_commit).min(last_new);
+        if step.accepted() != Some(true) || had_entries && had_commit {
             return Ok(false);
         }
         let example = format!(
@@ -190,8 +195,8 @@ impl Checker {
             role_rule,
             after.role == before.role,
             "{node}'s state: expected {}, yours {}.\n{} Yield only to a leader whose term is at least yours.",
-            standing(before),
-            standing(after),
+            role_and_term(before),
+            role_and_term(after),
             reason()
         );
         Ok(())
@@ -293,19 +298,23 @@ impl Checker {
         }
         // Until the convention is known, assume the exclusive one, which claims one entry less.
         let may_be_exclusive = self.match_index_is_exclusive != Some(false);
-        let claimed = reported.saturating_sub(usize::from(may_be_exclusive));
-        // An entry of the leader's term matches even if the leader appended it after this request.
-        let matches = claimed <= common_prefix(&after.log, &sent.state.log)
-            || after.contains(claimed, request.term);
-        // If the node claims no more than the request's entries but has stored them wrongly, an
-        // AppendEntries rule is broken instead, which `--allow` must have skipped. That excuse does
-        // not apply if the node left the request unprocessed.
-        let skipped_entries =
+        let claimed_len = reported.saturating_sub(usize::from(may_be_exclusive));
+        // The claim is true if the follower's log matches the leader's that far. It is also true if
+        // the last claimed entry has the leader's term, even if the leader appended that entry only
+        // after it sent this request.
+        let is_claim_true = claimed_len <= common_prefix(&after.log, &sent.state.log)
+            || after.contains(claimed_len, request.term);
+        // A false claim that stays within the request's entries means that the follower has stored
+        // them wrongly. The AppendEntries rules cover that, and this point is reached only if
+        // `--allow` has skipped them, so it is not reported again. The exception is a request that
+        // starts below the commit index and left the log unchanged: those rules may not have run.
+        let is_within_request = claimed_len <= last_new;
+        let may_have_skipped_request =
             after.log == before.log && before.position(request.prev_log_index) < before.commit;
         require!(
             self,
             Rule::MatchIndex,
-            matches || claimed <= last_new && !skipped_entries,
+            is_claim_true || is_within_request && !may_have_skipped_request,
             "`match_index` in {node}'s response: expected {}, yours {index}.\n\
              Terms in {node}'s log: {}. In {}'s log: {}.\n\
              Acknowledge only what the request has verified and {node} has stored, not its whole log.",

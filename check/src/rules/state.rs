@@ -2,7 +2,7 @@
 
 use super::{Checker, TermHistory, Verdict};
 use crate::cluster::{Step, Trigger};
-use crate::narrate::{commit_change, log_change, or_null, standing, summary};
+use crate::narrate::{commit_change, log_change, or_null, role_and_term, summary};
 use crate::protocol::{Body, Role, State, common_prefix};
 use crate::{Advisory, ErrorKind, Rule};
 
@@ -71,7 +71,7 @@ impl Checker {
             Rule::PersistentState,
             after.role == Role::Follower,
             "{node} after the restart: expected follower, yours {}.\nThe role is not persistent.",
-            standing(after)
+            role_and_term(after)
         );
         require!(
             self,

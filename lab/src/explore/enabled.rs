@@ -56,7 +56,7 @@ impl Model {
             }
         }
         let mut last = None;
-        for late in world.late() {
+        for late in world.delayed_items() {
             if last.replace(late) != Some(late) {
                 self.add_completion(world, late, actions);
             }

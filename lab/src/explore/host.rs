@@ -172,23 +172,25 @@ impl Host {
 }
 
 impl Host {
-    /// Performs one automatic host task, such as reporting applied entries or, with a fast disk, a
-    /// completed write. Returns false if there is none.
+    /// Performs one task that a host does without being prompted by the search: it reports applied
+    /// entries to the core, serves a snapshot, or completes a write on a fast disk. Returns false if
+    /// there is nothing to do.
     pub fn run_host_task(&mut self, env: &Environment) -> bool {
         let now = self.now;
-        let applied = self.raft.view().applied();
-        let writing = self.raft.view().writing();
-        if self.applied > applied {
+        let applied_known_to_core = self.raft.view().applied();
+        let unreported_writes = self.raft.view().writing();
+        if self.applied > applied_known_to_core {
             self.raft.applied(now, self.applied);
         } else if self.serve_snapshots() {
             return true;
-        } else if env.fault == Some(HostFault::ReportsEarly) && writing > 0 {
+        } else if env.fault == Some(HostFault::ReportsEarly) && unreported_writes > 0 {
+            // This faulty host reports its writes as durable without having performed them.
             let (last_write, _) = self.writes.back().expect("a reported write was submitted");
             self.raft.persisted(now, last_write.seq);
         } else if !env.slow_disk && !self.writes.is_empty() {
             let (oldest_write, _) = &self.writes[0];
             let seq = oldest_write.seq;
-            self.perform(1);
+            self.complete_writes(1);
             self.raft.persisted(now, seq);
         } else {
             return false;
@@ -197,7 +199,7 @@ impl Host {
     }
 
     /// Persists the oldest pending writes.
-    pub fn perform(&mut self, count: usize) {
+    pub fn complete_writes(&mut self, count: usize) {
         for _ in 0..count {
             if let Some((write, _)) = self.writes.pop_front() {
                 self.write(write);
@@ -255,7 +257,7 @@ impl Host {
         if env.fault == Some(HostFault::KeepsLaterWrites) && kept > 0 && lost > 0 {
             self.writes.pop_front();
         }
-        self.perform(kept);
+        self.complete_writes(kept);
         self.writes.clear();
         if env.fault == Some(HostFault::ForgetsVote) {
             self.disk.hard_state.vote = None;

@@ -7,7 +7,7 @@ use super::action::Action;
 use super::host::Finding;
 use super::symmetry::node_index;
 use super::transition::{Effect, Model};
-use super::world::{Budgets, FIRST_CHANGE, FIRST_TRANSFER, WRITE, World};
+use super::world::{Budgets, CHANGE_TICKETS, PROPOSAL_TICKETS, WRITE, World};
 use raftwerk_core::{Body, NodeId};
 
 /// A step before the search.
@@ -63,7 +63,7 @@ struct Prelude<'a> {
 
 /// Builds the world in which a scope starts; also returns the actions that led there.
 pub(crate) fn prepare(model: &mut Model) -> Result<(World, Vec<Action>), Finding> {
-    let states = model.table.first(model.scope.nodes)?;
+    let states = model.table.initial_states(model.scope.nodes)?;
     let steps = model.scope.prelude;
     let budgets = model.scope.budgets;
     let mut prelude = Prelude {
@@ -71,34 +71,35 @@ pub(crate) fn prepare(model: &mut Model) -> Result<(World, Vec<Action>), Finding
         world: World::new(&states),
         actions: Vec::new(),
     };
-    // Each kind of request has a range of IDs (tickets). Count down from the end of the ranges for
-    // proposals and membership changes, because the search counts up from their start.
-    let mut proposal = FIRST_CHANGE;
-    let mut change = FIRST_TRANSFER;
+    // Each kind of request has its own range of request IDs (tickets). The search takes tickets from
+    // the start of a range. So the prelude takes them from the end, and the two do not collide.
+    let mut free_proposal_tickets = PROPOSAL_TICKETS;
+    let mut free_change_tickets = CHANGE_TICKETS;
+    // Steps name a node by its ID, which starts at 1. Actions use its index, which starts at 0.
+    let index_of = |id: u8| id - 1;
     for step in steps {
-        let node = |id: u8| id - 1;
         match *step {
-            PreludeStep::AdvanceClocks(steps) => {
-                let nodes = prelude.model.scope.nodes;
-                for node in (0..steps).flat_map(|_| 0..nodes) {
+            PreludeStep::AdvanceClocks(tick_count) => {
+                let node_count = prelude.model.scope.nodes;
+                for node in (0..tick_count).flat_map(|_| 0..node_count) {
                     prelude.act(Action::Tick(node))?;
                 }
             }
-            PreludeStep::Timeout(id) => prelude.act(Action::Timeout(node(id)))?,
-            PreludeStep::Heartbeat(id) => prelude.act(Action::Heartbeat(node(id)))?,
+            PreludeStep::Timeout(id) => prelude.act(Action::Timeout(index_of(id)))?,
+            PreludeStep::Heartbeat(id) => prelude.act(Action::Heartbeat(index_of(id)))?,
             PreludeStep::Propose(id) => {
-                proposal -= 1;
-                let node = node(id);
-                let ticket = proposal;
+                free_proposal_tickets.end -= 1;
+                let node = index_of(id);
+                let ticket = free_proposal_tickets.end;
                 prelude.act(Action::Propose { node, ticket })?;
             }
             PreludeStep::ChangeMembers {
                 leader: id,
                 target_index: target,
             } => {
-                change -= 1;
-                let node = node(id);
-                let ticket = change;
+                free_change_tickets.end -= 1;
+                let node = index_of(id);
+                let ticket = free_change_tickets.end;
                 prelude.act(Action::Change {
                     node,
                     target,
@@ -109,14 +110,18 @@ pub(crate) fn prepare(model: &mut Model) -> Result<(World, Vec<Action>), Finding
             PreludeStep::DeliverVotesAmong(ids) => prelude.deliver_among(ids, is_vote)?,
             PreludeStep::DeliverEntriesAmong(ids) => prelude.deliver_among(ids, has_entries)?,
             PreludeStep::DropAll => {
+                // Messages in flight and pending disk writes share one queue, in which the `WRITE`
+                // bit marks the writes. Drop only the messages.
                 let is_disk_write = |item: u32| item & WRITE != 0;
-                prelude.world.keep(is_disk_write);
+                prelude.world.retain_pending(is_disk_write);
             }
             PreludeStep::DropTo(ids) => prelude.drop_messages_to(ids),
         }
     }
+    // The search must find enough free tickets for its budgets.
     assert!(
-        budgets.proposals <= proposal && FIRST_CHANGE + budgets.changes <= change,
+        budgets.proposals <= free_proposal_tickets.end
+            && free_change_tickets.start + budgets.changes <= free_change_tickets.end,
         "the prelude and the search need too many request IDs"
     );
     let Prelude {
@@ -161,7 +166,7 @@ impl Prelude<'_> {
     /// Drops all in-flight messages to these nodes.
     fn drop_messages_to(&mut self, ids: &[u8]) {
         let table = &self.model.table;
-        self.world.keep(|item| {
+        self.world.retain_pending(|item| {
             let to = |item| node_index(table.message_record(item).message.to);
             // Keep disk writes, and the messages to other nodes. A node's ID is its index plus one.
             item & WRITE != 0 || !to(item).is_some_and(|to| ids.contains(&(to + 1)))

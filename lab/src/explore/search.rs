@@ -100,38 +100,45 @@ pub fn explore(
     search.report()
 }
 
-/// The worlds at one depth, each with its reference machine state.
+/// The paths at one depth of the search. Each is stored as the world (cluster state) in which it
+/// ends, and the number of the trace validator's state after it.
 #[derive(Default)]
 struct Layer {
     /// The packed worlds, concatenated.
     words: Vec<u32>,
     /// The end offset of each world in `words`.
     ends: Vec<usize>,
-    machines: Vec<u32>,
+    validator_states: Vec<u32>,
     /// The number of the layer's first path.
     first: u32,
 }
 
 impl Layer {
-    fn push(&mut self, world: &World, machine: u32) {
+    fn push(&mut self, world: &World, validator_state: u32) {
         self.words.extend_from_slice(world.words());
         self.ends.push(self.words.len());
-        self.machines.push(machine);
+        self.validator_states.push(validator_state);
     }
 
     fn get(&self, index: usize) -> (&[u32], u32) {
         let start = if index == 0 { 0 } else { self.ends[index - 1] };
-        (&self.words[start..self.ends[index]], self.machines[index])
+        (
+            &self.words[start..self.ends[index]],
+            self.validator_states[index],
+        )
     }
 }
 
-/// The state of a breadth-first search. A world is a global state of the cluster, and a machine is
-/// the interned state of the reference machine that validates traces.
+/// The state of a breadth-first search.
+///
+/// A *world* is a global state of the cluster. The trace validator (the reference machine) has a
+/// state of its own, which depends on the actions that led to a world. So the search visits *paths*:
+/// pairs of a world and a validator state. Paths are numbered in the order of their discovery.
 struct Search {
     model: Model,
     /// The fingerprints of the visited worlds.
     worlds: Index,
-    /// Visited pairs of a world and a machine state; empty if only the first path to each world is tracked.
+    /// The fingerprints of the visited paths; empty if only the first path to each world is tracked.
     paths_visited: Index,
     validator: TraceValidator,
     /// For each path, the number of its predecessor and the code of its last action.
@@ -166,17 +173,17 @@ impl Search {
 
     /// Searches layer by layer, until a violation, the state limit, or an empty layer.
     fn run(&mut self, start: &World, limit: usize, on_progress: &mut dyn FnMut(Progress) -> bool) {
-        let machine = match self.first_machine() {
-            Ok(machine) => machine,
+        let validator_state = match self.initial_validator_state() {
+            Ok(validator_state) => validator_state,
             Err(finding) => return self.violation = Some((Vec::new(), finding)),
         };
         let mut layer = Layer::default();
-        self.insert(start, machine);
+        self.mark_visited(start, validator_state);
         // The initial state has no predecessor. This placeholder is never read.
         self.predecessors.push((0, 0));
-        layer.push(start, machine);
+        layer.push(start, validator_state);
         while !layer.ends.is_empty() {
-            let mut next = Layer {
+            let mut next_layer = Layer {
                 first: self.predecessors.len() as u32,
                 ..Layer::default()
             };
@@ -191,29 +198,43 @@ impl Search {
                         return;
                     }
                 }
-                let (words, machine) = layer.get(index);
-                self.expand(layer.first + index as u32, words, machine, &mut next);
+                let (words, validator_state) = layer.get(index);
+                self.expand(
+                    layer.first + index as u32,
+                    words,
+                    validator_state,
+                    &mut next_layer,
+                );
                 if self.violation.is_some() || self.worlds.len() >= limit {
                     return;
                 }
             }
-            self.depth += u32::from(!next.ends.is_empty());
-            layer = next;
+            self.depth += u32::from(!next_layer.ends.is_empty());
+            layer = next_layer;
         }
         self.complete = true;
     }
 
-    /// The reference machine's initial state, or 0 if validation is disabled.
-    fn first_machine(&mut self) -> Result<u32, Finding> {
+    /// The number of the trace validator's state after the prelude, or 0 if validation is disabled.
+    fn initial_validator_state(&mut self) -> Result<u32, Finding> {
         if self.model.scope.validation == Validation::Nothing {
             return Ok(0);
         }
-        let machine = walks::first(&self.model, &self.prelude)?;
-        Ok(self.validator.intern(self.model.symmetries(), machine))
+        let validator_state = walks::machine_after_prelude(&self.model, &self.prelude)?;
+        Ok(self
+            .validator
+            .intern(self.model.symmetries(), validator_state))
     }
 
-    /// Applies every enabled action to the world of path `number`, and adds the new paths to `next`.
-    fn expand(&mut self, number: u32, words: &[u32], machine: u32, next: &mut Layer) {
+    /// Applies every enabled action to the end of one path, and adds each new path to `next_layer`.
+    /// The path ends in the world that `words` encodes, with the trace validator in `validator_state`.
+    fn expand(
+        &mut self,
+        path_number: u32,
+        words: &[u32],
+        validator_state: u32,
+        next_layer: &mut Layer,
+    ) {
         let mut world = World::default();
         let mut after = World::default();
         world.load(words, usize::from(self.model.scope.nodes));
@@ -222,28 +243,27 @@ impl Search {
         for action in actions {
             let effect = self.model.act(&world, action, &mut after);
             if let Effect::Finding(finding) = effect {
-                return self.record_violation(number, action, finding);
+                return self.record_violation(path_number, action, finding);
             }
-            // `machine` is the trace validator's state, which depends on the path to this world.
-            let next_machine = match self.validate_step(machine) {
-                Ok(next_machine) => next_machine,
-                Err(finding) => return self.record_violation(number, action, finding),
+            let next_validator_state = match self.validate_step(validator_state) {
+                Ok(next_validator_state) => next_validator_state,
+                Err(finding) => return self.record_violation(path_number, action, finding),
             };
             let stepped_node = match effect {
                 Effect::World(stepped_node) => stepped_node,
-                // A step that does not change the world should not change the machine; if it does,
-                // the new pair is searched.
-                _ if next_machine == machine => continue,
+                // The action has not changed the world. Skip it, unless its trace events have changed
+                // the validator's state, which makes it a different path.
+                _ if next_validator_state == validator_state => continue,
                 _ => None,
             };
             self.steps += 1;
-            let (new_world, new_path) = self.insert(&after, next_machine);
-            if !new_path {
+            let (is_new_world, is_new_path) = self.mark_visited(&after, next_validator_state);
+            if !is_new_path {
                 continue;
             }
-            self.predecessors.push((number, action.code()));
-            next.push(&after, next_machine);
-            if !new_world {
+            self.predecessors.push((path_number, action.code()));
+            next_layer.push(&after, next_validator_state);
+            if !is_new_world {
                 continue;
             }
             // The cross-node invariants depend only on the world, so each world is checked once.
@@ -254,7 +274,7 @@ impl Search {
                     ..
                 } = &self.model;
                 if let Err(finding) = cluster_checks::check(&after, table, committed_logs, node) {
-                    return self.record_violation(number, action, finding);
+                    return self.record_violation(path_number, action, finding);
                 }
             }
             self.update_maxima(&after);
@@ -262,33 +282,35 @@ impl Search {
     }
 
     /// Validates the last action's trace, if validation is enabled.
-    fn validate_step(&mut self, machine: u32) -> Result<u32, Finding> {
-        match self.model.taken {
+    fn validate_step(&mut self, validator_state: u32) -> Result<u32, Finding> {
+        match self.model.last_node_step {
             Some(step) if self.model.scope.validation != Validation::Nothing => {
                 self.validated.steps += 1;
                 self.validated.events += self.model.table.step(step).events.len() as u64;
-                self.validator.follow(&self.model.table, machine, step)
+                self.validator
+                    .follow(&self.model.table, validator_state, step)
             }
-            _ => Ok(machine),
+            _ => Ok(validator_state),
         }
     }
 
-    /// Marks a cluster state (`world`) and a trace validator state (`machine`) as visited. Returns
-    /// whether the world is new, and whether the pair is.
-    fn insert(&mut self, world: &World, machine: u32) -> (bool, bool) {
+    /// Marks a cluster state (`world`), and its pair with a trace validator state (a path), as
+    /// visited. Returns whether the world is new, and whether the path is new.
+    fn mark_visited(&mut self, world: &World, validator_state: u32) -> (bool, bool) {
         let tracks_paths = self.model.scope.validation == Validation::Paths;
-        // The machine state's share of the fingerprint, under a permutation of node IDs.
-        let part = |perm| {
+        // The hash of the validator's state under a permutation of the node IDs.
+        let validator_hash = |perm| {
             if tracks_paths {
-                self.validator.part(machine, perm)
+                self.validator.part(validator_state, perm)
             } else {
                 0
             }
         };
-        let [world, path] = fingerprints(&self.model, world, part);
-        let (_, is_new_world) = self.worlds.insert(world);
+        let [world_key, path_key] = fingerprints(&self.model, world, validator_hash);
+        let (_, is_new_world) = self.worlds.insert(world_key);
         let is_new_path = if tracks_paths {
-            self.paths_visited.insert(path).1
+            let (_, is_new) = self.paths_visited.insert(path_key);
+            is_new
         } else {
             is_new_world
         };
@@ -310,9 +332,9 @@ impl Search {
     }
 
     /// Records a violation, and reconstructs its path from the predecessor links.
-    fn record_violation(&mut self, number: u32, last: Action, finding: Finding) {
+    fn record_violation(&mut self, path_number: u32, last: Action, finding: Finding) {
         let mut path = vec![last];
-        let mut current = number;
+        let mut current = path_number;
         // Path 0 is the initial state.
         while current != 0 {
             let (previous, code) = self.predecessors[current as usize];
@@ -373,23 +395,24 @@ impl Search {
     }
 }
 
-/// The canonical fingerprint of a world, which is the minimum over all node permutations. The
-/// second value also covers the trace validator's state, whose hash under each permutation
-/// `machine_part` returns.
-fn fingerprints(model: &Model, world: &World, machine_part: impl Fn(usize) -> u128) -> [u128; 2] {
+/// Returns two fingerprints: one of the world (cluster state) alone, and one of the world together
+/// with the trace validator's state. `validator_hash` hashes that state under a permutation.
+///
+/// Each is the minimum over all permutations of the node IDs, so that states which differ only in
+/// their IDs get the same fingerprint. With ordered delivery, no IDs are permuted.
+fn fingerprints(model: &Model, world: &World, validator_hash: impl Fn(usize) -> u128) -> [u128; 2] {
     if model.scope.order == Order::Fifo {
         let sum = Fingerprint::of(&world.words());
-        return [sum, sum.wrapping_add(machine_part(0))];
+        return [sum, sum.wrapping_add(validator_hash(0))];
     }
     let mut smallest = [u128::MAX; 2];
     for perm in 0..model.symmetries().len() {
         let sum = permuted_sum(model, world, perm);
-        // Keep the smallest hash of the cluster state alone, and of that state with the
-        // validator's.
-        let [world, path] = smallest;
+        let [smallest_alone, smallest_with_validator] = smallest;
         smallest = [
-            sum.min(world),
-            sum.wrapping_add(machine_part(perm)).min(path),
+            sum.min(smallest_alone),
+            sum.wrapping_add(validator_hash(perm))
+                .min(smallest_with_validator),
         ];
     }
     let id_independent = Fingerprint::of(&world.id_independent());

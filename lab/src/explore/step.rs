@@ -160,7 +160,7 @@ impl StepResult {
         let host = &mut self.host;
         let (last_write, _) = &host.writes[count - 1];
         let seq = last_write.seq;
-        host.perform(count);
+        host.complete_writes(count);
         if env.fault != Some(HostFault::ReportsEarly) {
             host.raft.persisted(host.now, seq);
         }
@@ -172,7 +172,7 @@ impl StepResult {
         // Report the first write that is lost, or the last write if all of them survive.
         let (failed_write, _) = &host.writes[kept.min(host.writes.len() - 1)];
         let seq = failed_write.seq;
-        host.perform(kept);
+        host.complete_writes(kept);
         host.writes.clear();
         host.failed = true;
         host.raft.persist_failed(host.now, seq);

@@ -47,7 +47,7 @@ pub(crate) struct NodeTransition {
     /// The trace events, if the scope collects them.
     pub events: Box<[Event]>,
     /// Whether nothing changed and nothing was sent.
-    pub idle: bool,
+    pub has_no_effect: bool,
     pub finding: Option<Box<Finding>>,
 }
 
@@ -113,7 +113,7 @@ impl Table {
     }
 
     /// Interns the nodes' initial states.
-    pub fn first(&mut self, nodes: u8) -> Result<Vec<u32>, Finding> {
+    pub fn initial_states(&mut self, nodes: u8) -> Result<Vec<u32>, Finding> {
         let mut states = Vec::new();
         for node in 0..nodes {
             let host = Host::first(node_id(node), &self.env)?;
@@ -129,15 +129,15 @@ impl Table {
     }
 
     /// Returns the memoized step for a state and action, running it if needed. The action must belong to a single node.
-    pub fn take(&mut self, state: u32, action: Action) -> u32 {
+    pub fn find_or_run_step(&mut self, state: u32, action: Action) -> u32 {
         match self.step_index.find(step_key(state, action)) {
             Some(step) => step,
             None => self.run_all_permutations(state, action),
         }
     }
 
-    /// Runs a step for a node state and all its permuted copies, and verifies that the results are
-    /// permutations of each other.
+    /// Runs a step, and the same step under every permutation of the node IDs. Verifies that the
+    /// results differ only in those IDs. Returns the number of the unpermuted step.
     fn run_all_permutations(&mut self, state: u32, action: Action) -> u32 {
         let perms = self.symmetries.len();
         let mut steps = Vec::with_capacity(perms);
@@ -168,7 +168,8 @@ impl Table {
         let result = host.run(self.input(action), &self.env, self.env.collects_trace);
         let step = self.intern_step((state, action), result);
         self.steps.push(step);
-        self.step_index.insert(step_key(state, action)).0
+        let (step_number, _) = self.step_index.insert(step_key(state, action));
+        step_number
     }
 
     /// Interns the node state and messages that a step produced.
@@ -180,12 +181,12 @@ impl Table {
             sends: Box::new([]),
             outputs: Box::new([]),
             events: result.events.into(),
-            idle: true,
+            has_no_effect: true,
             finding: result.finding.map(Box::new),
         };
         // A violation or a rejected input leaves the node in its old state.
         if step.finding.is_some() || result.is_rejected {
-            step.idle = result.is_rejected;
+            step.has_no_effect = result.is_rejected;
             return step;
         }
         step.next = self.intern_node(result.host);
@@ -195,39 +196,43 @@ impl Table {
             .map(|message| self.intern_message(message))
             .collect();
         step.outputs = result.outputs.into();
-        step.idle = step.next == state && step.sends.is_empty() && step.outputs.is_empty();
+        step.has_no_effect = step.next == state && step.sends.is_empty() && step.outputs.is_empty();
         step
     }
 
-    /// Verifies that the core treats all nodes alike. `steps` holds the same step under each
-    /// permutation. Also links each next state to its permuted copies.
+    /// Verifies that the core treats all node IDs alike, which symmetry reduction relies on. Also
+    /// records, for each resulting node state, the numbers of its permuted copies.
+    ///
+    /// `steps[perm]` is the number of one and the same step, run with the node IDs permuted by `perm`.
+    /// Permutation 0 is the identity.
     fn verify_symmetry(&mut self, steps: &[u32]) {
-        let perms = self.symmetries.len();
-        let next = |step: u32| self.steps[step as usize].next;
-        let mut permuted_ids = Vec::with_capacity(perms);
-        // For each permutation `a`: collect the copies of its next state, and check that it sent
-        // the original step's messages with permuted IDs.
-        for a in 0..perms {
-            let copies: Box<[u32]> = (0..perms)
-                .map(|b| next(steps[self.symmetries.compose(b, a)]))
+        let perm_count = self.symmetries.len();
+        let state_after = |step: u32| self.steps[step as usize].next;
+        let mut states_with_copies = Vec::with_capacity(perm_count);
+        for perm in 0..perm_count {
+            // Permuting this step's result by `second` must give the result of the step that ran
+            // under both permutations.
+            let copies: Box<[u32]> = (0..perm_count)
+                .map(|second| state_after(steps[self.symmetries.compose(second, perm)]))
                 .collect();
-            permuted_ids.push((next(steps[a]), copies));
+            states_with_copies.push((state_after(steps[perm]), copies));
+            // The step must have sent the unpermuted step's messages, with their IDs permuted.
             let mut expected: Vec<u32> = self.step(steps[0]).sends.to_vec();
             expected
                 .iter_mut()
-                .for_each(|message| *message = self.message_record(*message).permuted_ids[a]);
-            let mut sent = self.step(steps[a]).sends.to_vec();
+                .for_each(|message| *message = self.message_record(*message).permuted_ids[perm]);
+            let mut sent = self.step(steps[perm]).sends.to_vec();
             expected.sort_unstable();
             sent.sort_unstable();
             assert_eq!(
                 expected,
                 sent,
                 "the core depends on node IDs: {:?}",
-                self.step(steps[a])
+                self.step(steps[perm])
             );
         }
-        // A state that was reached before must have the same copies as then.
-        for (state, copies) in permuted_ids {
+        // Store the copies of a new state. A known state must have the same copies as before.
+        for (state, copies) in states_with_copies {
             let known = &mut self.nodes[state as usize];
             if known.permuted_ids.is_empty() {
                 known.set_permuted_ids(copies);

@@ -28,7 +28,7 @@ pub(crate) struct Model {
     /// True once the prelude is over. From then on, messages that match `Scope::drop_if` are dropped.
     pub searching: bool,
     /// The node step taken in the last action; `None` if no node moved.
-    pub taken: Option<u32>,
+    pub last_node_step: Option<u32>,
 }
 
 /// The result of an action.
@@ -52,7 +52,7 @@ impl Model {
             table: Table::new(scope.env(), symmetries),
             scope: scope.clone(),
             searching: false,
-            taken: None,
+            last_node_step: None,
         }
     }
 
@@ -69,15 +69,19 @@ impl Model {
     /// Performs an action. The resulting world is stored in `after`.
     pub fn act(&mut self, before: &World, action: Action, after: &mut World) -> Effect {
         after.clone_from(before);
-        self.taken = None;
+        self.last_node_step = None;
         self.charge_budget(after, action);
         let (node, node_action) = match action {
             Action::Delay(message) => {
-                after.delay(message, false);
+                let every_copy = false;
+                after.delay(message, every_copy);
                 return Effect::World(None);
             }
             Action::StallWrites(node) => {
-                after.delay(WRITE | u32::from(node), true);
+                // All pending writes of a node have the same token in the queue.
+                let write_token = WRITE | u32::from(node);
+                let every_copy = true;
+                after.delay(write_token, every_copy);
                 return Effect::World(None);
             }
             Action::Deliver(message) => {
@@ -85,10 +89,13 @@ impl Model {
                 (self.receiver(message), action)
             }
             Action::Duplicate(message) => {
-                // The copy stays in flight. Take it out of the queue order, so that it blocks
-                // nothing.
-                if self.scope.order == Order::Fifo && !after.late().any(|late| late == message) {
-                    after.delay(message, false);
+                // The message is delivered, and also stays in flight. With ordered delivery it would
+                // then block the queue, so mark it as delayed, unless a delayed copy exists already.
+                if self.scope.order == Order::Fifo
+                    && !after.delayed_items().any(|item| item == message)
+                {
+                    let every_copy = false;
+                    after.delay(message, every_copy);
                 }
                 (self.receiver(message), Action::Deliver(message))
             }
@@ -149,15 +156,17 @@ impl Model {
     /// Runs one step at `node`, adds its messages and writes to the world, and checks its effects.
     fn step_node(&mut self, node: u8, action: Action, world: &mut World) -> Effect {
         let state = world.state(node);
-        let writes = self.table.summary(state).writes;
-        let step = self.table.take(state, action);
-        self.taken = Some(step);
-        let step = self.table.step(step);
+        let writes_before = self.table.summary(state).writes;
+        let step_number = self.table.find_or_run_step(state, action);
+        self.last_node_step = Some(step_number);
+        let step = self.table.step(step_number);
         if let Some(finding) = &step.finding {
             return Effect::Finding(finding.as_ref().clone());
         }
         // With ordered delivery, even a delivery that changes nothing must consume its message.
-        if step.idle && (self.scope.order == Order::Any || !matches!(action, Action::Deliver(_))) {
+        if step.has_no_effect
+            && (self.scope.order == Order::Any || !matches!(action, Action::Deliver(_)))
+        {
             return Effect::Nothing;
         }
         // Remember how much was committed when the read began. Its read index must cover that.
@@ -168,7 +177,7 @@ impl Model {
             );
         }
         world.set_state(node, step.next);
-        let first_new = world.pending().len();
+        let first_new_message = world.pending().len();
         // Send the step's messages, except those that the scope drops to stay small.
         for message in &step.sends {
             if !self.searching
@@ -178,7 +187,7 @@ impl Model {
             }
         }
         if self.scope.order == Order::Fifo {
-            self.queue_writes(world, node, action, writes);
+            self.queue_writes(world, node, action, writes_before);
         }
         let outputs = &step.outputs;
         let checked = cluster_checks::record_step(
@@ -194,50 +203,56 @@ impl Model {
         }
         if self.scope.order == Order::Any {
             if self.scope.prune_replies {
-                self.prune_replies(world, node, first_new);
+                self.prune_replies(world, node, first_new_message);
             }
             world.sort_pending();
         }
         Effect::World(Some(node))
     }
 
-    /// With ordered delivery, each pending write has a token in the message queue. This updates the
-    /// tokens of `node`, which had `before` pending writes before `action`. Once one of a node's
-    /// writes is delayed, so are all its later writes.
-    fn queue_writes(&self, world: &mut World, node: u8, action: Action, before: usize) {
+    /// Updates the queue after a step of `node`, so that it has one token per pending disk write.
+    ///
+    /// With ordered delivery, disk writes complete in the same queue order as messages arrive, so
+    /// each pending write has a token in the message queue. `writes_before` is the number of writes
+    /// that were pending before `action`.
+    fn queue_writes(&self, world: &mut World, node: u8, action: Action, writes_before: usize) {
         let token = WRITE | u32::from(node);
-        let mut before = before;
+        let mut token_count = writes_before;
         match action {
             Action::Persist { .. } => {
                 world.remove_any(token);
-                before -= 1;
+                token_count -= 1;
             }
+            // A restart ends all of the node's pending writes, whether or not they were delayed.
             Action::Reboot { .. } | Action::Corrupt { .. } => {
-                world.keep(|item| item & !DELAYED != token);
-                before = 0;
+                world.retain_pending(|item| item & !DELAYED != token);
+                token_count = 0;
             }
             _ => {}
         }
-        let late = world.late().any(|item| item == token);
-        // Queue one token for each write that this step has submitted.
-        for _ in before..self.table.summary(world.state(node)).writes {
-            world.push(if late { token | DELAYED } else { token });
+        // Queue one token for each write that this step has submitted. A node's writes complete in
+        // order, so if an earlier write is delayed, the new ones are delayed too.
+        let is_stalled = world.delayed_items().any(|item| item == token);
+        for _ in token_count..self.table.summary(world.state(node)).writes {
+            world.push(if is_stalled { token | DELAYED } else { token });
         }
         world.sort_delayed();
     }
 
-    /// Removes obsolete replies after a step of `node`. Its new messages start at index `first_new`.
-    fn prune_replies(&mut self, world: &mut World, node: u8, first_new: usize) {
-        // Copy the node states, because `keep` borrows the world.
+    /// Removes the replies in flight that their receivers will always ignore, after a step of `node`.
+    /// The messages that this step has sent start at index `first_new_message` of the queue.
+    fn prune_replies(&mut self, world: &mut World, node: u8, first_new_message: usize) {
+        // Copy the node states, because `retain_pending` borrows the world.
         let mut states = [0; 8];
         states[..world.states().len()].copy_from_slice(world.states());
         let table = &mut self.table;
         let mut position = 0;
-        world.keep(|message| {
+        world.retain_pending(|message| {
             position += 1;
             let reply = &table.message_record(message).message;
             // Only new replies, and replies to the node that has just changed, can have become obsolete.
-            let Some(to) = node_index(reply.to).filter(|to| *to == node || position > first_new)
+            let Some(to) =
+                node_index(reply.to).filter(|to| *to == node || position > first_new_message)
             else {
                 return true;
             };
@@ -246,8 +261,8 @@ impl Model {
                 return true;
             }
             // Prune the reply only if delivering it really has no effect.
-            let step = table.take(state, Action::Deliver(message));
-            !table.step(step).idle
+            let step = table.find_or_run_step(state, Action::Deliver(message));
+            !table.step(step).has_no_effect
         });
     }
 }

@@ -68,7 +68,7 @@ impl WalkValidator {
 }
 
 /// The reference machine after the prelude.
-pub(crate) fn first(model: &Model, prelude: &[Action]) -> Result<Machine, Finding> {
+pub(crate) fn machine_after_prelude(model: &Model, prelude: &[Action]) -> Result<Machine, Finding> {
     WalkValidator::new(model, prelude).map(|walker| walker.machine)
 }
 

@@ -79,6 +79,9 @@ pub(crate) const FIRST_CHANGE: u8 = 8;
 pub(crate) const FIRST_TRANSFER: u8 = 12;
 /// The first ticket of a read.
 pub(crate) const FIRST_READ: u8 = 16;
+/// The tickets of proposals and of membership changes.
+pub(crate) const PROPOSAL_TICKETS: std::ops::Range<u8> = 0..FIRST_CHANGE;
+pub(crate) const CHANGE_TICKETS: std::ops::Range<u8> = FIRST_CHANGE..FIRST_TRANSFER;
 /// Marks a word that stands for a node's pending write.
 pub(crate) const WRITE: u32 = 1 << 31;
 /// Marks a delayed item, which may arrive at any time or never.
@@ -292,7 +295,7 @@ impl World {
     }
 
     /// Removes the pending items for which `keep` returns false.
-    pub fn keep(&mut self, mut keep: impl FnMut(u32) -> bool) {
+    pub fn retain_pending(&mut self, mut keep: impl FnMut(u32) -> bool) {
         let first = self.nodes + FIXED_WORDS;
         let mut to = first;
         for from in first..self.words.len() {
@@ -319,7 +322,7 @@ impl World {
     }
 
     /// The delayed items, without the `DELAYED` bit.
-    pub fn late(&self) -> impl Iterator<Item = u32> {
+    pub fn delayed_items(&self) -> impl Iterator<Item = u32> {
         let late = self.pending().iter().filter(|item| **item & DELAYED != 0);
         late.map(|item| item & !DELAYED)
     }

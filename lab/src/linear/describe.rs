@@ -1,6 +1,6 @@
 //! Formats a linearizability violation.
 
-use super::model::{Range, State};
+use super::model::{RevisionBounds, State};
 use super::{Action, Observation, Operation, Record, Response};
 use raftwerk_wire::view::show_bytes;
 
@@ -79,7 +79,7 @@ fn describe_state(state: &State) -> String {
     )
 }
 
-fn describe_range(range: Range) -> String {
+fn describe_range(range: RevisionBounds) -> String {
     match (range.low, range.high) {
         (low, high) if low == high => low.to_string(),
         // An unbounded range ends slightly below `u64::MAX`, because narrowing subtracts the later writes.

@@ -9,37 +9,37 @@ use super::{Action, Expect, Observation, Payload, Response};
 
 /// An inclusive range of possible revisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Range {
+pub(super) struct RevisionBounds {
     pub low: u64,
     pub high: u64,
 }
 
-impl Range {
+impl RevisionBounds {
     /// Exactly this revision, or any revision if it is unknown.
-    fn of(revision: Option<u64>) -> Range {
-        Range {
+    fn of(revision: Option<u64>) -> RevisionBounds {
+        RevisionBounds {
             low: revision.unwrap_or(0),
             high: revision.unwrap_or(u64::MAX),
         }
     }
 
-    fn covers(self, other: Range) -> bool {
+    fn covers(self, other: RevisionBounds) -> bool {
         self.low <= other.low && self.high >= other.high
     }
 
     /// The intersection; `None` if it is empty.
-    fn intersect(self, other: Range) -> Option<Range> {
+    fn intersect(self, other: RevisionBounds) -> Option<RevisionBounds> {
         self.at_least(other.low)?.at_most(other.high)
     }
 
-    fn at_least(self, low: u64) -> Option<Range> {
+    fn at_least(self, low: u64) -> Option<RevisionBounds> {
         let low = low.max(self.low);
-        (low <= self.high).then_some(Range { low, ..self })
+        (low <= self.high).then_some(RevisionBounds { low, ..self })
     }
 
-    fn at_most(self, high: u64) -> Option<Range> {
+    fn at_most(self, high: u64) -> Option<RevisionBounds> {
         let high = high.min(self.high);
-        (self.low <= high).then_some(Range { high, ..self })
+        (self.low <= high).then_some(RevisionBounds { high, ..self })
     }
 }
 
@@ -48,8 +48,8 @@ impl Range {
 pub(super) struct Present {
     pub value: Payload,
     pub version: u64,
-    pub created: Range,
-    pub modified: Range,
+    pub created: RevisionBounds,
+    pub modified: RevisionBounds,
 }
 
 /// What is known about a key.
@@ -73,18 +73,19 @@ impl State {
         let observed = &response.observed;
         let revision = response.revision;
         match action {
-            Action::Get => self.with_observation(observed)?.unchanged(revision),
+            Action::Get => self.with_observation(observed)?.try_no_change(revision),
             Action::Put(value) => self
                 .with_observation(observed)?
-                .written(Some(value), revision),
-            Action::Delete => self.with_observation(observed)?.written(None, revision),
+                .try_write(Some(value), revision),
+            Action::Delete => self.with_observation(observed)?.try_write(None, revision),
             Action::CompareAndSet { expect, value } if response.succeeded => self
                 .with_expectation(expect)?
-                .written(value.as_ref(), revision)?
+                .try_write(value.as_ref(), revision)?
                 .with_observation(observed),
             Action::CompareAndSet { expect, .. } => {
-                let state = self.with_observation(observed)?.unchanged(revision)?;
-                // A failed comparison is impossible only if every store that this state represents satisfies it.
+                let state = self.with_observation(observed)?.try_no_change(revision)?;
+                // The comparison failed. That contradicts this state only if the comparison was certain
+                // to succeed, which is the case if assuming its success adds nothing to the state.
                 let always_succeeds =
                     state.clone().with_expectation(expect).as_ref() == Some(&state);
                 (!always_succeeds).then_some(state)
@@ -96,11 +97,11 @@ impl State {
     pub fn after_unknown_outcome(self, action: &Action) -> Option<State> {
         match action {
             Action::Get => Some(self),
-            Action::Put(value) => self.written(Some(value), None),
-            Action::Delete => self.written(None, None),
-            Action::CompareAndSet { expect, value } => {
-                self.with_expectation(expect)?.written(value.as_ref(), None)
-            }
+            Action::Put(value) => self.try_write(Some(value), None),
+            Action::Delete => self.try_write(None, None),
+            Action::CompareAndSet { expect, value } => self
+                .with_expectation(expect)?
+                .try_write(value.as_ref(), None),
         }
     }
 
@@ -118,12 +119,15 @@ impl State {
         covers_key && self.min_revision <= other.min_revision
     }
 
-    /// Sets or removes the key, at a revision above all earlier ones.
-    fn written(self, value: Option<&Payload>, revision: Option<u64>) -> Option<State> {
+    /// Sets the key to `value`, or deletes it for `None`. `revision` is the store revision that the
+    /// response reported, if any. Returns `None` if that revision contradicts this state.
+    fn try_write(self, value: Option<&Payload>, revision: Option<u64>) -> Option<State> {
+        // Deleting a missing key does not create a revision.
         if self.key.is_none() && value.is_none() {
-            return self.unchanged(revision);
+            return self.try_no_change(revision);
         }
-        let new_revision = Range::of(revision).at_least(self.min_revision.checked_add(1)?)?;
+        let new_revision =
+            RevisionBounds::of(revision).at_least(self.min_revision.checked_add(1)?)?;
         let (version, created) = self
             .key
             .map_or((0, new_revision), |old| (old.version, old.created));
@@ -137,11 +141,12 @@ impl State {
             key,
             min_revision: new_revision.low,
         }
-        .narrowed()
+        .try_narrow()
     }
 
-    /// Applies an operation that changed nothing but may have reported the store revision.
-    fn unchanged(mut self, revision: Option<u64>) -> Option<State> {
+    /// Applies an operation that changed nothing, but may have reported the store revision. Returns
+    /// `None` if that revision contradicts this state.
+    fn try_no_change(mut self, revision: Option<u64>) -> Option<State> {
         let Some(revision) = revision else {
             return Some(self);
         };
@@ -152,10 +157,10 @@ impl State {
         if let Some(key) = &mut self.key {
             key.modified = key.modified.at_most(revision)?;
         }
-        self.narrowed()
+        self.try_narrow()
     }
 
-    /// Constrains the state by an observation of the key.
+    /// Adds what a response has shown of the key. Returns `None` if that contradicts this state.
     fn with_observation(mut self, observed: &Observation) -> Option<State> {
         match (observed, &mut self.key) {
             (Observation::Unknown, _) | (Observation::Absent, None) => {}
@@ -163,30 +168,39 @@ impl State {
                 if record.value == key.value
                     && record.version.is_none_or(|version| version == key.version) =>
             {
-                key.created = key.created.intersect(Range::of(record.create_revision))?;
-                key.modified = key.modified.intersect(Range::of(record.mod_revision))?;
+                key.created = key
+                    .created
+                    .intersect(RevisionBounds::of(record.create_revision))?;
+                key.modified = key
+                    .modified
+                    .intersect(RevisionBounds::of(record.mod_revision))?;
             }
             _ => return None,
         }
-        self.narrowed()
+        self.try_narrow()
     }
 
-    /// Constrains the state by a successful comparison.
+    /// Assumes that a comparison succeeded. Returns `None` if that contradicts this state.
     fn with_expectation(mut self, expect: &Expect) -> Option<State> {
         match (expect, &mut self.key) {
             (Expect::Absent | Expect::Revision(0), None) => {}
             (Expect::Value(value), Some(key)) if key.value == *value => {}
             (Expect::Revision(revision), Some(key)) => {
-                key.modified = key.modified.intersect(Range::of(Some(*revision)))?;
+                key.modified = key
+                    .modified
+                    .intersect(RevisionBounds::of(Some(*revision)))?;
             }
             _ => return None,
         }
-        self.narrowed()
+        self.try_narrow()
     }
 
-    /// Narrows the ranges: each write since the creation had its own revision, and the store cannot
-    /// be behind the key.
-    fn narrowed(mut self) -> Option<State> {
+    /// Tightens the revision bounds, and returns `None` if no revision fits them.
+    ///
+    /// Each write has its own revision. So a key at version `n` was last modified at least `n - 1`
+    /// revisions after its creation, and at version 1 both revisions are equal. The store's revision
+    /// is at least that of the last modification.
+    fn try_narrow(mut self) -> Option<State> {
         let Some(key) = &mut self.key else {
             return Some(self);
         };

@@ -51,9 +51,11 @@ impl Candidate {
     }
 }
 
-/// The candidates after a completed operation, before which any of the pending `writes` may have
-/// happened. `proceed` is called before each candidate is tried; if it returns false, the result is
-/// empty.
+/// Returns the candidates that explain a completed operation: `action`, with its `response`.
+///
+/// A candidate is one possible state of the key. Any of its pending `writes`, whose outcome the
+/// client never learned, may have taken effect just before the operation. `proceed` is called before
+/// each candidate is tried; if it returns false, the search gives up and the result is empty.
 pub(super) fn after(
     candidates: &[Candidate],
     writes: &[Action],
@@ -74,13 +76,15 @@ pub(super) fn after(
         if let Some(state) = candidate.state.clone().after_response(action, response) {
             let pending = candidate.pending.clone();
             add(&mut explained, Candidate { state, pending });
-            // Applying more writes could only lead to the same record with fewer writes still pending.
+            // The response shows the whole record, so any further explanation would end in the same
+            // record and only have fewer writes left. This candidate makes those redundant.
             if is_complete(&response.observed) {
                 continue;
             }
         }
         for next in candidate.successors(writes) {
-            if next.state.min_revision <= latest_change(response) {
+            // Skip a write that would need a higher revision than the response allows.
+            if next.state.min_revision <= max_change_revision(response) {
                 add(&mut reached, next);
             }
         }
@@ -108,7 +112,7 @@ fn is_complete(observed: &Observation) -> bool {
 }
 
 /// An upper bound on the revision of any change to the key before this response.
-fn latest_change(response: &Response) -> u64 {
+fn max_change_revision(response: &Response) -> u64 {
     let observed = match &response.observed {
         Observation::Present(record) => record.mod_revision,
         Observation::Absent | Observation::Unknown => None,

@@ -261,28 +261,30 @@ impl Read {
         }
         if self.copy.is_none() {
             let leader = cluster.group(self.group).newest_leader().unwrap_or(1);
-            // `read_path` is `None` only under mutation testing. The backup then reads the
-            // coordinating node's own replica, which may be stale.
+            // Normally the leader serves the read. Mutation testing can inject a bug that makes
+            // `read_path` return `None`. The backup then reads the coordinating node's own replica,
+            // which may be stale.
             let (mode, replica) = if BackupRounds::read_path().is_none() {
                 (ReadMode::Stale, node)
             } else {
                 (ReadMode::Leader, leader)
             };
+            // Only the timing of the read matters, because `served_store` copies the whole store.
             let key = "#backup".to_string();
             self.is_sent = cluster.send_request(self.group, client, replica, Op::Get { key, mode });
         }
     }
 
-    /// The store of the replica that responded to the read. It may have advanced since, but each intermediate
-    /// state is also a valid result of a linearizable read.
+    /// The store of the replica that responded to the read, or `None` if the read must be repeated. The
+    /// store may have advanced since the read, which is fine, but a restart may have set it back.
     fn served_store(&self, cluster: &Cluster, client: u64) -> Option<Store> {
         let world = cluster.group(self.group);
         let last = world.last_operation(client)?;
-        let index = world.read_at(client);
+        let read_index = world.read_at(client);
         let OperationOutcome::Read { .. } = last.outcome else {
             return None;
         };
-        let has_restarted = world.raft(last.node)?.view().applied().0 < index;
+        let has_restarted = world.raft(last.node)?.view().applied().0 < read_index;
         let store = world.store(last.node)?;
         (!has_restarted && !store.is_importing()).then(|| store.clone())
     }
@@ -302,16 +304,17 @@ fn check(
     if expected_states.contains(&saved) {
         return Ok(());
     }
-    // The backup is inconsistent. To explain why, find the key whose saved value appears latest,
-    // and the key whose saved value is overwritten earliest.
-    // Each is a position in `expected_states` and the key's name.
-    let mut later = (0, None);
-    let mut earlier = (expected_states.len(), None);
+    // The backup is inconsistent, and the rest only improves the error message. It finds the key whose
+    // saved value was written last, and the key whose saved value was overwritten first. Each is held
+    // as a position in `expected_states` and the key's name.
+    let mut written_last = (0, None);
+    let mut overwritten_first = (expected_states.len(), None);
     for key in expected_states
         .iter()
         .chain([&saved])
         .flat_map(BTreeMap::keys)
     {
+        // Find the first and the last state in which the key had its saved value.
         let is_as_saved = |state: &BTreeMap<_, _>| state.get(key) == saved.get(key);
         let first = expected_states.iter().position(is_as_saved);
         let Some((first, last)) = first.zip(expected_states.iter().rposition(is_as_saved)) else {
@@ -321,12 +324,12 @@ fn check(
             }));
         };
         let name = Some(String::from_utf8_lossy(key));
-        // Track the saved value that appears latest, and the one that is overwritten earliest. A
-        // gap between the two shows that the backup mixes different points in time.
-        later = later.max((first, name.clone()));
-        earlier = earlier.min((last, name));
+        written_last = written_last.max((first, name.clone()));
+        overwritten_first = overwritten_first.min((last, name));
     }
-    Err(CheckError::from(match (later, earlier) {
+    Err(CheckError::from(match (written_last, overwritten_first) {
+        // The key `earlier` was overwritten in state `last + 1`. The backup lacks that write, but has
+        // a write to the key `later` from a state after it.
         ((first, Some(later)), (last, Some(earlier))) if first > last + 1 => {
             format!(
                 "a backup has a later write, to {later}, and lacks an earlier one, to {earlier}"

@@ -261,7 +261,7 @@ impl Hosts {
 impl Platform for Hosts {
     fn start_process(&mut self, world: &mut World, machine: u64, options: &mut NodeConfig) -> bool {
         if machine > self.last_machine {
-            self.add(machine, Flags::Expect, LEVEL);
+            self.add(machine, Flags::WithoutId, LEVEL);
         }
         self.start(world, machine, options).is_some()
     }

@@ -53,7 +53,8 @@ impl Plugin for Regrants {
             self.granted_index = Some(store.applied());
             self.next_regrant_at = now + TTL - self.rng.below(TTL / 8);
         }
-        // The lease must not vanish early, as it would if the old lease's expiry hit the new one.
+        // The bug to catch is that the expiry of the revoked lease deletes the new lease with the same
+        // ID. So once the leader has applied the grant, the lease must last at least half its TTL.
         if let Some((index, store)) = self.granted_index.zip(leader_store(cx))
             && store.applied() >= index
             && store.lease(REGRANTED_LEASE).is_none()
@@ -92,17 +93,20 @@ impl Plugin for RejectedRevocations {
         let now = cx.cluster.now();
         self.calls.retain(|(_, sent_at)| now < sent_at + TTL / 3);
         for (call, sent_at) in &self.calls {
+            // Look for a revocation that was applied, and left the lease in place.
             let Some((write, _)) =
                 applied(cx, *call).filter(|(_, store)| store.lease(CONTESTED_LEASE).is_some())
             else {
                 continue;
             };
             cx.count("leases.revocations_rejected", 1);
-            // Count the revocations sent well after the deadline. A new leader may restart the
-            // TTL, so the count starts over in each term.
+            // The lease is due to expire within a TTL of when it was first seen. Count the revocations
+            // that were sent well after that and still found it. A new leader may restart the TTL, so
+            // the count starts over in each term.
             match self.first_seen {
-                Some((term, since)) if term == write.term => {
-                    self.late_revocations += u64::from(*sent_at > since + TTL * 5 / 4)
+                Some((term, first_seen_at)) if term == write.term => {
+                    let overdue_at = first_seen_at + TTL * 5 / 4;
+                    self.late_revocations += u64::from(*sent_at > overdue_at)
                 }
                 _ => {
                     self.first_seen = Some((write.term, now));

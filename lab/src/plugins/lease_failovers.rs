@@ -118,24 +118,26 @@ fn check_transfer_after_election(cx: &mut Context) -> Result<(), CheckError> {
     let counts = |cx: &Context| cx.cluster.group(MAIN).counts();
     let before = counts(cx);
     // A node that started from a snapshot resets all TTLs, unless it has since applied a logged renewal.
-    let other = grant(cx, TTL)?;
-    renew(cx, other)?;
+    // Such a reset would fail this check, so first renew an unrelated lease.
+    let unrelated_lease = grant(cx, TTL)?;
+    renew(cx, unrelated_lease)?;
     // Let five sixths of this lease's TTL pass, so that a reset would be obvious.
     let lease = grant(cx, 3 * TTL)?;
     sleep(cx, 5 * TTL / 2)?;
-    let node = leader(cx);
+    let old_leader = leader(cx);
     let elections = counts(cx).elections;
-    cx.perform(Event::Crash(node));
-    cx.perform(Event::Start(node));
+    cx.perform(Event::Crash(old_leader));
+    cx.perform(Event::Start(old_leader));
     run_until(cx, |cx| counts(cx).elections > elections)?;
-    if leader(cx) == node {
+    if leader(cx) == old_leader {
+        // The restarted node has won the election, so there is no transfer to test.
         return Ok(());
     }
     let any_index = 0;
     let is_delayed = !leader_knows_ttls(cx, any_index);
-    request_transfer(cx, Some(node));
+    request_transfer(cx, Some(old_leader));
     sleep(cx, MAX_TRANSFER_DELAY)?;
-    let has_transferred = leader(cx) == node;
+    let has_transferred = leader(cx) == old_leader;
     // Far more than the lease has left, but less than its full TTL.
     let deadline = cx.cluster.now() + 2 * TTL;
     run_until(cx, |cx| {

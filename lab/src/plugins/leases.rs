@@ -252,9 +252,10 @@ impl Client {
                 self.search.next_group()?,
                 leader_read(cx, ReadSubject::Store),
             ),
-            LeaseRequest::RenewInMain => {
-                (MAIN, write(shared(LeaseStep::Renew, self.search.lease())))
-            }
+            LeaseRequest::RenewInMain => (
+                MAIN,
+                write(shared_lease_command(LeaseStep::Renew, self.search.lease())),
+            ),
             LeaseRequest::Revoke(command, group) => (*group, write(command.clone())),
             LeaseRequest::VerifyRevoked { .. } => return None,
         };
@@ -339,8 +340,9 @@ impl Client {
                 // applied.
                 self.check_no_keys(cx, "a migrated key escapes a revocation")?;
             }
-            // The group did not have the lease. Drop the remaining steps, but keep the final check
-            // if the TTL has not run out: after an expiry, other groups delete their keys later.
+            // The group no longer had the lease, so drop the remaining steps. Keep the final check
+            // for leftover keys only if the TTL has not run out, because a lease that has expired
+            // may still have keys in other groups for a while.
             (
                 LeaseRequest::Revoke(Command::RevokeLeases { .. }, _),
                 CommandResult::LeasesRevoked { .. },
@@ -362,8 +364,10 @@ impl Client {
         Ok(())
     }
 
-    /// Continues the search for the groups that have a copy of the lease. `store` is the state of the
-    /// group that was just queried, or `None` if that group is unavailable.
+    /// Continues the search for the Raft groups that have a copy of the lease. A renewal and a
+    /// revocation both start with this search, and `step` tells which of them is in progress.
+    ///
+    /// `store` is the state of the group that was just queried, or `None` if that group is unavailable.
     fn on_copy_lookup(
         &mut self,
         cx: &mut Context,
@@ -381,14 +385,17 @@ impl Client {
                 self.has_lease &= self.rng.below(8) > 0;
             }
         }
-        // Query the next group. Once the search is complete, go on to the revocation or renewal.
+        let is_shared = self.search.lease().is_some();
         match step {
+            // Repeat the step for the next group, until the search is complete.
             _ if self.search.next_group().is_some() => self.plan.push(step),
             _ if self.search.found().is_empty() => self.check_not_found(cx)?,
             // A migration may be creating a copy that the search missed, so do not revoke now.
             LeaseRequest::FindCopies if self.search.overlaps_migration(&self.map) => {}
             LeaseRequest::FindCopies => self.plan_revocation(cx),
-            _ if self.search.lease().is_some() => self.plan.push(LeaseRequest::RenewInMain),
+            // The step is a renewal. A lease with several copies also needs a write to `main`. Any
+            // other lease was renewed by the first read of the search.
+            _ if is_shared => self.plan.push(LeaseRequest::RenewInMain),
             _ => self.check_renewal(cx)?,
         }
         Ok(())
@@ -407,7 +414,8 @@ impl Client {
     /// Handles a "lease not found" result, which is a violation if the home group still has the lease.
     fn check_not_found(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         self.plan.clear();
-        // A migration may be about to deliver the lease.
+        // During a key migration, the lease may not have reached its new group yet. That is no
+        // violation, and the client keeps the lease unless it has really ended.
         if self.map.migration.is_some() || self.has_raced_with_migration(cx) {
             self.has_lease = !cx.expected.leases.has_ended(self.lease);
             return Ok(());
@@ -425,12 +433,12 @@ impl Client {
         }
     }
 
-    /// Records a successful renewal. No copy may be missing while the lease has time left.
+    /// Completes a renewal. It counts as acknowledged only if the search for the lease's copies has
+    /// found no gap: a Raft group that should have a copy, but has none.
     fn check_renewal(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let lease = self.lease;
         let search = &self.search;
         let predates_recovery = cx.expected.leases.predates_recovery(lease);
-        // A gap is a group that should have a copy of the lease, but does not.
         if !search.has_gap() {
             cx.count("leases.renewed", 1);
             cx.count("leases.renewed_after_recovery", predates_recovery.into());
@@ -439,16 +447,22 @@ impl Client {
                 .leases
                 .record_renewal(lease, self.sent_at, self.incarnation(cx));
         }
-        // A migration can explain the gap. So can a recovery or an expiry, but nothing else.
-        self.has_lease = search.overlaps_migration(&self.map) || self.has_raced_with_migration(cx);
-        if !self.has_lease && !predates_recovery && cx.expected.leases.time_left(lease) > 0 {
+        // A key migration can explain the gap, and the client then keeps its lease. Otherwise the
+        // lease is gone, which is a violation unless it has expired or a recovery may have lost it.
+        let may_be_migrating =
+            search.overlaps_migration(&self.map) || self.has_raced_with_migration(cx);
+        self.has_lease = may_be_migrating;
+        if !may_be_migrating && !predates_recovery && cx.expected.leases.time_left(lease) > 0 {
             return Err(format!("lease {lease} has lost a copy: {search:?}").into());
         }
         Ok(())
     }
 
-    /// Plans a revocation: end a shared lease in `main`, and then release each copy, the home
-    /// group's last.
+    /// Plans the revocation of the lease that the search has found.
+    ///
+    /// A lease in a single Raft group is revoked in that group. A shared lease, which has copies in
+    /// several groups, first ends in `main`. Then each copy is released, the home group's last. If
+    /// the lease had time left, a final step checks that its keys are gone.
     fn plan_revocation(&mut self, cx: &mut Context) {
         // The plan is a stack, so the steps are pushed in reverse order.
         if let time_left @ 1.. = cx.expected.leases.time_left(self.lease) {
@@ -458,19 +472,20 @@ impl Client {
         }
         cx.expected.leases.allow_early_end(self.lease);
         self.has_lease = false;
-        let release = match self.search.lease() {
+        let shared_lease = self.search.lease();
+        let delete_copy = match shared_lease {
             None => Command::RevokeLeases {
                 leases: vec![self.lease],
             },
-            lease => shared(LeaseStep::Release, lease),
+            Some(_) => shared_lease_command(LeaseStep::Release, shared_lease),
         };
         for group in self.search.found() {
             self.plan
-                .push(LeaseRequest::Revoke(release.clone(), *group));
+                .push(LeaseRequest::Revoke(delete_copy.clone(), *group));
         }
-        if let lease @ Some(_) = self.search.lease() {
-            self.plan
-                .push(LeaseRequest::Revoke(shared(LeaseStep::Revoke, lease), MAIN));
+        if shared_lease.is_some() {
+            let end_lease = shared_lease_command(LeaseStep::Revoke, shared_lease);
+            self.plan.push(LeaseRequest::Revoke(end_lease, MAIN));
         }
     }
 
@@ -499,7 +514,7 @@ impl Client {
 }
 
 /// A command for a lease that has copies in several groups.
-fn shared(step: LeaseStep, lease: Option<SharedLease>) -> Command {
+fn shared_lease_command(step: LeaseStep, lease: Option<SharedLease>) -> Command {
     let leases = Vec::from_iter(lease);
     Command::SharedLeases { step, leases }
 }

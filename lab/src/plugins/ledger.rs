@@ -46,7 +46,7 @@ pub struct ExpectedState {
     /// Incremented whenever a key changes.
     pub version: u64,
     /// For coverage: the group of each write whose key migrated away within the same tick.
-    writes_before_switch: Vec<u32>,
+    writes_just_before_migration: Vec<u32>,
 }
 
 /// Polls the clients, and keeps the context's expected state up to date.
@@ -62,7 +62,7 @@ impl Plugin for StateChecker {
     fn finish(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         self.tick(cx)?;
         cx.count("leases.ended", cx.expected.leases.count_ended());
-        let writes = &cx.expected.writes_before_switch;
+        let writes = &cx.expected.writes_just_before_migration;
         let total = writes.len();
         let in_main = writes.iter().filter(|group| **group == MAIN).count();
         cx.count("writes.before_switch_in_main", in_main as u64);
@@ -171,10 +171,12 @@ impl ExpectedState {
             ..
         } = change;
         let item = after.or(before).expect("a change has an old or a new item");
-        let is_routed = is_migrated || self.is_routed(cluster, group, &item.key, change.index);
+        let was_routed_here =
+            is_migrated || self.was_routed_here(cluster, group, &item.key, change.index);
         let history = self.keys.entry(item.key.clone()).or_default();
-        // A migration appears as a removal from the source, followed by an arrival in the target.
+        // A migration appears as a removal from the source group, followed by an arrival in the target.
         let arrives = is_migrated && before.is_none();
+        // A key must arrive exactly as it was last written. Any other change must start from there.
         let expected_item = if arrives { after } else { before };
         // An arrival may have the revision of its removal. Any other change needs a higher one.
         let min_revision = if arrives {
@@ -197,7 +199,7 @@ impl ExpectedState {
             } else {
                 ""
             }
-        } else if !is_routed {
+        } else if !was_routed_here {
             "is hidden by the group that has it"
         } else if after.is_some() && !history.values.insert(item.value.clone()) {
             "gets one write twice"
@@ -222,23 +224,27 @@ impl ExpectedState {
             // For coverage: the key has migrated to another group since this write, in the same
             // tick.
             if !is_stray(&item.key) && cluster.map().group_of(&item.key) != group {
-                self.writes_before_switch.push(group);
+                self.writes_just_before_migration.push(group);
             }
         }
         Ok(())
     }
 
-    /// Whether the range map routed `key` to this group when it applied the write at log `index`.
-    /// The key may have migrated away later in the same tick, in which case the group now rejects it.
-    fn is_routed(&self, cluster: &Cluster, group: u32, key: &Payload, index: u64) -> bool {
+    /// Whether this group was allowed to apply a write to `key` at log `index`.
+    ///
+    /// The range map must have routed the key to the group, except for a stray key, which a client
+    /// sends to a range by name. `main` stores the map, so its map at `index` is known. For a range,
+    /// the current map is used. The key may have migrated away later in the same tick, so the previous
+    /// tick's map counts too, provided that the range now rejects the key.
+    fn was_routed_here(&self, cluster: &Cluster, group: u32, key: &Payload, index: u64) -> bool {
         if group == MAIN {
             return is_stray(key) || cluster.map_at(index).group_of(key) == MAIN;
         }
-        let is_fenced = |store: &Store| store.check_keys(&Keys::One(key.clone())).is_err();
+        let rejects_key = |store: &Store| store.check_keys(&Keys::One(key.clone())).is_err();
         is_stray(key)
             || cluster.map().group_of(key) == group
             || (self.previous_map.group_of(key) == group
-                && cluster.store_at(group, LATEST).is_some_and(is_fenced))
+                && cluster.store_at(group, LATEST).is_some_and(rejects_key))
     }
 
     /// Between migrations, each key must be in the group that the map routes it to.

@@ -63,7 +63,7 @@ pub struct Permissions {
     /// The group and lease of each revocation that Bob has yet to send.
     planned_revocations: Vec<(u32, i64)>,
     /// The last epoch whose change has been acknowledged. Enabling also waits for the notices.
-    acknowledged: usize,
+    acknowledged_epoch: usize,
     /// The ranges that have yet to apply the notice, a log entry that tells them that
     /// authentication is now enabled.
     unnotified: Vec<u32>,
@@ -72,7 +72,7 @@ pub struct Permissions {
     /// The group, log index and entry of each notice.
     notices: Vec<(u32, u64, Vec<u8>)>,
     /// The last store of `main` with authentication disabled.
-    last_disabled: Option<Store>,
+    last_main_without_auth: Option<Store>,
     shared_leases: SharedLeases,
     rng: Stream,
 }
@@ -92,7 +92,7 @@ impl Plugin for Permissions {
                     self.pending.insert(call, pending);
                 }
                 (Some(Response::Read(store)), Pending::Read(read, key)) => {
-                    self.confirm(cx, read, &key, &store)?;
+                    self.authorize_read(cx, read, &key, &store)?;
                 }
                 (Some(Response::Read(main)), Pending::Settings(read)) => {
                     self.check_read(cx, read, &main)?;
@@ -129,11 +129,11 @@ impl Permissions {
             history: AccessHistory::default(),
             pending: BTreeMap::new(),
             planned_revocations: Vec::new(),
-            acknowledged: 0,
+            acknowledged_epoch: 0,
             unnotified: Vec::new(),
             notice: None,
             notices: Vec::new(),
-            last_disabled: None,
+            last_main_without_auth: None,
             shared_leases: SharedLeases::default(),
             rng: streams.claim(Source::Permissions),
         }
@@ -161,7 +161,7 @@ impl Permissions {
         let map = cx.cluster.map();
         self.unnotified.retain(|group| map.group(*group).is_some());
         if self.unnotified.is_empty() {
-            self.acknowledged = self.history.epoch();
+            self.acknowledged_epoch = self.history.epoch();
         }
     }
 
@@ -196,7 +196,7 @@ impl Permissions {
             self.change_access(cx);
         }
         // The users exist only after the first permission change.
-        if self.acknowledged == 0 {
+        if self.acknowledged_epoch == 0 {
             return None;
         }
         if !self.planned_revocations.is_empty() && self.rng.below(2) == 0 {
@@ -219,7 +219,7 @@ impl Permissions {
                 node: range.map_or(Some(replica), |range| range.node_of(replica))?,
                 group,
                 path: pick(&mut self.rng, &[ReadPath::Follower, ReadPath::Quorum])?,
-                epoch: self.acknowledged,
+                epoch: self.acknowledged_epoch,
             };
             (
                 cx.send(target, read_by(read.path))?,
@@ -233,7 +233,7 @@ impl Permissions {
     /// Attaches a key to a lease. The value starts with the number of acknowledged permission changes.
     fn attach(&mut self, cx: &mut Context, lease: i64, key: &str) -> Option<()> {
         let group = cx.cluster.map().group_of(key.as_bytes());
-        let put = leased_put(key, format!("{} {lease}", self.acknowledged), lease);
+        let put = leased_put(key, format!("{} {lease}", self.acknowledged_epoch), lease);
         self.planned_revocations.push((group, lease));
         let call = cx.send(cx.any_replica(group, &mut self.rng)?, write(put))?;
         self.pending.insert(call, Pending::Attach(group, lease));
@@ -284,35 +284,40 @@ impl Permissions {
     fn known_settings(&self, main: &Store, group: u32, range: &Store) -> KnownSettings {
         let settings = Settings::of(main);
         let notices = self.notices.iter();
-        let seen =
+        let applied_notices =
             notices.filter(|(notified, index, _)| *notified == group && *index <= range.applied());
-        let in_main = settings.access.enabled.then_some(settings.revision);
-        let enabled = seen
+        // Both sources name settings revisions at which authentication was enabled.
+        let enabled_in_main = settings.access.enabled.then_some(settings.revision);
+        let enabled_revisions = applied_notices
             .filter_map(|(.., entry)| enabling_revision(entry))
-            .chain(in_main);
+            .chain(enabled_in_main);
         KnownSettings {
             applied: settings.revision,
-            enabled: enabled.max().unwrap_or(0),
+            enabled: enabled_revisions.max().unwrap_or(0),
             // A snapshot counts as having applied the notices that it covers.
             may_have_missed_notice: false,
         }
     }
 
-    /// Authorizes a read that a replica has served. If the node's settings may be stale, this first
-    /// sends a linearizable read to `main`, as the server does.
-    fn confirm(
+    /// Authorizes a read of `key` that a replica has served from `store`, as the server does.
+    ///
+    /// Permissions are stored in the `main` group, and the node's replica of `main` may lag behind the
+    /// range that served the read. If that could matter, this sends a linearizable read to `main`, and
+    /// the permissions are checked when its response arrives. Otherwise they are checked at once.
+    fn authorize_read(
         &mut self,
         cx: &mut Context,
         mut read: Read,
         key: &str,
         store: &Store,
     ) -> Result<(), CheckError> {
-        // The value starts with the epoch (the number of permission changes) at its write.
-        // Permissions older than that must not expose it.
+        // Each value starts with the epoch (the number of permission changes) in which it was written.
+        // The read must be authorized by permissions that are at least that new.
         let value = store.get(key.as_bytes()).map(|item| item.value);
-        let written =
+        let epoch_of_value =
             value.and_then(|bytes| str::from_utf8(&bytes).ok()?.split(' ').next()?.parse().ok());
-        read.epoch = read.epoch.max(written.unwrap_or(0));
+        read.epoch = read.epoch.max(epoch_of_value.unwrap_or(0));
+        // Choose the store of `main` from which the node takes its permissions.
         let main = match read.group {
             MAIN => Some(store.clone()),
             // Simulate a node whose `main` still has authentication disabled, because faults rarely
@@ -323,7 +328,7 @@ impl Permissions {
                     let ranges = Settings::of(old).ranges.ranges;
                     ranges.iter().any(|range| range.group == group)
                 };
-                self.last_disabled.clone().filter(has_range)
+                self.last_main_without_auth.clone().filter(has_range)
             }
             _ => cx.cluster.group(MAIN).store(read.node).cloned(),
         };
@@ -337,20 +342,23 @@ impl Permissions {
             is_confirmed_elsewhere: false,
         };
         let known = self.known_settings(&main, read.group, store);
-        // Either the node trusts its settings, or it must read them again by this path.
+        // `settings_read` returns how `main` must be read, or `None` if the local settings suffice.
         let Some(path) = known.settings_read(served) else {
             return self.check_read(cx, read, &main);
         };
-        let is_notified = !Settings::of(&main).access.enabled;
-        cx.count("permissions.reads_after_notice", is_notified.into());
+        // For coverage: the node's `main` has authentication disabled, so the node has learned that it
+        // is enabled only from a notice in the range's log.
+        let is_due_to_notice = !Settings::of(&main).access.enabled;
+        cx.count("permissions.reads_after_notice", is_due_to_notice.into());
         let call = cx.send((MAIN, read.node), read_by(path));
         self.pending
             .extend(call.map(|call| (call, Pending::Settings(read))));
         Ok(())
     }
 
-    /// Fails if outdated permissions decided a read differently than the required epoch would have.
-    /// An epoch is the number of permission changes so far.
+    /// Decides a read by the permissions in the store `main`. An epoch is the number of permission
+    /// changes so far. Fails if the store is from an epoch before `read.epoch`, and the permissions of
+    /// `read.epoch` would have decided differently.
     fn check_read(&self, cx: &mut Context, read: Read, main: &Store) -> Result<(), CheckError> {
         let access = Settings::of(main).access;
         let is_allowed = is_allowed_by(&access, |permissions| {
@@ -359,11 +367,11 @@ impl Permissions {
         let Read {
             node, group, epoch, ..
         } = read;
-        let used = self.history.epoch_of(main);
-        if used < epoch && is_allowed != is_granted(epoch) {
+        let used_epoch = self.history.epoch_of(main);
+        if used_epoch < epoch && is_allowed != is_granted(epoch) {
             let verb = if is_allowed { "allow" } else { "deny" };
             return Err(format!(
-                "stale permissions {verb} a read: of group {group} at S{node}, by epoch {used} instead of {epoch}"
+                "stale permissions {verb} a read: of group {group} at S{node}, by epoch {used_epoch} instead of {epoch}"
             ).into());
         }
         if group != MAIN {
@@ -376,11 +384,12 @@ impl Permissions {
     /// Tracks which ranges have applied the entry that announces authentication (the notice). Fails
     /// if the unprivileged user Bob deleted a key by revoking its lease.
     fn check_applied(&mut self, cx: &mut Context) -> Result<(), CheckError> {
-        let mut revoked = 0;
+        let mut revoked_count = 0;
         for (observation, entry, result) in cx.clients.applied() {
             self.history.observe(observation);
             if observation.group != MAIN && raftwerk_kv::Request::sets_settings(entry) {
-                // A delayed notice may belong to an earlier time that authentication was enabled.
+                // Only the current notice counts. A delayed one may be left over from before
+                // authentication was last disabled.
                 if self.notice.as_deref() == Some(entry) {
                     self.unnotified.retain(|group| *group != observation.group);
                 }
@@ -390,7 +399,7 @@ impl Permissions {
             }
             // Skip `main` while authentication is disabled, because any revocation is then allowed.
             if observation.group == MAIN && self.bob().is_none() {
-                self.last_disabled = Some(observation.store.clone());
+                self.last_main_without_auth = Some(observation.store.clone());
                 continue;
             }
             // The test user Bob may not delete any key. His revocations are recognizable because
@@ -407,10 +416,10 @@ impl Permissions {
                     )
                     .into());
                 }
-                revoked += count;
+                revoked_count += count;
             }
         }
-        cx.count("permissions.empty_leases_revoked", revoked);
+        cx.count("permissions.empty_leases_revoked", revoked_count);
         Ok(())
     }
 }

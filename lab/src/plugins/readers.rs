@@ -26,7 +26,7 @@ struct Read {
     /// The range that had the key at the start.
     owner: Option<u32>,
     /// The number of completed migrations at the start.
-    migrations: u64,
+    completed_migrations: u64,
     /// The newest revision of the key that had been written or read by then.
     min_revision: u64,
 }
@@ -113,7 +113,7 @@ impl Readers {
             group,
             owner: owner.map(|range| range.group),
             // A migration completes when the range map switches its keys to the new group.
-            migrations: cluster.totals().switches,
+            completed_migrations: cluster.totals().switches,
             min_revision: written.max(self.newest_read.get(&key).copied().unwrap_or(0)),
             key,
         };
@@ -188,13 +188,15 @@ impl Readers {
         let Some(OperationOutcome::Read { item, .. }) = last.map(|last| &last.outcome) else {
             return Ok(());
         };
-        // As in the server, ownership is checked after the read, so the map and store are at least
-        // as new as its result.
-        let index = world.read_at(client(reader));
+        // As in the server, check only after the read whether the group still served the key. Use the
+        // range map and the store as of the log index at which the read was served.
+        let read_index = world.read_at(client(reader));
         let key = read.key.as_bytes();
-        let store = cluster.store_at(read.group, index);
+        let store = cluster.store_at(read.group, read_index);
         let keys = Keys::One(key.into());
-        let has_left_main = read.group == MAIN && cluster.map_at(index).range_of(key).is_some();
+        // `main` serves the keys that belong to no range. A range's store knows its own bounds.
+        let has_left_main =
+            read.group == MAIN && cluster.map_at(read_index).range_of(key).is_some();
         let rejects = |store: &Store| store.is_importing() || store.check_keys(&keys).is_err();
         if has_left_main || store.is_some_and(rejects) {
             self.redirected += 1;
@@ -205,6 +207,7 @@ impl Readers {
             self.send(cluster, reader, replica, Read { group, ..read });
             return Ok(());
         }
+        // Revision 0 stands for a missing key.
         let revision = item.as_ref().map_or(0, |item| item.mod_revision);
         read.check(cluster, revision)?;
         self.completed += 1;
@@ -250,7 +253,7 @@ impl Read {
         } = self;
         let mode = self.mode.name();
         // `switches` counts the completed migrations.
-        let no_migration_since = cluster.totals().switches == self.migrations;
+        let no_migration_since = cluster.totals().switches == self.completed_migrations;
         if let Some(owner) = self
             .owner
             .filter(|owner| owner != group && no_migration_since)

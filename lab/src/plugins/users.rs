@@ -44,12 +44,15 @@ impl AccessHistory {
         }
     }
 
-    /// Whether a replica with this store must withhold the events of a revision from the user.
+    /// Whether a replica with this store must withhold the watch events of `revision` from the user.
+    /// It must if the user's permission was revoked at that revision, and the replica has seen no
+    /// change since. An epoch is the number of permission changes so far.
     pub fn forbids_events(&self, revision: u64, store: &Store) -> bool {
-        let epoch = self
+        let event_epoch = self
             .changes
             .partition_point(|(_, store_revision)| *store_revision < revision);
-        epoch > 0 && !is_granted(epoch) && epoch == self.epoch_of(store)
+        // Before the first change, authentication is disabled and everything is allowed.
+        event_epoch > 0 && !is_granted(event_epoch) && event_epoch == self.epoch_of(store)
     }
 
     pub(super) fn settings(&self) -> &Settings {

@@ -113,7 +113,7 @@ impl Plugin for RealWal {
 /// The disks of all machines. The simulator calls it through the [`Platform`] hooks.
 #[derive(Default)]
 struct Disks {
-    /// Each disk derives its own stream from this seed.
+    /// Each disk derives its own random number stream from this seed.
     seed: u64,
     disks: BTreeMap<u64, Disk>,
     /// Pending restarts, as (time, machine).
@@ -140,6 +140,7 @@ impl Disks {
                 self.counters.add("wal.io_errors", 1);
                 self.restarts.push((world.now() + RESTART_DELAY, machine));
             }
+            // Any other failure is a bug, which `report_files` records as a violation.
             Err(Failure::Io(err)) => {
                 world.report_files(format!("node {machine} fails on a healthy disk: {err}"))
             }

@@ -83,25 +83,27 @@ impl Script {
         })
     }
 
-    /// The last ticks in which the group or the range map changed, and the final state.
+    /// Replays the script, and returns the group's states at the last ticks in which the group or the
+    /// range map changed. The final state is always included.
     fn last_steps(&self, group: u32) -> VecDeque<GroupState> {
         let mut steps = VecDeque::<GroupState>::new();
-        let mut last = None;
+        // The newest state is held back for one tick, so that the final state is at hand after the run.
+        let mut newest = None;
         self.run_with(&mut |cluster| {
-            // `last` holds the newest state. The state that it replaces becomes a step if it
-            // differs from the previous step. After the run, `last` is added whether or not it
-            // differs.
-            let is_new =
-                |step: &GroupState| steps.back().is_none_or(|last| last.differs_from(step));
-            let step = std::mem::replace(&mut last, GroupState::of(cluster, group)).filter(is_new);
+            let has_changed =
+                |state: &GroupState| steps.back().is_none_or(|step| step.differs_from(state));
+            let previous = std::mem::replace(&mut newest, GroupState::of(cluster, group));
+            let step = previous.filter(has_changed);
             steps.extend(step);
+            // Drop the oldest step, leaving room for the final state.
             if steps.len() == MAX_STEPS {
                 steps.pop_front();
             }
         });
-        if let Some(last) = last {
-            steps.retain(|step| step.view.now < last.view.now);
-            steps.push_back(last);
+        if let Some(final_state) = newest {
+            // The final state replaces a step that has the same time.
+            steps.retain(|step| step.view.now < final_state.view.now);
+            steps.push_back(final_state);
         }
         steps
     }

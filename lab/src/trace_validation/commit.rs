@@ -133,18 +133,20 @@ fn committed(
 }
 
 /// Paper figure 2: commitIndex and lastApplied start at 0, or at the end of the snapshot (paper 7).
-/// The first event after a restart reveals that index, which this function checks and adopts.
+///
+/// A restart event does not say which snapshot the node has loaded. The first event that commits or
+/// applies entries reveals its last index, `at`. This function checks that index and adopts it.
 fn resolve_start_index(state: &mut State, id: NodeId, at: Index) -> RuleResult {
     let node = state.node_mut(id);
-    if !std::mem::take(&mut node.start_unknown) {
+    if !std::mem::take(&mut node.is_startup_snapshot_unknown) {
         return Ok(());
     }
-    // A host may finish a requested snapshot, and crash before it reports that.
-    let reported = node.snapshots.contains(&at);
-    // Only the oldest candidate snapshot is known to be durable.
+    let is_known_snapshot = node.snapshots.contains(&at);
+    // The host may also have finished a snapshot, and crashed before it reported that. Such a snapshot
+    // cannot be older than the oldest one in `node.snapshots`, which is known to be durable.
     let oldest_durable = node.snapshots.first().copied().unwrap_or_default();
-    let is_possible =
-        at == Index(0) || reported || (at >= oldest_durable && at <= node.unreported_snapshot);
+    let may_be_unreported_snapshot = at >= oldest_durable && at <= node.unreported_snapshot;
+    let is_possible = at == Index(0) || is_known_snapshot || may_be_unreported_snapshot;
     require(is_possible, SNAPSHOT_START, || {
         let upper_bound = node.unreported_snapshot;
         format!(
@@ -154,11 +156,13 @@ fn resolve_start_index(state: &mut State, id: NodeId, at: Index) -> RuleResult {
     })?;
     // The start index is now known, so the upper bound is no longer needed.
     node.unreported_snapshot = Index(0);
-    if at > Index(0) && !reported {
+    if at > Index(0) && !is_known_snapshot {
         record_durable_snapshot(&mut node.snapshots, at);
     }
     node.commit = node.commit.max(at);
     node.applied = at;
+    // While a received snapshot replaces the log, only the committed prefix counts as durable. That
+    // limit was based on an upper bound for the start index, so lower it to the real one.
     if node.installing.is_some() {
         node.durable = node.durable.min(at);
     }
@@ -180,6 +184,7 @@ fn by_quorum(state: &State, id: NodeId, to: Index, matched: &[(NodeId, Index)]) 
     })?;
     let members = state.membership(id).map(|(_, members)| members.clone());
     let members = members.unwrap_or_default();
+    // The leader counts its own copy only as far as it is on disk.
     let match_index = |peer: &NodeId| {
         if *peer == id {
             node.durable
@@ -198,11 +203,11 @@ fn by_quorum(state: &State, id: NodeId, to: Index, matched: &[(NodeId, Index)]) 
         reported_voters == voters && is_accurate,
         MATCH_INDEXES,
         || {
-            let match_index: Vec<_> = voters
+            let known: Vec<_> = voters
                 .iter()
                 .map(|voter| (*voter, match_index(voter)))
                 .collect();
-            format!("{matched:?} are reported, {match_index:?} are known")
+            format!("{matched:?} are reported, {known:?} are known")
         },
     )?;
     let has_entry = |voter: NodeId| {
@@ -224,17 +229,19 @@ fn by_leader_commit(state: &State, id: NodeId, to: Index, leader: NodeId) -> Rul
         .leader_states
         .get(&node.term)
         .filter(|leader_state| leader_state.leader == leader);
-    let earlier = state.leader_states.range(..=node.term);
-    let reported = earlier.map(|(_, leader_state)| leader_state.commit).max();
+    let leaders_so_far = state.leader_states.range(..=node.term);
+    let highest_leader_commit = leaders_so_far
+        .map(|(_, leader_state)| leader_state.commit)
+        .max();
     let matches_leader = leader_state
         .is_some_and(|leader_state| term_at(&leader_state.log, to) == term_at(&node.log, to));
     let is_follower = node.role == Role::Follower;
     require(
-        is_follower && reported >= Some(to) && matches_leader,
+        is_follower && highest_leader_commit >= Some(to) && matches_leader,
         LEADER_COMMIT,
         || {
             format!(
-                "{to}; leaders have committed {reported:?}, matches the log of {leader}: {matches_leader}"
+                "{to}; leaders have committed {highest_leader_commit:?}, matches the log of {leader}: {matches_leader}"
             )
         },
     )

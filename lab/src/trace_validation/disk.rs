@@ -39,19 +39,20 @@ impl Disk {
 
     /// Records an append in memory.
     pub fn append(&mut self, term: Term) {
-        self.changes.push((Change::Append(term), self.newest()));
+        self.changes
+            .push((Change::Append(term), self.newest_hard_state()));
     }
 
     /// Records a truncation in memory.
     pub fn truncate(&mut self, length: Index) {
         self.changes
-            .push((Change::TruncateTo(length), self.newest()));
+            .push((Change::TruncateTo(length), self.newest_hard_state()));
     }
 
     /// Records that a snapshot replaced the log, which it matches up to `agreed`.
     pub fn replace(&mut self, log: Log, agreed: Index) {
         let change = Change::Replace(log, agreed);
-        self.changes.push((change, self.newest()));
+        self.changes.push((change, self.newest_hard_state()));
     }
 
     /// Records a change of term or vote.
@@ -62,7 +63,7 @@ impl Disk {
     }
 
     /// The position of the newest hard state in `hard_states`.
-    fn newest(&self) -> usize {
+    fn newest_hard_state(&self) -> usize {
         self.hard_states.len() - 1
     }
 
@@ -75,43 +76,47 @@ impl Disk {
 
     /// Records that the newest term and vote are on disk, because a sent message depended on them.
     pub fn relied_on_hard_state(&mut self) {
-        self.discard_hard_states(self.newest());
+        self.discard_hard_states(self.newest_hard_state());
     }
 
-    /// Discards the hard states before this position, which can no longer be on disk.
-    fn discard_hard_states(&mut self, before: usize) {
-        self.hard_states.drain(..before);
+    /// Discards the `count` oldest hard states (terms and votes), which can no longer be on disk.
+    fn discard_hard_states(&mut self, count: usize) {
+        self.hard_states.drain(..count);
+        // Each change refers to its hard state by position, and all positions have shifted.
         for (_, position) in &mut self.changes {
-            *position = position.saturating_sub(before);
+            *position = position.saturating_sub(count);
         }
     }
 
-    /// Records that the log is durable up to this index. Folds all changes up to the last one that
-    /// affects that prefix into the base log.
+    /// Records that the log is durable up to this index.
+    ///
+    /// Writes reach the disk in order. So the last change at or below that index is on disk, and so are
+    /// all earlier changes. They become part of `base`, the oldest log that a restart may find.
     pub fn persisted(&mut self, durable: Index) {
         let mut length = self.base.len() as u64;
         let mut last_durable_change = None;
-        for (position, (change, hard)) in self.changes.iter().enumerate() {
-            let before = length;
+        for (position, (change, hard_state_position)) in self.changes.iter().enumerate() {
+            let length_before = length;
             length = match change {
                 Change::Append(_) => length + 1,
                 Change::TruncateTo(to) => to.0.min(length),
                 Change::Replace(log, _) => log.len() as u64,
             };
-            let first_changed = match change {
-                Change::Append(_) => before + 1,
+            let first_changed_index = match change {
+                Change::Append(_) => length_before + 1,
                 Change::TruncateTo(to) => to.0 + 1,
                 Change::Replace(_, agreed) => agreed.0 + 1,
             };
-            if first_changed <= durable.0 {
-                last_durable_change = Some((position, *hard));
+            if first_changed_index <= durable.0 {
+                last_durable_change = Some((position, *hard_state_position));
             }
         }
-        if let Some((position, hard)) = last_durable_change {
+        if let Some((position, hard_state_position)) = last_durable_change {
             for (change, _) in self.changes.drain(..=position) {
                 apply(&mut self.base, change);
             }
-            self.discard_hard_states(hard);
+            // The term and vote at the time of that change are on disk too.
+            self.discard_hard_states(hard_state_position);
         }
     }
 

@@ -128,8 +128,8 @@ pub(super) fn check_term(state: &State, event: &Event) -> RuleResult {
 
 /// Paper 5.1: a node adopts a higher term from a message, and can vote again.
 fn adopts_term(state: &mut State, id: NodeId, from: NodeId, term: Term) -> RuleResult {
-    let highest = state.nodes.get(&from).map(|node| node.highest);
-    require(highest >= Some(term), TERM_EXISTS, || {
+    let highest_term = state.nodes.get(&from).map(|node| node.highest_term);
+    require(highest_term >= Some(term), TERM_EXISTS, || {
         format!("{from} never had term {term}")
     })?;
     enter_term(state, id, term, None);
@@ -142,7 +142,7 @@ fn enter_term(state: &mut State, id: NodeId, term: Term, vote: Option<NodeId>) {
     let node = state.node_mut(id);
     node.term = term;
     node.vote = vote;
-    node.highest = node.highest.max(term);
+    node.highest_term = node.highest_term.max(term);
     node.disk.hard_state(HardState { term, vote });
 }
 
@@ -221,8 +221,8 @@ fn started_pre_vote(state: &mut State, id: NodeId, proposed: Term, last: LogId) 
     Ok(())
 }
 
-/// Checks that a node is eligible to campaign. With `follows_pre_vote` the campaign continues an
-/// earlier one, so a learner need not have blocked another candidate.
+/// Checks that a node is eligible to campaign. With `follows_pre_vote`, the campaign continues a
+/// pre-vote, so it does not count as a second attempt.
 fn check_may_campaign(
     state: &mut State,
     id: NodeId,
@@ -237,18 +237,18 @@ fn check_may_campaign(
     })?;
     let newest = state.membership(id);
     let is_voter = |members: &Members| members.is_voter(id);
-    // A removed voter may campaign until its removal is committed, because no other node may have a log that
-    // can win (thesis 4.2.2).
+    // A removed voter may campaign until its removal is committed, because it may be the only node
+    // whose log can win (thesis 4.2.2).
     let is_uncommitted = newest.is_some_and(|(entry, _)| entry.index > node.commit);
     let before = state.membership_before(id).filter(|_| is_uncommitted);
     let is_voter_somewhere =
         newest.is_some_and(|(_, members)| is_voter(members)) || before.is_some_and(is_voter);
-    // A learner that has rejected a candidate for its older log may campaign once. Otherwise it is
-    // possible that no node can win.
+    // A learner may campaign once after it has rejected (blocked) a candidate for its older log. That
+    // candidate may need the learner's vote, in which case no node could win otherwise.
     let has_blocked = newest.is_some_and(|(entry, _)| node.blocked_under == Some(entry));
-    let is_unused = follows_pre_vote || !node.has_campaigned;
+    let has_attempt_left = follows_pre_vote || !node.has_campaigned;
     require(
-        is_voter_somewhere || (has_blocked && is_unused),
+        is_voter_somewhere || (has_blocked && has_attempt_left),
         VOTER_CAMPAIGNS,
         || format!("{id} is not a voter in {newest:?}"),
     )?;
@@ -337,7 +337,7 @@ fn became_leader(state: &mut State, id: NodeId, votes: &[NodeId]) -> RuleResult 
         commit: node.highest_commit(),
         transfer: None,
         timeout_now_sent: BTreeSet::new(),
-        announced: None,
+        pending_membership: None,
     };
     state.leader_states.insert(term, Arc::new(leader_state));
     let node = state.node_mut(id);

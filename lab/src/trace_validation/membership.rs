@@ -62,7 +62,7 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
             let node = state.node(id);
             let is_valid = entry.index <= node.commit && contains(&node.log, *entry);
             // After a restart from a snapshot, the trace does not reveal the commit index.
-            require(is_valid || node.start_unknown, COMMITTED, || {
+            require(is_valid || node.is_startup_snapshot_unknown, COMMITTED, || {
                 format!("{entry}, committed up to {}", node.commit)
             })
         }
@@ -112,25 +112,28 @@ fn membership_appended(state: &mut State, id: NodeId, entry: LogId, step: Step) 
     let is_command = false;
     appended(state, id, entry, is_command)?;
     if let Some(leader_state) = state.leader_state_of_mut(id) {
-        leader_state.announced = Some((entry, step));
+        leader_state.pending_membership = Some((entry, step));
     }
     Ok(())
 }
 
-/// Paper 6: a node uses the newest membership in its log. On a follower, the entry may be part of
-/// the append that it is currently accepting.
+/// Paper 6: a node uses the newest membership in its log.
+///
+/// A leader reports a change in two events. The first names the appended entry, and this one lists
+/// its members. So on a leader, this checks the change and records the members of the entry. Any other
+/// node must report the members that were recorded for that entry.
 fn membership_activated(
     state: &mut State,
     id: NodeId,
     entry: LogId,
     members: &Members,
 ) -> RuleResult {
-    let announced = state
+    let pending_membership = state
         .leader_state_of_mut(id)
-        .and_then(|leader_state| leader_state.announced.take());
-    if let Some((announced, step)) = announced {
-        require(announced == entry, NEWEST_IS_ACTIVE, || {
-            format!("{entry}, appended was {announced}")
+        .and_then(|leader_state| leader_state.pending_membership.take());
+    if let Some((appended_entry, step)) = pending_membership {
+        require(appended_entry == entry, NEWEST_IS_ACTIVE, || {
+            format!("{entry}, appended was {appended_entry}")
         })?;
         // The new entry is not in `memberships` yet, so this is still the previous membership.
         let before = state.membership(id).map(|(_, members)| members.clone());
@@ -144,6 +147,8 @@ fn membership_activated(
     }
     let node = state.node(id);
     let leader_state = state.leader_states.get(&node.term);
+    // A follower reports the membership while it accepts an append, so the entry may still be only in
+    // the leader's log.
     let is_arriving = leader_state.is_some_and(|leader_state| contains(&leader_state.log, entry));
     let is_known = state.memberships.get(&entry) == Some(members);
     require(

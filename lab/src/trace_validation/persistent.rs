@@ -100,11 +100,11 @@ pub(super) fn booted(
     last: LogId,
 ) -> RuleResult {
     let hard_state = HardState { term, vote };
-    // Besides the log, three things carry over a restart: the possible snapshots, the bound on an
-    // unreported snapshot, and the highest term that the node has had.
-    let defaults = (BTreeSet::new(), Index(0), term);
-    let (log, (snapshots, unreported_snapshot, highest)) = match state.nodes.get(&id) {
-        None => (initial_log(state, id, hard_state, last)?, defaults),
+    // Besides the log, three things carry over a restart: the snapshots that may be on disk, the highest
+    // index at which the node may have a snapshot that it never reported, and its highest term so far.
+    let on_first_start = (BTreeSet::new(), Index(0), term);
+    let (log, (snapshots, unreported_snapshot, highest_term)) = match state.nodes.get(&id) {
+        None => (initial_log(state, id, hard_state, last)?, on_first_start),
         Some(before) => {
             check_hard_state(before, hard_state)?;
             let log = recover_log(before, last)?;
@@ -121,7 +121,7 @@ pub(super) fn booted(
                 (
                     before.snapshots.clone(),
                     unreported_snapshot,
-                    before.highest.max(term),
+                    before.highest_term.max(term),
                 ),
             )
         }
@@ -129,6 +129,7 @@ pub(super) fn booted(
     require(last.term <= term, TERM_COVERS_LOG, || {
         format!("{last} in term {term}")
     })?;
+    // Before the old log is replaced, record how much of it the node may have acknowledged.
     if state.nodes.contains_key(&id) {
         state.record_ack_bound(id);
     }
@@ -140,7 +141,7 @@ pub(super) fn booted(
         role: Role::Follower,
         commit: Index(0),
         applied: Index(0),
-        start_unknown: !snapshots.is_empty() || unreported_snapshot > Index(0),
+        is_startup_snapshot_unknown: !snapshots.is_empty() || unreported_snapshot > Index(0),
         durable: last.index,
         disk: Disk::holding(log.clone(), hard_state),
         log,
@@ -152,7 +153,7 @@ pub(super) fn booted(
         has_campaigned: false,
         unreported_snapshot,
         installing: None,
-        highest,
+        highest_term,
         suspect: state.nodes.get(&id).and_then(|before| before.corruption),
         corruption: None,
         quiet_until: Time(0),
@@ -193,16 +194,20 @@ fn check_hard_state(before: &Node, hard_state: HardState) -> RuleResult {
 }
 
 /// Paper figure 2: log entries are on stable storage before they are acknowledged.
+///
+/// A node has restarted with a log that ends at `last`. Returns that log, if its disk could have held it.
 fn recover_log(before: &Node, last: LogId) -> Result<Log, RuleViolation> {
-    // Corrupt entries were truncated. A suspect node that finds more corruption reports the lowest
-    // index ever lost, which does not determine where its log now ends.
+    // A node that reports corruption truncates its log before the first corrupt entry, so a log that
+    // reaches that entry is not explained by the corruption. The exception is a node that was already
+    // suspect of corruption. It reports the lowest index that it ever lost, and may have regained it.
     let is_too_long =
         |corruption: &Suspicion| before.suspect.is_none() && last.index >= corruption.from;
-    let corrupted = before
+    let corruption = before
         .corruption
         .filter(|corruption| !is_too_long(corruption));
+    // The log must be one that the disk may hold or, after corruption, a prefix of one.
     let found = before.disk.log_ending_at(last);
-    let found = found.or_else(|| corrupted.and_then(|_| before.disk.log_cut_to(last)));
+    let found = found.or_else(|| corruption.and_then(|_| before.disk.log_cut_to(last)));
     found.ok_or_else(|| {
         let durable = before.durable;
         let end = before.last();

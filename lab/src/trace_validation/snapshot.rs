@@ -107,16 +107,19 @@ fn ignored(state: &State, id: NodeId, end: LogId, reason: SnapshotUseless) -> Ru
         SnapshotUseless::InLog => contains(&node.log, end),
         SnapshotUseless::Leading => node.role == Role::Leader,
     };
-    require(is_valid || node.start_unknown, REDUNDANT, || {
-        format!("{end}: {reason:?}")
-    })
+    require(
+        is_valid || node.is_startup_snapshot_unknown,
+        REDUNDANT,
+        || format!("{end}: {reason:?}"),
+    )
 }
 
 /// Thesis 5.1: a leader sends its snapshot to a peer that needs compacted entries.
 fn sent(state: &State, id: NodeId, end: LogId) -> RuleResult {
     let node = state.node(id);
     // The trace may not have revealed the node's startup snapshot yet.
-    let may_be_startup_snapshot = node.start_unknown && end.index <= node.unreported_snapshot;
+    let may_be_startup_snapshot =
+        node.is_startup_snapshot_unknown && end.index <= node.unreported_snapshot;
     let has_snapshot = (node.snapshots.contains(&end.index) || may_be_startup_snapshot)
         && contains(&node.log, end);
     require(
@@ -139,7 +142,7 @@ fn installing(state: &mut State, id: NodeId, end: LogId, reason: InstallReason) 
         }
     };
     let is_follower = node.role == Role::Follower;
-    let is_ahead = end.index > node.commit || node.start_unknown;
+    let is_ahead = end.index > node.commit || node.is_startup_snapshot_unknown;
     require(is_valid && is_follower && is_ahead, NEEDED, || {
         format!("{end} in place of a log that ends at {}", node.last())
     })?;

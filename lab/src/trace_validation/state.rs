@@ -24,7 +24,7 @@ pub(super) struct Node {
     /// The last index passed to the state machine.
     pub applied: Index,
     /// Whether `commit` and `applied` depend on a startup snapshot that the trace has not revealed yet.
-    pub start_unknown: bool,
+    pub is_startup_snapshot_unknown: bool,
     /// The last index that the disk has reported as durable.
     pub durable: Index,
     pub disk: Disk,
@@ -47,7 +47,7 @@ pub(super) struct Node {
     /// The snapshot that replaced the log and was not handed to the state machine yet.
     pub installing: Option<LogId>,
     /// The highest term that the node ever had. In-flight messages may still carry it.
-    pub highest: Term,
+    pub highest_term: Term,
     /// The range lost to log corruption. Until it is repaired, the node is *suspect* and must abstain.
     pub suspect: Option<Suspicion>,
     /// Corruption that was detected, and takes effect at the next `Booted`.
@@ -72,7 +72,7 @@ pub(super) struct LeaderState {
     pub timeout_now_sent: BTreeSet<(NodeId, LogId)>,
     /// The membership entry that was just appended and its kind of change, until its members are
     /// reported.
-    pub announced: Option<(LogId, Step)>,
+    pub pending_membership: Option<(LogId, Step)>,
 }
 
 /// A candidate's campaign in one term.
@@ -195,7 +195,7 @@ impl Node {
 
     /// An upper bound on the node's commit index.
     pub fn highest_commit(&self) -> Index {
-        if !self.start_unknown {
+        if !self.is_startup_snapshot_unknown {
             return self.commit;
         }
         let newest = self.snapshots.last().copied().unwrap_or_default();
@@ -204,7 +204,7 @@ impl Node {
 
     /// An upper bound on the node's applied index.
     pub fn highest_applied(&self) -> Index {
-        if self.start_unknown {
+        if self.is_startup_snapshot_unknown {
             self.highest_commit()
         } else {
             self.applied

@@ -145,7 +145,8 @@ impl Hosts {
                 .values()
                 .filter(|host| members.contains(NodeId(host.machine)));
             let lowest = hosts.map(|host| host.level).min().unwrap_or(level);
-            // An older node that is added after a level's first use is rejected until it is upgraded.
+            // A level must be supported by all members when it is first used. After that it is always
+            // allowed, because an older node that joins later is rejected until it is upgraded.
             if level > checker.highest_level.max(lowest) {
                 checker.fail(
                     Check::Readable,

@@ -84,30 +84,34 @@ impl Hosts {
         })
     }
 
-    /// Retransmits a host's open requests, or ends its round.
+    /// Advances a host's discovery: its search for a cluster and a node ID. In each round, the host asks
+    /// all other hosts for their status. It may then ask one member, the `id_provider`, for an ID.
     pub(super) fn discover(&mut self, world: &mut World, host_id: HostId) -> Option<()> {
+        // Stop here unless the host is still discovering.
         self.round(host_id)?;
         let mut unresponsive =
             Vec::from_iter(self.hosts.keys().copied().filter(|other| *other != host_id));
-        let next = Round::new(self.rng.bits(), world.now());
+        let next_round = Round::new(self.rng.bits(), world.now());
         let round = self.round(host_id)?;
         unresponsive.retain(|other| {
             !round.members.contains_key(other) && !round.unassigned.contains_key(other)
         });
-        let id = round.id;
+        let round_id = round.id;
         let is_open = world.now() < round.deadline;
         // While the round is open, repeat the unanswered requests. An ID request that times out
         // starts a new round; otherwise the responses decide what happens next.
         match round.id_provider {
-            Some(member) if is_open => self.send(world, host_id, member, Message::ReserveId(id)),
-            Some(_) => *round = next,
+            Some(member) if is_open => {
+                self.send(world, host_id, member, Message::ReserveId(round_id))
+            }
+            Some(_) => *round = next_round,
             None if is_open && !unresponsive.is_empty() => {
                 unresponsive
                     .into_iter()
-                    .for_each(|to| self.send(world, host_id, to, Message::GetStatus(id)));
+                    .for_each(|to| self.send(world, host_id, to, Message::GetStatus(round_id)));
             }
             None => {
-                let finished = std::mem::replace(round, next);
+                let finished = std::mem::replace(round, next_round);
                 self.decide(host_id, finished, &unresponsive);
             }
         }
@@ -159,7 +163,8 @@ impl Hosts {
         let mut record = self.discovery(host_id)?.state;
         record.assignment = Some(assignment);
         self.persist(from, |data| data.join_state = Some(record));
-        // The process restarts. It has its ID only if the write above survived any crash.
+        // Restart the process. `persist` may have simulated a crash before the write, so read the
+        // assignment back from the data directory, and stop if it is missing.
         let assignment = self
             .kill(from)?
             .data
@@ -167,12 +172,15 @@ impl Hosts {
             .as_ref()?
             .assignment
             .clone()?;
-        if self.hosts[&host_id].flags == Flags::Expect && !self.checker.on_assignment(&assignment) {
+        if self.hosts[&host_id].flags == Flags::WithoutId
+            && !self.checker.on_assignment(&assignment)
+        {
             // The checker has recorded a violation. Drop the host, whose ID may be in use.
             self.hosts.remove(&host_id)?;
             return Some(());
         }
-        // Swap machines with any host that was waiting on the target machine.
+        // A simulated machine's number is its node ID, so move the host to machine `id`. If another
+        // host is waiting for its own ID on that machine, the two swap machines.
         if let Some(waiting) = self.host_at(id) {
             waiting.machine = from;
         }
@@ -184,8 +192,9 @@ impl Hosts {
         Some(())
     }
 
-    /// Handles a message. A running node responds as a member, and a discovering host as a joining
-    /// node.
+    /// Handles a discovery request or response at the host `to`, and sends any response to `from`. A
+    /// host that runs a node responds as a cluster member. A host that is still discovering only
+    /// reports that it has no ID.
     pub(super) fn on_discovery(
         &mut self,
         world: &mut World,
@@ -195,13 +204,14 @@ impl Hosts {
     ) -> Option<()> {
         let host = self.hosts.get_mut(&to)?;
         let machine = host.machine;
-        // `None` while the host is still discovering, and does not run a node.
-        let incarnation = host.node().map(|node| node.incarnation);
-        let response = match (message.clone(), incarnation) {
+        // The incarnation identifies the running node process. It is `None` if the host runs no node.
+        let running_incarnation = host.node().map(|node| node.incarnation);
+        let response = match (message.clone(), running_incarnation) {
             (Message::GetStatus(round), Some(_)) => {
                 Message::Member(round, self.status(world, machine)?.into())
             }
             (Message::GetStatus(round), None) => {
+                // A host whose process is down does not respond.
                 self.round(to)?;
                 Message::Unassigned(round, self.discovery(to)?.published_state())
             }
@@ -217,13 +227,14 @@ impl Hosts {
                 );
                 return Some(());
             }
-            // A running node polls only to learn whether it was removed.
-            (Message::Member(request, status), Some(incarnation)) => {
-                // The poll used the node's incarnation as its request ID. Comparing the status with
-                // itself tests whether the responder has committed its whole log.
-                let is_removed = request == incarnation
+            // A running node requests a member's status only to learn whether it was removed. It uses
+            // its incarnation as the request ID, so that it can ignore responses to an earlier process.
+            (Message::Member(request_id, status), Some(incarnation)) => {
+                // `is_committed` tests whether the second status has committed the log of the first.
+                let has_committed_whole_log = is_committed(&status, &status);
+                let is_removed = request_id == incarnation
                     && has_removed(&status, machine)
-                    && is_committed(&status, &status);
+                    && has_committed_whole_log;
                 return is_removed.then(|| self.start_over(machine))?;
             }
             (response, _) => return self.on_response(from, to, response),

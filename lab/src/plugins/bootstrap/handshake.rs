@@ -127,7 +127,8 @@ impl Hosts {
         Some(())
     }
 
-    /// Checks a peer's hello. Returns `None` if the node crashes while it records the peer's disk.
+    /// Decides whether to accept a peer's hello, by its identity, its disk ID and its version. Returns
+    /// the decision, or `None` if this node is down or crashes while it stores the peer's disk ID.
     fn admit(
         &mut self,
         world: &mut World,
@@ -137,10 +138,13 @@ impl Hosts {
         let id = ours.node.0;
         let peer = theirs.hello.node.0;
         let admission = world.admission(id)?;
+        // Never evict a peer from the table of known disks.
+        let is_needed = |_: u64| true;
         match check_handshake(ours, &theirs.hello)
-            .and_then(|_| admission.check_peer(ours, &theirs.hello, |_| true))
+            .and_then(|_| admission.check_peer(ours, &theirs.hello, is_needed))
         {
             Err(rejection) => return Some(Err(rejection)),
+            // The peer is known, and still has the same disk.
             Ok(None) => {}
             // The peer's disk ID is new to this node, and must be stored first.
             Ok(Some(known_disks)) => {

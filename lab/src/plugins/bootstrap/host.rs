@@ -22,8 +22,8 @@ pub enum Flags {
     InitialMember,
     /// `--id` and `--join`.
     Join,
-    /// `--join` with all hosts, and `--expect`.
-    Expect,
+    /// `--join` with all hosts, and `--expect`. The host gets its node ID by discovery.
+    WithoutId,
 }
 
 /// A computer that runs one node. It outlives its process, disk and node ID.
@@ -96,7 +96,7 @@ impl Host {
             .join_state
             .as_ref()
             .is_some_and(|record| record.assignment.is_some());
-        (is_assigned || self.flags != Flags::Expect).then_some(self.machine)
+        (is_assigned || self.flags != Flags::WithoutId).then_some(self.machine)
     }
 
     pub fn node(&mut self) -> Option<&mut Node> {
@@ -106,9 +106,10 @@ impl Host {
         }
     }
 
-    /// Records the log's highest feature level, which peers must support. This happens before the
-    /// entries are durable.
+    /// Records the highest feature level (protocol version) that the node's log uses, and requires its
+    /// peers to support that level. Entries count as soon as they are being written to disk.
     pub fn record_log_level(&mut self, world: &mut World) -> Option<()> {
+        // A host without an identity has no log yet.
         self.data.identity.as_ref()?;
         let stored = world.store(self.machine)?.request_version();
         let pending = world
@@ -137,7 +138,7 @@ impl Hosts {
             .filter(|host| matches!(host.process, Process::Down))?;
         host.restarts = false;
         // A removed node without `--id` erases its data, and joins again under a new ID.
-        if host.flags == Flags::Expect && host.data.is_removed {
+        if host.flags == Flags::WithoutId && host.data.is_removed {
             self.start_over(id);
             return None;
         }
@@ -226,8 +227,11 @@ impl Hosts {
         Some(())
     }
 
-    /// Runs after each event at a node. Returns `None` if its process has exited.
+    /// Does the work of the node's process after each event: it checks the node, decides whether the
+    /// node must still ask to be added to the cluster, and runs the background tasks once per tick.
+    /// Returns `None` if the process has exited.
     pub(super) fn run_node(&mut self, world: &mut World, id: u64) -> Option<()> {
+        // Stop here unless the host is running a node.
         self.host_at(id)?.node()?;
         self.check_node(world, id);
         let node = self.host_at(id)?.node()?;
@@ -238,23 +242,23 @@ impl Hosts {
         let mut was_addition_lost = false;
         let is_joining = node.is_joining.get_or_insert_with(|| {
             let reason = join_request(raft, is_removed);
-            // For coverage: detect that another leader has overwritten the entry that added this
-            // node.
-            let entry = view
+            // Only for a coverage counter: detect that the cluster has committed another entry in
+            // place of the newest membership entry in this node's log.
+            let membership_entry = view
                 .membership()
                 .map(|membership| membership.id)
                 .unwrap_or_default();
-            let is_replaced = world
-                .committed_term(entry.index.0)
-                .is_some_and(|term| term != entry.term.0);
-            was_addition_lost = reason == Some(JoinRequest::Unconfirmed) && is_replaced;
+            let is_overwritten = world
+                .committed_term(membership_entry.index.0)
+                .is_some_and(|term| term != membership_entry.term.0);
+            was_addition_lost = reason == Some(JoinRequest::Unconfirmed) && is_overwritten;
             reason.is_some()
         });
         // The node stops asking to be added once a committed membership includes it.
-        let committed = view
+        let committed_membership = view
             .membership()
             .filter(|membership| membership.index() <= view.commit());
-        if committed.is_some_and(|membership| membership.members.contains(NodeId(id))) {
+        if committed_membership.is_some_and(|membership| membership.members.contains(NodeId(id))) {
             *is_joining = false;
         }
         let is_joining = *is_joining;
@@ -296,7 +300,10 @@ impl Hosts {
             self.send(world, host_id, leader, Message::Add(id));
         }
         // A node that was removed while it was down can only find out by polling.
-        if self.has_operator && self.host_at(id)?.flags == Flags::Expect && self.chance_percent(5) {
+        if self.has_operator
+            && self.host_at(id)?.flags == Flags::WithoutId
+            && self.chance_percent(5)
+        {
             let incarnation = self.host_at(id)?.node()?.incarnation;
             self.send(world, host_id, leader, Message::GetStatus(incarnation));
         }

@@ -63,7 +63,7 @@ impl Plugin for Operator {
             let has_ids = hosts.initial_members.len() == MIN_NODES && hosts.chance_percent(65);
             for machine in 1..=HOSTS {
                 let (flags, level) = match has_ids {
-                    false => (Flags::Expect, LEVEL),
+                    false => (Flags::WithoutId, LEVEL),
                     true if hosts.initial_members.contains(&machine) => {
                         let percent_older = 20;
                         (Flags::InitialMember, hosts.random_level(percent_older))
@@ -221,7 +221,7 @@ impl Hosts {
     /// replacement.
     fn is_known_to_all(&self, id: u64) -> bool {
         let mut others = self.hosts.values().filter(|host| host.machine != id);
-        others.all(|host| host.flags == Flags::Expect || host.data.known_disks.contains_key(&id))
+        others.all(|host| host.flags == Flags::WithoutId || host.data.known_disks.contains_key(&id))
     }
 
     /// Erases a host's disk. The host restarts with the same flags.
@@ -238,7 +238,7 @@ impl Hosts {
         let lost = self.lost_id();
         let removed = &self.checker.removed;
         let is_replaceable = |host: &&Host| {
-            host.flags != Flags::Expect
+            host.flags != Flags::WithoutId
                 && removed.contains(&host.machine)
                 && lost.is_none_or(|id| id == host.machine)
         };
@@ -270,7 +270,10 @@ impl Hosts {
     /// Stops all hosts. Without `--id`, all but one lose their disks. Otherwise all but one of the initial
     /// members return with empty disks and their original flags.
     fn lose_most_disks(&mut self) {
-        let has_ids = self.hosts.values().any(|host| host.flags != Flags::Expect);
+        let has_ids = self
+            .hosts
+            .values()
+            .any(|host| host.flags != Flags::WithoutId);
         let machines = Vec::from_iter(self.hosts.values().map(|host| host.machine));
         let mut lost = if has_ids {
             self.initial_members.clone()

@@ -56,7 +56,7 @@ struct StaleCopy {
     /// How often the leader has committed new entries without deleting the copy.
     rounds: u64,
     /// The leader's last log index at the start of the round.
-    index: u64,
+    last_index: u64,
 }
 
 /// The expected lifetime of every lease.
@@ -68,7 +68,7 @@ pub struct ExpectedLeases {
     clocks: BTreeMap<u64, u64>,
     records: BTreeMap<i64, Record>,
     /// The number of migrations when the copies were last checked.
-    migrations: u64,
+    checked_migration_count: u64,
     stale_copies: BTreeMap<u32, StaleCopy>,
 }
 
@@ -170,8 +170,8 @@ impl ExpectedLeases {
             }
         }
         let map = cluster.map();
-        if map.migration.is_none() && map.migration_count > self.migrations {
-            self.migrations = map.migration_count;
+        if map.migration.is_none() && map.migration_count > self.checked_migration_count {
+            self.checked_migration_count = map.migration_count;
             self.check_copies(map, clients)?;
         }
         map.ranges
@@ -189,11 +189,13 @@ impl ExpectedLeases {
         let Some((sent_at, incarnation)) = record.renewed else {
             return Ok(());
         };
-        // After a recovery, only the end of the renewed incarnation counts.
+        // Use the first time that a copy of the lease ended. A recovery can restore an old instance
+        // (incarnation) of the lease, which expires on its own. So after a recovery, only the end of
+        // the instance that was renewed counts.
         match record
             .ends
             .iter()
-            .find(|(_, ended)| !record.predates_recovery || *ended == incarnation)
+            .find(|(_, instance)| !record.predates_recovery || *instance == incarnation)
         {
             Some((end, _)) if *end < sent_at => {
                 Err(format!("a lease is renewed after its end: {lease}").into())
@@ -206,8 +208,10 @@ impl ExpectedLeases {
         }
     }
 
-    /// After a migration, every lease with time left must exist. Each copy lists anchor keys, and the
-    /// group that serves such a key must have a copy too.
+    /// Checks that a key migration has lost no copy of a lease that still has time left.
+    ///
+    /// A lease has a copy in each Raft group that has received its keys. A copy points to the others
+    /// by *anchors*, which are keys that their groups own. So the owner of each anchor needs a copy.
     fn check_copies(&self, map: &RangeMap, clients: &Clients) -> Result<(), CheckError> {
         let is_guaranteed = |id: &i64| self.time_left(*id) > 0 && !self.predates_recovery(*id);
         for id in self.records.keys().copied().filter(is_guaranteed) {
@@ -222,21 +226,24 @@ impl ExpectedLeases {
         Ok(())
     }
 
-    /// Checks that a range's leader promptly releases its copy of an ended lease. The final checks
-    /// would miss a stale copy, because the next leader releases it.
+    /// Checks that a range's leader promptly deletes its copy of a lease that has ended in `main`. The
+    /// final checks would miss a leader that fails to, because the next leader deletes the copy.
+    ///
+    /// The time limit is counted in rounds. A round ends when the leader applies an entry that was
+    /// not in its log at the start of the round, which shows that it could have committed the deletion.
     fn check_release(&mut self, cluster: &Cluster, range: &KeyRange) -> Result<(), CheckError> {
-        let known = self.stale_copies.remove(&range.group);
-        let Some((mut copy, applied)) = stale_copy(cluster, range) else {
+        let previous = self.stale_copies.remove(&range.group);
+        let Some((mut copy, applied_index)) = stale_copy(cluster, range) else {
             return Ok(());
         };
-        // The same copy was already stale in this term. Count a round once the leader has applied
-        // everything that was in its log when the round began.
-        if let Some(known) =
-            known.filter(|known| (known.term, known.lease) == (copy.term, copy.lease))
+        // If the same copy was already stale in this term, start its next round or continue the
+        // current one. Otherwise the count starts at zero.
+        if let Some(previous) =
+            previous.filter(|previous| (previous.term, previous.lease) == (copy.term, copy.lease))
         {
-            match applied > known.index {
-                true => copy.rounds = known.rounds + 1,
-                false => copy = known,
+            match applied_index > previous.last_index {
+                true => copy.rounds = previous.rounds + 1,
+                false => copy = previous,
             }
         }
         if copy.rounds == RELEASE_ROUNDS {
@@ -251,7 +258,9 @@ impl ExpectedLeases {
     }
 }
 
-/// Finds a stale copy at the range's leader, and returns it with the leader's applied index.
+/// Finds a lease that has ended, but of which the range's leader still has a copy. Returns that copy
+/// and the leader's applied index. A range is exempt while it takes part in a key migration, or
+/// while its leader's node knows no leader of `main`.
 fn stale_copy(cluster: &Cluster, range: &KeyRange) -> Option<(StaleCopy, u64)> {
     let main = cluster.group(MAIN);
     let group = cluster.group(range.group);
@@ -279,7 +288,7 @@ fn stale_copy(cluster: &Cluster, range: &KeyRange) -> Option<(StaleCopy, u64)> {
             .find(has_ended)?
             .id,
         rounds: 0,
-        index: raft.view().last().index.0,
+        last_index: raft.view().last().index.0,
     };
     Some((copy, store.applied()))
 }

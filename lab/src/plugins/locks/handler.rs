@@ -81,7 +81,8 @@ impl Handler {
         };
     }
 
-    /// Returns the client and its outcome when the call completes.
+    /// Advances the lock or unlock call by one tick. Returns the index of the client and the outcome
+    /// when the call completes, unless the client has disconnected.
     pub fn tick(&mut self, cx: &mut Context, rng: &mut Stream) -> Option<(usize, Outcome)> {
         let now = cx.cluster.now();
         let (group, replica) = self.target;
@@ -101,8 +102,8 @@ impl Handler {
             return None;
         }
         let mut outcome = self.complete_request(cx);
-        // Keep taking steps until the handler stops. After a delay, remove its waiter from the
-        // node.
+        // A lock call has registered a waiter at the node, which tracks its place in the lock's queue.
+        // Keep taking steps until the handler stops. After a further delay, remove that waiter.
         if now < self.stops_at {
             outcome = outcome.or_else(|| self.step(cx, rng));
         } else if now >= self.stops_at + self.cleanup_delay {
@@ -121,8 +122,9 @@ impl Handler {
         if cx.cluster.group(group).raft(replica).is_none() {
             return Some(Outcome::Failed);
         }
-        // Without a requested step, an unlock reads its key, and a lock passes its waiter to the
-        // node, which then requests each step.
+        // Choose the next step if none is due. An unlock starts by reading its key. A lock call starts
+        // by handing its waiter (its state machine) to the node. The node then requests each step, so
+        // a lock call that has handed over its waiter has nothing to do until then.
         let step = match (self.next_step.take(), &mut self.job) {
             (Some(step), _) => step,
             (None, Job::Unlock(update)) => LockStep::Read(update.range()),
@@ -132,8 +134,8 @@ impl Handler {
                 return None;
             }
         };
-        let (call, range) = match step {
-            LockStep::Read(range) => (cx.send(self.target, local_read()), Some(range)),
+        let (call, read_range) = match step {
+            LockStep::Read(read_range) => (cx.send(self.target, local_read()), Some(read_range)),
             LockStep::Write(command) => {
                 let request = write(with_value(command, cx.clients.next_id()));
                 // Some writes are delayed, possibly until after the client's retry.
@@ -163,11 +165,12 @@ impl Handler {
             }
             LockStep::Expired => return Some(Outcome::Failed),
         };
-        self.call = call.map(|call| (call, range));
+        self.call = call.map(|call| (call, read_range));
         call.is_none().then_some(Outcome::Failed)
     }
 
-    /// Passes the response of a finished read or write to the waiter.
+    /// Handles the response to the handler's read or write, if one has arrived. Returns the outcome if
+    /// this ends the lock or unlock call, and `None` if the call continues.
     fn complete_request(&mut self, cx: &mut Context) -> Option<Outcome> {
         // A read has a key range, and a write has none.
         let (_, read_range) = self.call.take()?;
@@ -185,16 +188,18 @@ impl Handler {
                 }
                 None
             }
+            // The read failed, or the key has migrated to another group.
             (Some(_), _) => Some(Outcome::Failed),
             (None, Response::Written(write, _)) => {
-                let revision = revision_of(&write.result);
-                self.notify_node(cx, LockInput::Wrote(revision));
+                // `None` if the write's conditions did not hold, so that nothing was written.
+                let written_revision = revision_of(&write.result);
+                self.notify_node(cx, LockInput::Wrote(written_revision));
                 match (&write.result, &self.job) {
                     (CommandResult::Rejected(StoreError::NoSuchLease), _) => Some(Outcome::NoLease),
-                    // An unlock is done if it deleted the key, or if the key that it targets is
-                    // gone.
+                    // An unlock is done if it deleted the key, or if its last read showed that the key
+                    // of this acquisition is gone. Otherwise it starts over with another read.
                     (_, Job::Unlock(update))
-                        if revision.is_some() || !update.is_same_acquisition() =>
+                        if written_revision.is_some() || !update.is_same_acquisition() =>
                     {
                         Some(Outcome::Unlocked)
                     }

@@ -22,8 +22,8 @@ const TTL_SECONDS: u64 = 3_600;
 
 #[derive(Default)]
 pub struct SharedLeases {
-    /// The key of each lease that is not shared yet.
-    unshared: BTreeMap<i64, String>,
+    /// The leases that wait for a migration to share them and for their race, each with its key.
+    waiting_leases: BTreeMap<i64, String>,
     /// The call ID and lease of each grant in progress.
     grants: Vec<(u64, i64)>,
     races: Vec<Race>,
@@ -47,18 +47,19 @@ struct Attempt {
     /// The home group, which is reserved first and written last.
     home_group: u32,
     /// The groups that have yet to be checked.
-    unchecked: VecDeque<u32>,
+    groups_to_check: VecDeque<u32>,
     /// The key to attach. `None` for a revocation.
     key: Option<String>,
     /// The term of the leader that was asked to reserve the lease. The write needs the same term.
     term: Option<u64>,
     /// The number of migrations when the attempt began.
-    migrations: u64,
+    migration_count: u64,
     call: Option<u64>,
 }
 
 impl SharedLeases {
-    /// `bob` is `None` while authentication is disabled, when he may revoke any lease.
+    /// Advances the races between the administrator and Bob, a user without permissions. `bob` is his
+    /// identity. It is `None` while authentication is disabled, when anyone may revoke any lease.
     pub fn tick(
         &mut self,
         cx: &mut Context,
@@ -72,6 +73,7 @@ impl SharedLeases {
         }
         self.prepare(cx, rng);
         let Some(bob) = bob else {
+            // A revocation that succeeded now would be legitimate, but would look like a violation.
             self.attempts.clear();
             return Ok(());
         };
@@ -89,19 +91,19 @@ impl SharedLeases {
             match cx.clients.response(call) {
                 None => self.grants.push((call, lease)),
                 Some(Response::Written(..)) => {
-                    let key = &self.unshared[&lease];
+                    let key = &self.waiting_leases[&lease];
                     send_by_key(cx, rng, key, super::leased_put(key, String::new(), lease));
                 }
-                Some(_) => drop(self.unshared.remove(&lease)),
+                Some(_) => drop(self.waiting_leases.remove(&lease)),
             }
         }
-        if self.unshared.len() < MAX_UNSHARED {
+        if self.waiting_leases.len() < MAX_UNSHARED {
             let lease = cx.clients.next_id().cast_signed();
             let key = format!("{}/lease{lease}", pick(rng, &cx.key_prefixes())?);
             let seconds = TTL_SECONDS;
             let call = send_by_key(cx, rng, &key, Command::GrantLease { lease, seconds })?;
             self.grants.push((call, lease));
-            self.unshared.insert(lease, key);
+            self.waiting_leases.insert(lease, key);
         }
         Some(())
     }
@@ -116,31 +118,36 @@ impl SharedLeases {
         settings: &Settings,
     ) -> Option<()> {
         let map = cx.cluster.map().clone();
-        let copy_at = |key: &str, id| {
+        // The lease's copy in the group that owns `key`, if a migration has shared the lease.
+        let copy_in_owner_of = |key: &str, id| {
             let store = cx.clients.stores.get(&map.group_of(key.as_bytes()))?;
             store.shared_lease(id)
         };
         let is_granting = |id: i64| self.grants.iter().any(|(_, lease)| *lease == id);
-        let mut leases = self.unshared.iter().filter(|(id, _)| !is_granting(**id));
-        let lease = leases.find_map(|(id, key)| copy_at(key, *id))?;
+        let mut leases = self
+            .waiting_leases
+            .iter()
+            .filter(|(id, _)| !is_granting(**id));
+        let lease = leases.find_map(|(id, key)| copy_in_owner_of(key, *id))?;
         // The new key must go to a group that has a copy of the lease.
         let mut prefixes = cx.key_prefixes();
-        prefixes.retain(|prefix| copy_at(prefix, lease.id).is_some());
+        prefixes.retain(|prefix| copy_in_owner_of(prefix, lease.id).is_some());
         let key = format!("{}/late{}", pick(rng, &prefixes)?, lease.id);
-        let first_key = &self.unshared[&lease.id];
+        let first_key = &self.waiting_leases[&lease.id];
         let store = cx.clients.stores.get(&map.group_of(first_key.as_bytes()))?;
         if store.get(first_key.as_bytes()).is_some() {
-            // While the lease has this key, Bob is always denied. Delete it, and try again later.
+            // This key was only needed for a migration to share the lease. While it exists, Bob is
+            // always denied and there is no race. So delete it, and try again in a later tick.
             send_by_key(cx, rng, first_key, Command::delete(first_key.as_str()));
             return None;
         }
-        self.unshared.remove(&lease.id);
+        self.waiting_leases.remove(&lease.id);
         let all_groups = map.ranges.iter().map(|range| range.group).chain([MAIN]);
-        // The administrator checks only `main` before its write, and Bob checks every group.
-        // Each attempt has a user, the key to attach (none for a revocation), and the groups to
-        // check.
-        let attacher = (Caller::Supervisor, Some(key.clone()), [MAIN].into());
-        for (user, key, unchecked) in [attacher, (bob, None, all_groups.collect())] {
+        // Each attempt consists of a user, the key to attach (none for a revocation), and the groups
+        // to check before the write. The administrator checks only `main`, and Bob checks every group.
+        let attachment = (Caller::Supervisor, Some(key.clone()), [MAIN].into());
+        let revocation = (bob, None, all_groups.collect());
+        for (user, key, groups_to_check) in [attachment, revocation] {
             let id = cx.clients.next_id();
             let step = TicketStep::Reserve;
             self.attempts.push(Attempt {
@@ -150,10 +157,10 @@ impl SharedLeases {
                 home_group: key
                     .as_ref()
                     .map_or(MAIN, |key| map.group_of(key.as_bytes())),
-                unchecked,
+                groups_to_check,
                 key,
                 term: None,
-                migrations: map.migration_count,
+                migration_count: map.migration_count,
                 call: None,
             });
         }
@@ -165,10 +172,12 @@ impl SharedLeases {
         Some(())
     }
 
-    /// Fails if both the attachment and the revocation of a race succeeded.
+    /// Fails if a lease got its key and was also revoked. The revoking user may not delete that key,
+    /// so at most one of the two requests may succeed.
     fn check(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         for mut race in std::mem::take(&mut self.races) {
             let stores = &cx.clients.stores;
+            // The lease log in `main` records which shared leases have ended.
             let log = stores.get(&MAIN).and_then(|main| main.lease_log());
             let has_ended = log.is_some_and(|log| log.has_ended(race.lease));
             let is_attached = stores
@@ -198,8 +207,14 @@ impl SharedLeases {
 }
 
 impl Attempt {
-    /// Takes the next step. Returns `None` once the attempt has failed or sent its write.
+    /// Takes the next step of an attachment or revocation. Returns `None` once the attempt has failed
+    /// or sent its write.
+    ///
+    /// An attempt first reserves the lease at the leader of its home group. It then checks the other
+    /// groups, which cancels other users' reservations there. Finally it writes to the home group, in
+    /// the term of its reservation.
     fn advance(&mut self, cx: &mut Context, rng: &mut Stream) -> Option<()> {
+        // Wait for the previous step's read. Give up if it fails, or shows that the lease has ended.
         if let Some(call) = self.call {
             let Some(response) = cx.clients.response(call) else {
                 return Some(());
@@ -223,8 +238,7 @@ impl Attempt {
             path: Some(ReadPath::Leader),
             subject: ReadSubject::Store,
         };
-        // The protocol has three steps: reserve the lease at the home group's leader, check the
-        // other groups, and write in the term of the reservation.
+        // The term is unknown until the reservation has been sent.
         let Some(term) = self.term else {
             let (_, leader) = cx.leader(self.home_group)?;
             let raft = cx.cluster.group(self.home_group).raft(leader)?;
@@ -232,7 +246,7 @@ impl Attempt {
             self.call = Some(self.send(cx, self.home_group, TicketStep::Reserve, read)?);
             return Some(());
         };
-        if let Some(group) = self.unchecked.pop_front() {
+        if let Some(group) = self.groups_to_check.pop_front() {
             self.call = Some(self.send(cx, group, TicketStep::Check, read)?);
             return Some(());
         }
@@ -261,7 +275,7 @@ impl Attempt {
         request: Request,
     ) -> Option<u64> {
         let map = cx.cluster.map();
-        if map.migration.is_some() || map.migration_count != self.migrations {
+        if map.migration.is_some() || map.migration_count != self.migration_count {
             return None;
         }
         let guard = LeaseGuard {

@@ -43,10 +43,11 @@ impl PlannedStore {
             .filter(|node| view.health(*node).is_alive())
             .filter_map(|node| replica_on(cluster, group, node))
             .map(|(raft, _)| committed_in(world, raft));
-        // Only writes after the last migration step count, because an older key may have left the
-        // range and returned.
-        let last_step = cluster.store_at(group, LATEST).map_or(0, Store::applied);
-        let indexes = last_step + 1..=committed.max().unwrap_or(0);
+        // Check the writes up to the last committed entry that a live replica has. Start after the
+        // last migration step, because a key that was written earlier may have left the range and
+        // returned since.
+        let last_migration_index = cluster.store_at(group, LATEST).map_or(0, Store::applied);
+        let indexes = last_migration_index + 1..=committed.max().unwrap_or(0);
         let changes = (0..).map_while(|index| world.model_change(index));
         let mut items =
             changes.filter_map(|change| change.after.filter(|_| indexes.contains(&change.index)));
@@ -60,7 +61,11 @@ impl PlannedStore {
         }
     }
 
-    /// Checks that each restored lease comes from the saved data, and knows its copies in other groups.
+    /// Checks the restored leases that also have copies in other Raft groups.
+    ///
+    /// A key migration copies a lease to another group. Each copy points to the others by *anchors*,
+    /// which are keys that their groups own. `copies` are the leases of the other groups, and `file`
+    /// is the data that the range is restored from.
     pub fn check_leases(
         &self,
         view: &RangesView,
@@ -68,32 +73,33 @@ impl PlannedStore {
         copies: &[Lease],
     ) -> Result<(), CheckError> {
         for copy in copies {
-            // A copy's anchors are keys that point to the groups with the lease. Skip a lease that
-            // does not point to this range, or is not restored.
-            let is_anchored = copy
+            // Find the restored lease that this copy points to, if there is one.
+            let points_to_this_range = copy
                 .anchors()
                 .iter()
                 .any(|key| view.map.group_of(key) == self.range.group);
             let Some(lease) = self
                 .leases
                 .iter()
-                .find(|lease| is_anchored && lease.id == copy.id)
+                .find(|lease| points_to_this_range && lease.id == copy.id)
             else {
                 continue;
             };
-            let mut saved = file
+            // The lease must come from one of the file's stores, unless an incoming migration may
+            // have brought it.
+            let mut saved_groups = file
                 .into_iter()
                 .flat_map(|backup| backup.ranges.iter().chain([backup]));
             if self.migration.is_none()
-                && saved.all(|backup| backup.store.lease(lease.id).is_none())
+                && saved_groups.all(|backup| backup.store.lease(lease.id).is_none())
             {
                 return Err(format!("a recovery recreates a lease: {lease:?}").into());
             }
-            // A lease finds its copies in other groups through anchor keys. The restored lease must
-            // keep all anchors of this copy, unless different marks show that the two only share an
-            // ID.
-            let is_related = lease.mark().is_none() || lease.mark() == copy.mark();
-            if is_related
+            // The restored lease must have all anchors of the copy, so that it finds the other groups.
+            // All copies of a lease have the same mark, so one with a different mark is an unrelated
+            // lease that only has the same ID.
+            let is_same_lease = lease.mark().is_none() || lease.mark() == copy.mark();
+            if is_same_lease
                 && copy
                     .anchors()
                     .iter()
@@ -113,11 +119,12 @@ impl PlannedStore {
         ledger: &ExpectedState,
         survivor: Option<&Store>,
     ) -> Result<(), CheckError> {
-        let parts = cluster
+        let migrating_intervals = cluster
             .map()
             .incoming_migration(self.range.group)
             .map(KeyMigration::intervals);
-        let expected_intervals = subtract(&parts.unwrap_or_default(), &self.missing);
+        // `self.missing` holds the key intervals that the operator was warned about.
+        let expected_intervals = subtract(&migrating_intervals.unwrap_or_default(), &self.missing);
         let is_expected = |item: &KeyValue| {
             expected_intervals
                 .iter()
@@ -143,7 +150,7 @@ fn committed_in(world: GroupView, raft: &Raft) -> u64 {
     last.unwrap_or(view.commit().0)
 }
 
-/// The error with which the group's newest store rejects a key, if any.
+/// The error with which the group rejects a key after its last migration step, if any.
 pub fn rejection(cluster: &Cluster, group: u32, key: &str) -> Option<StoreError> {
     let store = cluster.store_at(group, LATEST)?;
     store.check_keys(&Keys::One(key.as_bytes().into())).err()

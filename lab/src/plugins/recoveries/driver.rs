@@ -80,7 +80,7 @@ pub(super) fn start(
         range: range.clone(),
         data: Rc::clone(&data),
         file: None,
-        needs_source: false,
+        lacks_migrating_keys: false,
         rng: Stream::new(seed, Purpose::Ranges, 8),
     };
     let future = Box::pin(async move {
@@ -100,7 +100,7 @@ struct Recovery {
     data: Rc<RecoverySource<Backup>>,
     file: Option<Backup>,
     /// Whether the file lacks the keys of a migration in progress.
-    needs_source: bool,
+    lacks_migrating_keys: bool,
     rng: Stream,
 }
 
@@ -125,7 +125,7 @@ impl Driver for Recovery {
         false
     }
 
-    /// Reads the group's shared leases from a random live replica.
+    /// Reads the group's shared leases, which have copies in other groups, from a random live replica.
     async fn shared_leases(&mut self, group: u32) -> Vec<Lease> {
         let choice = self.rng.bits() as usize;
         let store = self.sim.with(move |cx, _| {
@@ -135,12 +135,10 @@ impl Driver for Recovery {
             let replicas =
                 Vec::from_iter(alive.filter_map(|node| replica_on(cluster, group, node)));
             let (_, store) = replicas[choice.checked_rem(replicas.len())?];
+            // Return the store as a backup of this replica would contain it.
             let source = BackupSource::new(store.clone(), Unapplied::default());
-            Some(
-                source
-                    .finish(cluster.map(), group, BackupHeader::default())
-                    .1,
-            )
+            let (_, saved_store) = source.finish(cluster.map(), group, BackupHeader::default());
+            Some(saved_store)
         });
         let store = store.await;
         let leases = store.iter().flat_map(|store| store.leases());
@@ -185,7 +183,7 @@ impl Driver for Recovery {
     ) -> Result<(), RecoveryAbort> {
         planner.add_backup(&file.header, file, &file.ranges);
         self.file = Some(file.clone());
-        self.needs_source = planner.pending_migration().is_some();
+        self.lacks_migrating_keys = planner.pending_migration().is_some();
         Ok(())
     }
 
@@ -217,25 +215,26 @@ impl Driver for Recovery {
         content
             .check_leases(&self.view, self.file.as_ref(), &copies.leases)
             .map_err(RecoveryAbort::Violation)?;
-        // Check the planned keys against the simulation. A backup file may be arbitrarily old, so
-        // nothing is required of it.
+        // Check that the plan has the keys that the recovery must preserve. This does not apply to a
+        // backup file, which may be arbitrarily old, or if the range has changed since the planning.
         let view = Rc::clone(&self.view);
         let data = Rc::clone(&self.data);
         let file = self.file.take();
-        let needs_source = self.needs_source;
+        let lacks_migrating_keys = self.lacks_migrating_keys;
         let checked = self.sim.with(move |cx, state| {
             let cluster = &cx.cluster;
-            let store = file.as_ref().map(|file| &file.store);
+            let survivor = file.as_ref().map(|file| &file.store);
             if content.fits(cluster.map()) && !matches!(*data, RecoverySource::Backup(_)) {
-                if store.is_some() {
-                    content.check_survived(cluster, &view, store)?;
+                if survivor.is_some() {
+                    content.check_survived(cluster, &view, survivor)?;
                 }
-                // A key that is migrating to this range may be missing if the surviving replica
-                // deleted it. That excuse does not apply if the replica never received the keys
-                // (`needs_source`).
-                content.check_arriving(cluster, &cx.expected, store.filter(|_| !needs_source))?;
+                // A key that is migrating to this range may be missing from the plan if the surviving
+                // replica has deleted it. Only a replica that has received the keys can have done so.
+                let survivor_with_keys = survivor.filter(|_| !lacks_migrating_keys);
+                content.check_arriving(cluster, &cx.expected, survivor_with_keys)?;
             }
-            // On the first attempt, remember which keys the lost group rejected as migrated.
+            // The lost group has not been replaced yet, unless this is a rerun. Remember which keys it
+            // rejects because they have migrated away. The new group must reject them too.
             if !state.awaits_keys {
                 let is_fenced =
                     |key: &&str| rejection(cluster, group, key) == Some(StoreError::Moved);
@@ -259,8 +258,9 @@ impl Driver for Recovery {
     async fn replace_group(&mut self) -> Result<RangeMap, RecoveryAbort> {
         let group = self.range.group;
         let deadline = self.now().await + PROPOSAL_TIMEOUT;
-        // Returns the recovery count to wait for. A rerun reuses the group that still awaits its
-        // keys.
+        // `state.recoveries` counts how often the range's group has been replaced. This closure returns
+        // the count to wait for, or `None` to give up. If an interrupted command has already created
+        // the new group, which still awaits its keys, there is nothing to propose.
         let proposed = self.sim.with(move |cx, state| {
             let view = cx.cluster.view();
             let range = view.map.group(group)?;
@@ -272,9 +272,9 @@ impl Driver for Recovery {
             cx.cluster.propose_range_map(leader, map);
             Some(state.recoveries + 1)
         });
-        let recoveries = proposed.await.ok_or(RecoveryAbort::Interrupted)?;
+        let target_count = proposed.await.ok_or(RecoveryAbort::Interrupted)?;
         let committed = self.sim.until(move |cx, state| {
-            if state.recoveries >= recoveries {
+            if state.recoveries >= target_count {
                 return Some(Ok(cx.cluster.map().clone()));
             }
             (cx.cluster.now() > deadline).then_some(Err(RecoveryAbort::Interrupted))
@@ -301,12 +301,13 @@ impl Driver for Recovery {
         }
         let import = |step| self.execute(range, Command::Import { id, step });
         import(ImportStep::Begin).await?;
-        // From here on, the import of an interrupted command cannot finish.
+        // `Begin` has displaced any import of an earlier, interrupted command. The range will get this
+        // command's keys, so tell the checker to expect those.
         let items = store.items.clone();
         self.sim
             .with(move |cx, _| cx.expected.recover(&cx.cluster, group, items.clone()))
             .await;
-        let keys = store.items.len() as u64;
+        let key_count = store.items.len() as u64;
         for chunk in import_chunks::<RecoveryAbort>(
             &store.leases,
             store.items.into_iter().map(Ok),
@@ -319,7 +320,11 @@ impl Driver for Recovery {
         let now = START + Duration::from_micros(self.now().await);
         let clock = RevisionClock::covering(store.revision);
         let revision = clock.after_restore(&BackupHeader::default(), store.revision, now);
-        import(ImportStep::Finish { keys, revision }).await
+        import(ImportStep::Finish {
+            keys: key_count,
+            revision,
+        })
+        .await
     }
 }
 
@@ -328,7 +333,8 @@ impl Recovery {
         self.sim.with(|cx, _| cx.cluster.now()).await
     }
 
-    /// Retries a command until it succeeds, the import ends, or the new group is lost too.
+    /// Sends a command to the range's new group, and retries until it is applied. Gives up if the group
+    /// no longer awaits its keys, has been replaced again, or has lost its quorum too.
     async fn execute(&self, range: &KeyRange, command: Command) -> Result<(), RecoveryAbort> {
         let range = range.clone();
         let mut is_sent = false;

@@ -21,13 +21,14 @@ use std::error::Error;
 
 const CLUSTER: ClusterId = ClusterId(1);
 /// More file system calls than any run makes.
-const NEVER: u64 = u64::MAX / 2;
+const UNREACHABLE_CALL_COUNT: u64 = u64::MAX / 2;
 
 /// Why a process exits.
 #[derive(Debug)]
 pub enum Failure {
-    /// A violation only if no fault was injected.
+    /// An I/O error. It is expected after an injected fault, and is a violation on a healthy disk.
     Io(String),
+    /// A check has failed. The text continues the phrase "node N".
     Violation(String),
 }
 
@@ -49,8 +50,9 @@ pub struct Disk {
     process: Option<Process>,
     /// Whether a file system call is set to fail.
     will_fail: bool,
-    /// Whether batches have shared a block, as they do while space is low.
-    shares_blocks: bool,
+    /// Whether the WAL may have written several batches into one disk block, as it does while space is
+    /// low. Otherwise each batch starts a new block.
+    has_shared_blocks: bool,
     rng: Stream,
 }
 
@@ -58,30 +60,33 @@ pub struct Disk {
 #[derive(Default)]
 struct GroupState {
     snapshot_dir: MemFiles,
-    /// The last synced replica record or tombstone, and a newer record whose write failed.
+    /// The last synced record that names the group's replica on this machine, or marks it as destroyed.
     replica: Option<Replica>,
+    /// A newer such record whose write failed. A restart may or may not find it.
     unsynced_replica: Option<Replica>,
-    expected: Option<Expected>,
-    applied: Option<LogId>,
+    /// The replica's synced state and pending writes at the last crash.
+    state_at_crash: Option<Expected>,
+    /// The last applied entry that the applied-index file holds.
+    recorded_applied: Option<LogId>,
 }
 
 /// The state that a crash loses.
 struct Process {
     wal: Wal<MemFiles>,
     applied_at_start: Applied,
-    records: AppliedRecords,
+    /// Encodes the contents of the applied-index file.
+    applied_records: AppliedRecords,
     replicas: BTreeMap<u32, RunningReplica>,
     trimming: TrimChecker,
 }
 
 struct RunningReplica {
     id: u64,
-
     /// The sequence number of the last write that reached the WAL.
-    written: Option<WriteSeq>,
+    last_written: Option<WriteSeq>,
     snapshots: SnapshotWriter,
-    /// The commit index that the replica must know as soon as it starts.
-    min_commit: Index,
+    /// The applied index that was on disk when the replica started. Its commit index must not be lower.
+    applied_before_restart: Index,
 }
 
 impl Disk {
@@ -102,7 +107,7 @@ impl Disk {
             groups: BTreeMap::new(),
             process: None,
             will_fail: false,
-            shares_blocks: false,
+            has_shared_blocks: false,
             rng,
         };
         disk.format(world).expect("a new disk has no faults");
@@ -168,7 +173,7 @@ impl Disk {
         let applied_at_start = applied::decode(&self.data_dir.bytes(APPLIED));
         self.process = Some(Process {
             wal,
-            records: AppliedRecords::new(&applied_at_start),
+            applied_records: AppliedRecords::new(&applied_at_start),
             applied_at_start,
             replicas: BTreeMap::new(),
             trimming: TrimChecker::default(),
@@ -200,7 +205,7 @@ impl Disk {
             loaded.map_err(|err| Failure::Io(err.to_string()))?;
         // Compare with the state at the last crash, or with the initial state on the first start.
         let expected = state
-            .expected
+            .state_at_crash
             .take()
             .unwrap_or_else(|| Expected::of(world, id));
         expected
@@ -210,7 +215,7 @@ impl Disk {
         // For coverage: the replica can replay applied entries before it hears from a leader.
         counters.add(
             "wal.replays_without_leader",
-            (state.applied > snapshot).into(),
+            (state.recorded_applied > snapshot).into(),
         );
         world.restore_disk(
             id,
@@ -220,9 +225,9 @@ impl Disk {
         );
         let replica = RunningReplica {
             id,
-            written: None,
+            last_written: None,
             snapshots: SnapshotWriter::new(snapshot_dir, snapshot),
-            min_commit: state.applied.unwrap_or_default().index,
+            applied_before_restart: state.recorded_applied.unwrap_or_default().index,
         };
         process.replicas.insert(group, replica);
         Ok(())
@@ -310,7 +315,7 @@ impl Disk {
                     index: view.applied(),
                 })
             });
-            let recorded = &mut self.groups.entry(group).or_default().applied;
+            let recorded = &mut self.groups.entry(group).or_default().recorded_applied;
             if let Some(applied) =
                 applied.filter(|applied| applied.index > recorded.unwrap_or_default().index)
             {
@@ -320,8 +325,8 @@ impl Disk {
         }
         if !newer.is_empty() {
             let mut file = self.data_dir.open(APPLIED)?;
-            let text = process.records.update(&newer);
-            // A power cut then either leaves the previous content or tears this write.
+            let text = process.applied_records.update(&newer);
+            // Sync the previous update first. A power cut can then only lose or tear this update.
             file.sync()?;
             file.set_len(text.len() as u64)?;
             file.write_at(0, text.as_bytes())?;
@@ -334,14 +339,13 @@ impl Disk {
     pub fn follow(&mut self, world: &mut World) -> Result<(), Failure> {
         let process = self.process.as_mut().expect("the process is running");
         let is_low = process.wal.is_low_on_space();
-        self.shares_blocks |= is_low;
+        self.has_shared_blocks |= is_low;
         process
             .replicas
             .iter_mut()
             .try_for_each(|(group, replica)| {
                 let id = replica.id;
-                // The applied index that was on disk when this replica started.
-                let applied = replica.min_commit;
+                let applied = replica.applied_before_restart;
                 world.in_replica(*group, id, |world| {
                     if world
                         .raft(id)
@@ -361,13 +365,15 @@ impl Disk {
     pub fn inject(&mut self, action: HostAction) -> bool {
         match action {
             HostAction::FailWal(calls) => {
-                self.wal_dir.fail_after(calls.min(NEVER));
+                self.wal_dir.fail_after(calls.min(UNREACHABLE_CALL_COUNT));
                 self.will_fail = true;
             }
             HostAction::FailSnapshots(calls) => {
-                self.groups
-                    .values()
-                    .for_each(|state| state.snapshot_dir.fail_after(calls.min(NEVER)));
+                self.groups.values().for_each(|state| {
+                    state
+                        .snapshot_dir
+                        .fail_after(calls.min(UNREACHABLE_CALL_COUNT))
+                });
                 self.will_fail = true;
             }
             HostAction::FillDisk(free) => self
@@ -389,14 +395,14 @@ impl Disk {
             .as_mut()
             .filter(|process| process.wal.is_low_on_space())
         {
-            self.shares_blocks = true;
+            self.has_shared_blocks = true;
             process.wal.ensure_reserve(self.reserve);
         }
     }
 
     pub fn heal(&mut self) {
-        self.inject(HostAction::FailWal(NEVER));
-        self.inject(HostAction::FailSnapshots(NEVER));
+        self.inject(HostAction::FailWal(UNREACHABLE_CALL_COUNT));
+        self.inject(HostAction::FailSnapshots(UNREACHABLE_CALL_COUNT));
         self.inject(HostAction::FreeDisk);
         self.will_fail = false;
     }
@@ -407,15 +413,16 @@ impl Disk {
 
     /// Simulates a process exit or a power cut, and records what the next start must find.
     pub fn crash(&mut self, world: &mut World, counters: &mut Counters) {
-        // A power cut may garble the block that is being written. That must not hit synced records,
-        // which the block holds if batches share blocks, or if the process is still starting.
+        // A power cut may garble the whole disk block that is being written. Synced records must
+        // survive, so this is simulated only if that block cannot hold any. It can if batches have
+        // shared blocks, or if the process is still starting.
         let mut may_garble = false;
         if let Some(process) = self.process.take() {
-            self.shares_blocks |= process.wal.is_low_on_space();
-            may_garble = !self.shares_blocks;
+            self.has_shared_blocks |= process.wal.is_low_on_space();
+            may_garble = !self.has_shared_blocks;
             for (group, RunningReplica { id, .. }) in process.replicas {
                 let expected = world.in_replica(group, id, |world| Expected::of(world, id));
-                self.groups.entry(group).or_default().expected = Some(expected);
+                self.groups.entry(group).or_default().state_at_crash = Some(expected);
             }
         }
         // Of five equally likely kinds, 0 and 1 only exit the process. The others are power cuts,
@@ -443,12 +450,13 @@ impl Disk {
                 .is_some_and(|settings| settings.ranges.migration.is_some());
             counters.add("wal.power_cuts", 1);
             counters.add("wal.power_cuts_during_migration", is_migrating.into());
-            // The applied index is only a hint, which a power cut may lose.
-            let kept = applied::decode(&self.data_dir.bytes(APPLIED));
+            // The applied-index file is only a hint, and its last update is not synced. Stop expecting
+            // any applied index that the power cut has lost.
+            let survived = applied::decode(&self.data_dir.bytes(APPLIED));
             for (group, state) in &mut self.groups {
-                state.applied = state
-                    .applied
-                    .filter(|applied| kept.get(group) == Some(applied));
+                state.recorded_applied = state
+                    .recorded_applied
+                    .filter(|applied| survived.get(group) == Some(applied));
             }
         }
     }
@@ -461,8 +469,8 @@ impl Process {
         for (&group, replica) in &mut self.replicas {
             world.in_replica(group, replica.id, |world| {
                 for write in world.unsynced(replica.id) {
-                    if Some(write.seq) > replica.written {
-                        replica.written = Some(write.seq);
+                    if Some(write.seq) > replica.last_written {
+                        replica.last_written = Some(write.seq);
                         batch.push((group, write.clone()));
                     }
                 }

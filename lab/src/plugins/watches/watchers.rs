@@ -20,6 +20,8 @@ const USER_CLIENT: usize = 0;
 const EVENTS_PER_STEP: u64 = 8;
 /// An open watch must survive this many compactions. The server's limit is higher.
 const TOLERATED_COMPACTIONS: u64 = 32;
+/// A `cancelable_at_compaction` that lets the node cancel a watch at any time.
+const CANCELABLE_AT_ONCE: u64 = 0;
 
 /// A node's server-side state, which holds its open watches.
 fn host_of(world: &mut World, node: u64) -> &mut HostState {
@@ -34,7 +36,7 @@ pub(super) struct Watchers {
     clients: Vec<Client>,
     /// The number of compactions at each replica that has started. Installing a snapshot counts as
     /// [`TOLERATED_COMPACTIONS`].
-    compactions: BTreeMap<u64, u64>,
+    compaction_counts: BTreeMap<u64, u64>,
     /// The keys of each migration that this group takes part in.
     migrations: BTreeMap<u64, Vec<Keys>>,
     rng: Stream,
@@ -54,9 +56,9 @@ struct Connection {
     watch: Watch,
     /// Whether the watch has caught up, and has not been woken since.
     is_idle: bool,
-    /// The node may cancel the watch as compacted once its compaction count has reached this.
-    /// Zero allows that at any time.
-    cancelable_after: u64,
+    /// A node may cancel a slow watch whose next events it has compacted, but only once the node's
+    /// compaction count has reached this number.
+    cancelable_at_compaction: u64,
 }
 
 impl Watchers {
@@ -70,7 +72,7 @@ impl Watchers {
             counters: Counters::default(),
             model: Model::default(),
             clients: (0..CLIENTS).map(client).collect(),
-            compactions: BTreeMap::new(),
+            compaction_counts: BTreeMap::new(),
             migrations: BTreeMap::new(),
             rng,
             next_step: 0,
@@ -79,7 +81,7 @@ impl Watchers {
 
     /// Updates the clients after an event at a node.
     pub fn observe(&mut self, node: u64, event: &NodeEvent) {
-        let compactions = self.compactions.entry(node).or_default();
+        let compaction_count = self.compaction_counts.entry(node).or_default();
         match event {
             // A restart closes all of the node's watches.
             NodeEvent::Started => {
@@ -91,24 +93,26 @@ impl Watchers {
                         .add("watches.resumed", u64::from(lost.is_some()));
                 }
             }
-            NodeEvent::Installed => *compactions += TOLERATED_COMPACTIONS,
+            // A snapshot may skip any number of events, so the node may then cancel every open watch.
+            NodeEvent::Installed => *compaction_count += TOLERATED_COMPACTIONS,
             NodeEvent::Applied(command, CommandResult::Compacted { .. }) => {
-                *compactions += 1;
+                *compaction_count += 1;
                 // Client requests have sessions, so one without is an automatic compaction.
                 let is_automatic =
                     Request::decode(command).is_ok_and(|request| request.session.is_none());
                 self.counters
                     .add("watches.auto_compactions", u64::from(is_automatic));
             }
-            // An import replaces all keys.
+            // An import replaces all keys, so the node may cancel every open watch.
             NodeEvent::Applied(_, CommandResult::Imported { replaced: true, .. }) => {
                 let open = self
                     .clients
                     .iter_mut()
                     .flat_map(|client| &mut client.connection);
                 open.filter(|connection| connection.node == node)
-                    // From now on, the node may cancel these watches at any time.
-                    .for_each(|connection| connection.cancelable_after = 0);
+                    .for_each(|connection| {
+                        connection.cancelable_at_compaction = CANCELABLE_AT_ONCE
+                    });
             }
             NodeEvent::Applied(
                 command,
@@ -120,8 +124,9 @@ impl Watchers {
         }
     }
 
-    /// Handles a migration step. `Seal` and `Activate` compact the store, which may cancel only the
-    /// watches of the migrating keys.
+    /// Handles a step of a key migration that a node has applied. The steps `Seal` and `Activate`
+    /// compact the store. That allows the node to cancel the watches of the migrating keys at once,
+    /// and counts as one ordinary compaction for all other watches.
     fn observe_migration_step(&mut self, node: u64, entry: &[u8]) -> Option<()> {
         let Command::Migration { id, step } = Request::decode(entry).ok()?.command else {
             return None;
@@ -141,19 +146,18 @@ impl Watchers {
             step,
             MigrationStep::Seal { .. } | MigrationStep::Activate { .. }
         );
-        let parts = self.migrations.get(&id).filter(|_| compacts)?;
-        *self.compactions.get_mut(&node)? += 1;
+        let migrating_intervals = self.migrations.get(&id).filter(|_| compacts)?;
+        *self.compaction_counts.get_mut(&node)? += 1;
         let open = self
             .clients
             .iter_mut()
             .filter_map(|client| client.connection.as_mut());
         for connection in open.filter(|connection| connection.node == node) {
-            if parts
+            if migrating_intervals
                 .iter()
-                .any(|part| part.overlap(&connection.watch.keys).is_some())
+                .any(|interval| interval.overlap(&connection.watch.keys).is_some())
             {
-                // The watch covers migrating keys, so the node may now cancel it at any time.
-                connection.cancelable_after = 0;
+                connection.cancelable_at_compaction = CANCELABLE_AT_ONCE;
             }
         }
         Some(())
@@ -171,7 +175,7 @@ impl Watchers {
 
     /// Marks the watches that the nodes have woken, and runs one random client.
     fn step(&mut self, world: &mut World, access: &AccessHistory) -> Result<(), CheckError> {
-        for node in self.compactions.keys() {
+        for node in self.compaction_counts.keys() {
             for reader in host_of(world, *node).woken.drain(..) {
                 let connection = self.clients[reader].connection.as_mut();
                 connection.expect("only open watches are woken").is_idle = false;
@@ -255,7 +259,7 @@ impl Watchers {
                     id,
                     watch,
                     is_idle: false,
-                    cancelable_after: self.compactions[&node] + tolerated,
+                    cancelable_at_compaction: self.compaction_counts[&node] + tolerated,
                 });
                 // Give the node's watches the current store, and queue the clients that it wakes.
                 host.woken.extend(host.watches.publish(&store).wake);
@@ -324,7 +328,10 @@ impl Watchers {
                 }
                 Ok(None) => {}
                 // A read fails only if the watch was compacted, which must not happen too early.
-                Err(_) if self.compactions[&connection.node] < connection.cancelable_after => {
+                Err(_)
+                    if self.compaction_counts[&connection.node]
+                        < connection.cancelable_at_compaction =>
+                {
                     return Err("is overtaken by a compaction".into());
                 }
                 Err(compacted) => {
