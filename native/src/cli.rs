@@ -267,7 +267,7 @@ impl ClientFlags {
     /// The endpoints, with TLS, credentials and the selected range.
     fn connect(&self) -> Result<Endpoints, Failure> {
         let mut endpoints = self.configured_endpoints()?.with_tls(&self.tls)?;
-        endpoints.credentials =
+        endpoints.request_headers =
             access::credentials(self.login.as_deref(), self.password_file.as_deref())?;
         Ok(endpoints.in_range(self.range.as_ref().and_then(|name| name.parse().ok())))
     }

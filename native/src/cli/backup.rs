@@ -113,7 +113,7 @@ pub async fn backup(endpoints: &Endpoints, flags: &BackupFlags) -> Result<Output
 pub fn accepting_newest_format(endpoints: &Endpoints) -> Endpoints {
     let mut endpoints = endpoints.clone();
     let format = HeaderValue::from_static(MEDIA_TYPE);
-    endpoints.credentials.insert(header::ACCEPT, format);
+    endpoints.request_headers.insert(header::ACCEPT, format);
     endpoints
 }
 

@@ -55,8 +55,8 @@ pub struct Endpoints {
     effect: Effect,
     client: Client,
     limits: Limits,
-    /// The headers sent with every request.
-    pub credentials: HeaderMap,
+    /// The headers sent with every request, such as the credentials and the selected range.
+    pub request_headers: HeaderMap,
     /// The first cluster ID seen in a response. Later requests send it, so that no other cluster
     /// serves them.
     cluster: Arc<OnceLock<HeaderValue>>,
@@ -102,7 +102,7 @@ impl Endpoints {
         };
         Ok(Endpoints {
             urls,
-            credentials: HeaderMap::new(),
+            request_headers: HeaderMap::new(),
             cluster: Arc::default(),
             preferring: None,
             effect: Effect::Write,
@@ -187,15 +187,15 @@ impl Endpoints {
 
     /// The selected range, if any.
     pub fn range(&self) -> Option<&HeaderValue> {
-        self.credentials.get(HEADER_RANGE)
+        self.request_headers.get(HEADER_RANGE)
     }
 
     /// The same endpoints with another range selected. `None` routes by key.
     pub fn in_range(&self, range: Option<HeaderValue>) -> Endpoints {
         let mut endpoints = self.clone();
         match range {
-            Some(range) => endpoints.credentials.insert(HEADER_RANGE, range),
-            None => endpoints.credentials.remove(HEADER_RANGE),
+            Some(range) => endpoints.request_headers.insert(HEADER_RANGE, range),
+            None => endpoints.request_headers.remove(HEADER_RANGE),
         };
         endpoints
     }
@@ -224,15 +224,16 @@ impl Endpoints {
             let start = Instant::now();
             let total = self.limits.total;
             // A write sent just before the timeout would only end with an unknown outcome.
-            let last_start = start + total.saturating_sub(LAST_ATTEMPT_MARGIN.min(total / 2));
+            let last_attempt_start =
+                start + total.saturating_sub(LAST_ATTEMPT_MARGIN.min(total / 2));
             let mut failures = Failures::new(self, path);
-            let mut reported = false;
+            let mut has_reported_delay = false;
             loop {
                 // Probe only if there is a choice: several endpoints, and no untried preferred one.
                 let url = match (&self.urls[..], &self.preferring) {
                     ([only], _) => only,
                     (_, Some(first)) if failures.last_url.is_none() => first,
-                    _ => match probe::choose(self, failures.last_url, last_start).await {
+                    _ => match probe::choose(self, failures.last_url, last_attempt_start).await {
                         Ok(url) => url,
                         Err(reasons) => return Err(failures.timed_out(Some(reasons.to_string()))),
                     },
@@ -247,14 +248,14 @@ impl Endpoints {
                     Attempt::Failed(failure) => return Err(failures.conclude(failure)),
                     Attempt::Retry(failure) => failure,
                 };
-                let is_last = Instant::now() + RETRY_DELAY >= last_start;
-                if !reported
+                let is_last = Instant::now() + RETRY_DELAY >= last_attempt_start;
+                if !has_reported_delay
                     && !is_last
                     && start.elapsed() > REPORT_DELAY
                     && std::io::stderr().is_terminal()
                 {
                     print_stderr(&format!("still trying: {}", failure.detail));
-                    reported = true;
+                    has_reported_delay = true;
                 }
                 failures.add(url, failure);
                 if is_last {
@@ -390,7 +391,7 @@ impl Endpoints {
     }
 
     fn headers(&self) -> HeaderMap {
-        let mut headers = self.credentials.clone();
+        let mut headers = self.request_headers.clone();
         if let Some(cluster) = self.cluster.get() {
             headers.insert(HEADER_CLUSTER, cluster.clone());
         }

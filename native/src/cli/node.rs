@@ -125,15 +125,17 @@ impl NodeCommand {
         let previous = PreviousRun::read(data)?;
         // If nothing names a cluster, a joining node accepts whichever cluster responds.
         options.names.accepts_any_cluster = previous.is_none() && cluster_flag.is_none();
-        // A log without an identity file must not be mistaken for a new node.
-        let lost_identity = data.join("log").exists() && !data.join(JOINING_FILE).exists();
-        // Flags win over the stored identity. ID 0 is a placeholder until the cluster assigns one.
+        // Without a stored identity, a log belongs either to a node that was still joining, or to
+        // a node that has lost its identity file. The latter must not be mistaken for a new node.
+        let has_log_without_join = data.join("log").exists() && !data.join(JOINING_FILE).exists();
+        // Flags override the stored identity.
         let (id, cluster) = match &previous {
             Some(previous) => (
                 id_flag.or(Some(previous.node)),
                 cluster_flag.or(Some(previous.cluster)),
             ),
-            None if cluster_assigns_id && !lost_identity => (Some(0), Some(options.cluster)),
+            // A new node joins. ID 0 is a placeholder until the cluster assigns an ID.
+            None if cluster_assigns_id && !has_log_without_join => (Some(0), Some(options.cluster)),
             None => (id_flag, cluster_flag),
         };
         // Without --initial-cluster or --join, the data directory must describe an existing node.

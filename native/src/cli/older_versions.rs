@@ -77,13 +77,15 @@ pub fn plan(view: &RangesView, change: &RangeChange) -> Result<Option<Migration>
     *at = match view.map.named(name) {
         Some(range) => Some(format!("{}\0", range.from)),
         None => {
-            // The source is `main`, which holds the keys that no range covers.
-            let mut starts = view.map.ranges.iter().map(|range| &*range.to).chain([""]);
-            starts
+            // The source is `main`, which holds the keys that no range covers. A gap between
+            // ranges starts at the end of a range or at the empty key, so try those keys.
+            let mut gap_starts = view.map.ranges.iter().map(|range| &*range.to).chain([""]);
+            gap_starts
                 .find(|key| view.map.range_of(key.as_bytes()).is_none())
                 .map(String::from)
         }
     };
+    // The substitute key is not the one that the server will choose, so clear the plan's bounds.
     Ok(view.plan(&change)?.map(|plan| Migration {
         from: String::new(),
         to: String::new(),
@@ -112,7 +114,7 @@ pub async fn unreported_problems(
         let body: Value = response
             .and_then(|reply| parse_json(&reply).ok())
             .unwrap_or_default();
-        // With --etcd-version 3.4, there is no reason.
+        // A node with `--etcd-version 3.4` omits `reason`, so a missing reason counts as an alarm.
         if body["health"] == "false"
             && body["reason"]
                 .as_str()
@@ -121,6 +123,7 @@ pub async fn unreported_problems(
             extra_problems.push(problem);
         }
     }
+    // The response to `do=find` has this header only if a restore was begun and not finished.
     let node = endpoints.only(url, PROBE_TIMEOUT);
     if status.leader.is_some()
         && let Ok((_, found)) = node

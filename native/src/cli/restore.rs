@@ -106,7 +106,8 @@ pub async fn restore(endpoints: &Endpoints, flags: &RestoreFlags) -> Result<Outp
         None => (&file, true),
         Some(name) => store_for(&file, name)?,
     };
-    // These restores bring no users along, so they may expose protected keys.
+    // These kinds of restore do not enable authentication, so keys that required it in the old
+    // cluster may become public. That needs the user's consent.
     if wants_keys_only || flags.client_flags.range.is_some() || !file.enables_authentication() {
         let is_accepted = flags.keys_only || flags.allow_public;
         exposure.check(&file, is_accepted, CONSENT_FLAGS)?;
@@ -131,8 +132,9 @@ pub async fn restore(endpoints: &Endpoints, flags: &RestoreFlags) -> Result<Outp
     Ok(output)
 }
 
-/// Selects the store for `--range` from a backup. Also returns whether it is recorded as belonging
-/// to that range.
+/// Selects the store for `--range name` from a backup, and returns it with `true`. If the backup
+/// has no such range, its first store stands in, with `false`. The caller then merges that store's
+/// keys instead of doing a full restore.
 fn store_for<'a>(file: &'a BackupFile, name: &str) -> Result<(&'a BackupFile, bool), Failure> {
     match file.of_range(name) {
         Some(store) => Ok((store, true)),
@@ -147,9 +149,10 @@ fn store_for<'a>(file: &'a BackupFile, name: &str) -> Result<(&'a BackupFile, bo
     }
 }
 
-/// Pairs each store of a backup with the endpoints for its keys. If the cluster has the same range,
-/// it is selected explicitly, so that its out-of-bounds keys are restored too. All other keys are
-/// routed by key.
+/// Pairs each store of a backup with the endpoints to which its keys are written. Normally the
+/// cluster routes each key to its owner. If the cluster has the same range as the backup and no
+/// prefix is added, the endpoints select that range, so that keys which it stored outside its
+/// bounds return to it.
 async fn targets<'a>(
     endpoints: &Endpoints,
     file: &'a BackupFile,
@@ -159,10 +162,10 @@ async fn targets<'a>(
     if flags.client_flags.range.is_some() || file.ranges.is_empty() {
         return Ok(targets);
     }
-    let present = range::fetch_ranges(endpoints).await?.map.ranges;
-    let keeps_keys = flags.below.as_ref().is_none_or(|below| below.is_empty());
+    let cluster_ranges = range::fetch_ranges(endpoints).await?.map.ranges;
+    let has_no_prefix = flags.below.as_ref().is_none_or(|below| below.is_empty());
     for (saved, store) in file.preamble.header.ranges.iter().zip(&file.ranges) {
-        if keeps_keys && present.iter().any(|range| saved.matches(range)) {
+        if has_no_prefix && cluster_ranges.iter().any(|range| saved.matches(range)) {
             targets.push((range::with_range(endpoints, &saved.name)?, store));
         } else {
             targets.push((endpoints.clone(), store));
@@ -225,7 +228,8 @@ async fn full_or_merge(
     Ok(output)
 }
 
-/// Begins a full restore. Also returns the backup in the form that the cluster needs.
+/// Begins a full restore. Also returns the backup, adapted to the cluster's ranges and leases.
+/// The inner error means that the cluster cannot accept a full restore.
 async fn begin(
     endpoints: &Endpoints,
     file: &BackupFile,
@@ -239,7 +243,9 @@ async fn begin(
         return attempt(with_shared_leases(endpoints, file, name).await?).await;
     }
     let mut map = range::fetch_ranges(endpoints).await?.map;
-    // A new cluster may still be creating the ranges of `--ranges`.
+    // A new cluster may still be creating the ranges of its `--ranges` flag. A range that appears
+    // after `map` was read makes the attempt fail with `NotEmpty`, although there are no keys. In
+    // that case, retry with the new map for as long as the set of ranges keeps changing.
     for _ in 0..MAX_RANGES {
         let started = attempt(layout::adapt(endpoints, file, &map).await?).await?;
         if !matches!(started, Err(FullRestoreBlocker::NotEmpty))
@@ -247,8 +253,8 @@ async fn begin(
         {
             return Ok(started);
         }
-        let earlier = std::mem::replace(&mut map, range::wait_for_migration(endpoints).await?);
-        if layout_fingerprint(&earlier) == layout_fingerprint(&map) {
+        let earlier_map = std::mem::replace(&mut map, range::wait_for_migration(endpoints).await?);
+        if layout_fingerprint(&earlier_map) == layout_fingerprint(&map) {
             break;
         }
     }
@@ -265,7 +271,10 @@ fn layout_fingerprint(map: &RangeMap) -> (usize, u64, bool) {
     )
 }
 
-/// Restoring a single range replaces its leases. This keeps those that it still shares with other groups.
+/// Prepares the backup for a restore of the single range `name`, which replaces that range's leases.
+/// A lease with keys in several Raft groups has a copy in each, and the copies must stay linked. So
+/// this adds the range's current shared leases to the backup, and links the backup's leases to their
+/// copies in other groups.
 async fn with_shared_leases(
     endpoints: &Endpoints,
     file: &BackupFile,

@@ -265,9 +265,9 @@ impl Overview {
         let mut all = self.best.all_problems();
         all.retain(|problem| problem.node.is_none());
         let cluster_wide = all.clone();
-        // Add each node's own problems, but drop complaints about a peer whose row already shows
-        // them.
         all.extend(self.rows.iter().flat_map(Row::problems));
+        // If node 3 is down, every other node also reports that it cannot reach node 3. Drop those
+        // reports, because the row of node 3 already shows the cause.
         for report in self.rows.iter().flat_map(|row| &row.report) {
             let explained = self.explained_by_rows(report);
             all.retain(|problem| !explained.contains(problem));
@@ -285,16 +285,17 @@ impl Overview {
         all
     }
 
-    /// The problems with other members that a node reports, and that those members' rows already show.
+    /// The problems that the node behind `report` has with other members, if the status table
+    /// already explains them.
     fn explained_by_rows(&self, report: &Status) -> Vec<HealthProblem> {
-        // A member's row shows a problem if the member is unreachable or has a replication error. A
-        // member without a row is no longer in the cluster.
-        let is_shown = |member: &&MemberStatus| {
+        // The table explains a problem with a member that is unreachable, has a replication error,
+        // or has no row because it is no longer in the cluster.
+        let is_explained = |member: &&MemberStatus| {
             let row = self.rows.iter().find(|row| row.member.id == member.id);
             row.is_none_or(|row| row.report.is_err() || row.member.last_error.is_some())
         };
-        let visible = report.members.iter().filter(is_shown);
-        visible
+        let explained_members = report.members.iter().filter(is_explained);
+        explained_members
             .filter_map(|member| report.peer_problem(member))
             .collect()
     }
@@ -325,15 +326,15 @@ impl Overview {
     }
 }
 
-/// Reports a node that has no contact with a Raft group's leader, unless the whole cluster lacks
-/// that leader.
+/// Reports a node that has no contact with the leader of a Raft group. Nothing is reported if the
+/// node does not participate in the cluster, or if `cluster_wide` already reports a missing leader.
 fn missing_leaders(report: &Status, cluster_wide: &[HealthProblem]) -> Option<HealthProblem> {
-    let is_known = |kind| cluster_wide.iter().any(|problem| problem.kind == kind);
-    let groups = if report.exclusion.is_some() || report.removed || is_known("no_leader") {
+    let is_cluster_wide = |kind| cluster_wide.iter().any(|problem| problem.kind == kind);
+    let groups = if report.exclusion.is_some() || report.removed || is_cluster_wide("no_leader") {
         return None;
     } else if report.leader.is_none() {
         MAIN.to_string()
-    } else if !report.leaderless_ranges.is_empty() && !is_known("range_no_leader") {
+    } else if !report.leaderless_ranges.is_empty() && !is_cluster_wide("range_no_leader") {
         report.leaderless_ranges.join(", ")
     } else {
         return None;

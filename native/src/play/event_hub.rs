@@ -50,8 +50,8 @@ struct NodeRecord {
     /// Identifies the node's current process. A restart changes it.
     boot: u64,
     /// The highest sequence number received from that process.
-    number: u64,
-    /// The latest report of each kind, with its arrival time.
+    last_number: u64,
+    /// The latest handshake, Raft state and list of cut links, each with its arrival time.
     hello: Option<(Instant, Report)>,
     view: Option<(Instant, Report)>,
     cuts: Option<(Instant, Report)>,
@@ -99,16 +99,17 @@ impl EventHub {
         (initial_items, receiver)
     }
 
-    /// Broadcasts the state of the processes, and adds it to the history with each node's last
-    /// view.
+    /// Broadcasts the state of the processes after it has changed, and adds it to the history. The
+    /// history also gets each node's latest Raft state, because its periodic samples are too far
+    /// apart to show what the nodes' logs held when a fault occurred.
     pub fn publish_processes(&self) {
         let mut records = self.lock();
         for record in records.values_mut() {
             if let Some((received_at, view)) = &record.view {
-                let age = u64::try_from(received_at.elapsed().as_micros()).unwrap_or(u64::MAX);
-                record
-                    .history
-                    .before_fault(clock::now().0.saturating_sub(age), view);
+                let age_micros =
+                    u64::try_from(received_at.elapsed().as_micros()).unwrap_or(u64::MAX);
+                let reported_at = clock::now().0.saturating_sub(age_micros);
+                record.history.before_fault(reported_at, view);
             }
         }
         let processes = self.processes();
@@ -143,7 +144,7 @@ impl EventHub {
                 ..NodeRecord::default()
             };
         }
-        record.number = record.number.max(report.number);
+        record.last_number = record.last_number.max(report.number);
         // The nodes share this machine's clock, so a report keeps its exact time however late it arrives.
         record.history.report(report.clock, &report);
         // Keep the latest handshake (`Hello`), Raft state (`View`) and cut links for new clients.
@@ -156,10 +157,11 @@ impl EventHub {
         if let Some(slot) = slot {
             *slot = Some((Instant::now(), report.clone()));
         }
+        // A new Raft state may name a new leader. Subscribers are woken only if it has changed.
         if matches!(report.kind, ReportKind::View(_)) {
-            let newest = self.newest(&records);
+            let current = self.newest_leadership(&records);
             self.leader
-                .send_if_modified(|known| std::mem::replace(known, newest) != newest);
+                .send_if_modified(|known| std::mem::replace(known, current) != current);
         }
         self.publish(&SupervisorEvent::Node(Box::new(report)));
     }
@@ -169,13 +171,16 @@ impl EventHub {
     pub fn position(&self, node: u64) -> Option<(u64, u64)> {
         let records = self.lock();
         let record = records.get(&node)?;
-        record.hello.as_ref().map(|_| (record.boot, record.number))
+        record
+            .hello
+            .as_ref()
+            .map(|_| (record.boot, record.last_number))
     }
 
     /// The best known leader, according to the running node with the highest term.
     #[must_use]
     pub fn leadership(&self) -> Leadership {
-        self.newest(&self.lock())
+        self.newest_leadership(&self.lock())
     }
 
     /// Subscribes to changes of [`Self::leadership`].
@@ -184,8 +189,9 @@ impl EventHub {
         self.leader.subscribe()
     }
 
-    /// The leadership in the newest view of any running node. A leader that is down is omitted.
-    fn newest(&self, records: &BTreeMap<u64, NodeRecord>) -> Leadership {
+    /// The term and leader according to the running node with the highest term. Within that term,
+    /// the leader's own report is preferred. A leader that is down is omitted.
+    fn newest_leadership(&self, records: &BTreeMap<u64, NodeRecord>) -> Leadership {
         let running = |node: u64| {
             let condition = self.fleet.condition(node);
             condition.is_some_and(|(condition, _)| condition == NodeCondition::Up)
@@ -195,42 +201,42 @@ impl EventHub {
             ReportKind::View(view) => Some(view),
             _ => None,
         });
-        let newest = views.max_by_key(|view| (view.term, view.role == Role::Leader));
-        let Some(newest) = newest else {
+        let newest_view = views.max_by_key(|view| (view.term, view.role == Role::Leader));
+        let Some(newest_view) = newest_view else {
             return Leadership::default();
         };
-        let leader = match newest.role {
-            Role::Leader => Some(newest.id),
-            _ => newest.leader,
+        let leader = match newest_view.role {
+            Role::Leader => Some(newest_view.id),
+            _ => newest_view.leader,
         };
         Leadership {
-            term: newest.term,
+            term: newest_view.term,
             leader: leader.filter(|&node| running(node)),
         }
     }
 
-    /// The cluster ID and the recent history of all nodes.
+    /// The cluster ID, and the recent events of all nodes, each with its age in microseconds.
     fn recent_history(
         &self,
         now: u64,
         window: Option<Window>,
     ) -> (String, Vec<(u64, Arc<SupervisorEvent>)>) {
         let records = self.lock();
-        let mut cluster = String::new();
+        let mut cluster_id = String::new();
         let mut items = self.lock_history().select(now, None);
         for record in records.values() {
             items.extend(record.history.select(now, window));
             // End each node's history with its latest state.
             for (received_at, report) in [&record.hello, &record.view].into_iter().flatten() {
                 if let ReportKind::Hello { cluster: id, .. } = &report.kind {
-                    cluster.clone_from(id);
+                    cluster_id.clone_from(id);
                 }
                 let age = u64::try_from(received_at.elapsed().as_micros()).unwrap_or(u64::MAX);
                 let report = SupervisorEvent::Node(Box::new(report.clone()));
                 items.push((age, Arc::new(report)));
             }
         }
-        (cluster, items)
+        (cluster_id, items)
     }
 
     fn processes(&self) -> SupervisorEvent {

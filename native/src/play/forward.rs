@@ -126,16 +126,19 @@ impl Forwarder {
             };
             let Some(node) = node else { break };
             tried.push(node);
-            // A rejection says nothing about an earlier attempt that may have been executed.
-            let in_doubt = matches!(failure, Some(ClientError::Unknown(_)));
+            // An earlier attempt may have been executed although its response was lost. An error
+            // from this attempt would wrongly tell the client that nothing happened, so in that case
+            // only a conclusive response is returned.
+            let is_outcome_unknown = matches!(failure, Some(ClientError::Unknown(_)));
             match self.attempt(node, &request, deadline).await {
-                Ok(response) if in_doubt => {
+                Ok(response) if is_outcome_unknown => {
                     if let Some(response) = if_conclusive(response, is_write).await {
                         return Ok(response);
                     }
                 }
                 Ok(response) => return Ok(response),
-                // Keep an earlier error, which may mean that the outcome is unknown.
+                // This attempt was not sent. Keep an earlier error, because that attempt's outcome
+                // may be unknown.
                 Err(error @ (ClientError::NotSent(_) | ClientError::Invalid(_))) => {
                     failure = failure.or(Some(error))
                 }

@@ -44,11 +44,12 @@ pub enum Action {
 pub enum Reply {
     /// The request created this revision.
     Changed(u64),
-    /// A read, a failed condition, or a delete of a missing key. Depending on the API, the response
-    /// has the store revision, the key's revision (0 if missing) and its value.
+    /// A read, a failed condition, or a delete of a missing key. A field is `None` if the response
+    /// does not reveal it.
     Unchanged {
-        store: Option<u64>,
-        key: Option<u64>,
+        store_revision: Option<u64>,
+        /// 0 means that the key is missing.
+        key_revision: Option<u64>,
         value: Option<u64>,
     },
 }
@@ -71,21 +72,21 @@ pub struct Operation {
     pub outcome: Outcome,
 }
 
-/// The changes of each key, by revision.
+/// Maps `(key, revision)` to the value that the revision wrote, or to `None` for a delete.
 struct History(BTreeMap<(u64, u64), Option<u64>>);
 
 impl History {
-    /// The key's revision and value as of store revision `store`.
-    fn get(&self, key: u64, store: u64) -> (u64, Option<u64>) {
-        match self.0.range((key, 0)..=(key, store)).next_back() {
+    /// The key's revision and value as of `store_revision`. A missing key has revision 0.
+    fn get(&self, key: u64, store_revision: u64) -> (u64, Option<u64>) {
+        match self.0.range((key, 0)..=(key, store_revision)).next_back() {
             Some((&(_, revision), &Some(value))) => (revision, Some(value)),
             _ => (0, None),
         }
     }
 
-    /// Whether the operation would change its key if applied at store revision `store`.
-    fn takes_effect(&self, op: &Operation, store: u64) -> bool {
-        let (current, _) = self.get(op.key, store);
+    /// Whether the operation would change its key if applied at `store_revision`.
+    fn takes_effect(&self, op: &Operation, store_revision: u64) -> bool {
+        let (current, _) = self.get(op.key, store_revision);
         match op.action {
             Action::Get => false,
             Action::Put(_) => true,
@@ -94,18 +95,27 @@ impl History {
         }
     }
 
-    /// The earliest revision in `min_revision..=last` that explains a response with no change. The
-    /// earliest one constrains later requests the least.
-    fn earliest(&self, op: &Operation, min_revision: u64, last: u64) -> Option<u64> {
-        let Outcome::Completed(_, Reply::Unchanged { store, key, value }) = op.outcome else {
+    /// For an operation that changed nothing, finds a store revision in `min_revision..=last` at
+    /// which it would have got its response. The earliest is chosen, because a later one would rule
+    /// out more responses to later operations.
+    fn earliest_match(&self, op: &Operation, min_revision: u64, last: u64) -> Option<u64> {
+        let Outcome::Completed(
+            _,
+            Reply::Unchanged {
+                store_revision,
+                key_revision,
+                value,
+            },
+        ) = op.outcome
+        else {
             return None;
         };
-        (min_revision..=last).find(|at| {
-            let (revision, stored) = self.get(op.key, *at);
-            store.is_none_or(|store| store == *at)
-                && key.is_none_or(|key| key == revision)
-                && (op.action != Action::Get || value == stored)
-                && !self.takes_effect(op, *at)
+        (min_revision..=last).find(|candidate| {
+            let (actual_key_revision, actual_value) = self.get(op.key, *candidate);
+            store_revision.is_none_or(|reported| reported == *candidate)
+                && key_revision.is_none_or(|reported| reported == actual_key_revision)
+                && (op.action != Action::Get || value == actual_value)
+                && !self.takes_effect(op, *candidate)
         })
     }
 }
@@ -114,31 +124,33 @@ impl History {
 /// first violation.
 pub fn check(events: &[Event], operations: &[Operation]) -> Result<(), String> {
     let mut history = History(BTreeMap::new());
-    for (expected, Event { change, .. }) in (EMPTY + 1..).zip(events) {
-        if change.revision != expected {
+    for (expected_revision, Event { change, .. }) in (EMPTY + 1..).zip(events) {
+        if change.revision != expected_revision {
             return Err(format!(
-                "the watch delivered {change:?} instead of revision {expected}"
+                "the watch delivered {change:?} instead of revision {expected_revision}"
             ));
         }
-        history.0.insert((change.key, expected), change.value);
+        history
+            .0
+            .insert((change.key, expected_revision), change.value);
     }
     let mut operations = operations.to_vec();
     operations.sort_by_key(|op| op.sent);
-    let written = find_writers(events, &operations)?;
+    let created_revisions = find_writers(events, &operations)?;
 
     // Revisions that clients have observed, ordered by time. `min_revision` is the highest one
     // observed before the current operation was sent.
     let delivered = |event: &Event| (event.at, event.change.revision);
     let mut observations = std::collections::BTreeSet::from_iter(events.iter().map(delivered));
     let mut min_revision = EMPTY;
-    let last = EMPTY + events.len() as u64;
-    for (op, written) in operations.iter().zip(written) {
+    let last_revision = EMPTY + events.len() as u64;
+    for (op, created_revision) in operations.iter().zip(created_revisions) {
         while let Some(&(_, revision)) = observations.first().filter(|(at, _)| *at < op.sent) {
             min_revision = min_revision.max(revision);
             observations.pop_first();
         }
         // Find the revision at which the operation took effect, its linearization point.
-        let revision = match (written, op.outcome) {
+        let revision = match (created_revision, op.outcome) {
             (Some(revision), _) if revision <= min_revision => {
                 return Err(format!(
                     "{op:?} created revision {revision}, but was sent after revision {min_revision} was seen"
@@ -154,9 +166,11 @@ pub fn check(events: &[Event], operations: &[Operation]) -> Result<(), String> {
             (None, Outcome::Completed(_, Reply::Changed(_))) => {
                 return Err(format!("{op:?} was acknowledged and is lost"));
             }
-            (None, _) => history.earliest(op, min_revision, last).ok_or_else(|| {
-                format!("the response to {op:?} matches no revision from {min_revision} on")
-            })?,
+            (None, _) => history
+                .earliest_match(op, min_revision, last_revision)
+                .ok_or_else(|| {
+                    format!("the response to {op:?} matches no revision from {min_revision} on")
+                })?,
         };
         if let Outcome::Completed(at, _) = op.outcome {
             observations.insert((at, revision));
@@ -167,8 +181,9 @@ pub fn check(events: &[Event], operations: &[Operation]) -> Result<(), String> {
 
 /// For each operation, the revision that it created, if any.
 fn find_writers(events: &[Event], operations: &[Operation]) -> Result<Vec<Option<u64>>, String> {
-    // Index possible writers by key, value and known revision. Deletes with an unknown outcome are
-    // indistinguishable, so they are matched in the order sent.
+    // Index the possible writers by `(key, value, revision)`. The revision is `None` if the outcome
+    // is unknown. Such deletes of one key are indistinguishable, so they are matched in the order
+    // sent: each list is built in reverse, and `pop` returns its earliest operation.
     let mut candidates = BTreeMap::<_, Vec<usize>>::new();
     for (index, op) in operations.iter().enumerate().rev() {
         let value = match op.action {
@@ -184,12 +199,13 @@ fn find_writers(events: &[Event], operations: &[Operation]) -> Result<Vec<Option
         let indices = candidates.entry((op.key, value, revision));
         indices.or_default().push(index);
     }
-    let mut written = vec![None; operations.len()];
+    let mut created_revisions = vec![None; operations.len()];
     for Event { change, .. } in events {
         let mut take = |at| candidates.get_mut(&(change.key, change.value, at))?.pop();
+        // Prefer the write that was acknowledged with this revision to one with an unknown outcome.
         let index = take(Some(change.revision)).or_else(|| take(None));
         let index = index.ok_or_else(|| format!("no request explains {change:?}"))?;
-        written[index] = Some(change.revision);
+        created_revisions[index] = Some(change.revision);
     }
-    Ok(written)
+    Ok(created_revisions)
 }

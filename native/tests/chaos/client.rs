@@ -128,17 +128,19 @@ impl Recorder {
         let Outcome::Completed(_, response) = outcome else {
             return false;
         };
-        let known = &mut self.revisions[key as usize];
+        let known_revision = &mut self.revisions[key as usize];
         match response {
             Reply::Changed(revision) => {
                 self.worker.workload.acknowledge();
-                *known = if action == Action::Delete {
+                *known_revision = if action == Action::Delete {
                     0
                 } else {
                     revision
                 };
             }
-            Reply::Unchanged { key, .. } => *known = key.unwrap_or(*known),
+            Reply::Unchanged { key_revision, .. } => {
+                *known_revision = key_revision.unwrap_or(*known_revision);
+            }
         }
         true
     }

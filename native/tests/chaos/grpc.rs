@@ -44,8 +44,8 @@ pub async fn send(client: &Client, key: u64, action: Action) -> Result<Reply, Ou
             let response: pb::RangeResponse = call(client, "Range", request).await?;
             let found = response.kvs.last();
             return Ok(Reply::Unchanged {
-                store: Some(response.header.unwrap().revision as u64),
-                key: Some(found.map_or(0, |pair| pair.mod_revision as u64)),
+                store_revision: Some(response.header.unwrap().revision as u64),
+                key_revision: Some(found.map_or(0, |pair| pair.mod_revision as u64)),
                 value: found.map(|pair| number(&pair.value)),
             });
         }
@@ -82,8 +82,8 @@ pub async fn send(client: &Client, key: u64, action: Action) -> Result<Reply, Ou
         return Ok(Reply::Changed(revision));
     }
     Ok(Reply::Unchanged {
-        store: Some(revision),
-        key: None,
+        store_revision: Some(revision),
+        key_revision: None,
         value: None,
     })
 }

@@ -41,7 +41,7 @@ pub async fn send(
     };
     // For a request that changed nothing: the store's revision, the key's revision (0 if it is
     // missing) and its value, as far as the response reveals them.
-    let (store, key, value) = match (response.status.as_u16(), action) {
+    let (store_revision, key_revision, value) = match (response.status.as_u16(), action) {
         (200, Action::Get) => {
             let revision = number(&response.headers[HEADER_REVISION]);
             (None, Some(revision), Some(number(&response.body)))
@@ -59,7 +59,11 @@ pub async fn send(
         (504, _) => return Err(Outcome::Unknown),
         _ => panic!("{action:?} at {}: {response:?}", client.url),
     };
-    Ok(Reply::Unchanged { store, key, value })
+    Ok(Reply::Unchanged {
+        store_revision,
+        key_revision,
+        value,
+    })
 }
 
 /// Delivers all changes from a revision on, until the watch ends.

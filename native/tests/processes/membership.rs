@@ -203,8 +203,9 @@ async fn abandoned_addition_reserves_its_url_until_expiry() {
             client.post(MEMBERS, promotion).await;
         }
     };
-    // Add members until a promotion blocks them. The next addition then commits only its URL
-    // reservation.
+    // Adding a member first commits a reservation of its URL, and then the membership change. Add
+    // members until a promotion blocks one. The addition of node 3 then commits its reservation,
+    // which advances the commit index, and gets no further.
     let blocked_addition = async {
         let mut id = 10;
         while client.post(MEMBERS, &addition(id, id)).await.status == 200 {

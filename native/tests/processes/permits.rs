@@ -100,8 +100,9 @@ async fn overload_rejects_clients_but_not_probes() {
     cluster.put_with_retry(1, "key", "value").await;
 }
 
-/// The test opens as many connections with a gRPC stream as there are client permits. With this file
-/// limit, the node's separate allowance for streams holds one of them, which frees one client permit.
+/// Each client connection needs a permit, and this test opens as many connections as there are
+/// permits. A connection with a gRPC stream can move to a separate allowance, which has room for one
+/// at this file limit. That frees one permit, so the node can still accept another client.
 #[tokio::test]
 async fn a_connection_with_a_grpc_stream_frees_its_permit() {
     let cluster = start(1, FILES).await;

@@ -168,10 +168,12 @@ impl EtcdSettings {
             ));
             settings.set_default("data", &data)?;
         }
-        // A heartbeat interval that was chosen for etcd assumes etcd's longer election timeout.
-        // Lease reads need the same timeout on all nodes, so an upgrade must not change theirs.
-        let keeps_timeout = settings.is_set("election-ms-max") || settings.is_set("lease-reads");
-        if self.value("heartbeat-interval").is_some() && !keeps_timeout {
+        // A heartbeat interval that was chosen for etcd assumes etcd's election timeout of one
+        // second, so that becomes the default. The exceptions are an explicit maximum timeout, and
+        // lease reads: they need the same timeout on all nodes, including those not yet upgraded.
+        let must_keep_timeout =
+            settings.is_set("election-ms-max") || settings.is_set("lease-reads");
+        if self.value("heartbeat-interval").is_some() && !must_keep_timeout {
             settings.set_default("election-ms-min", "1000")?;
         }
         Ok(())
@@ -233,7 +235,9 @@ impl EtcdSettings {
         Ok(())
     }
 
-    /// Sets the flags that bootstrap or join a cluster.
+    /// Translates etcd's `initial-cluster*` settings to the flags that bootstrap or join a cluster.
+    /// If `replaces_etcd` is set and no members are listed, the node forms a cluster on its own, as
+    /// etcd would.
     fn apply_cluster_flags(&self, settings: &mut Settings, replaces_etcd: bool) -> Result<()> {
         // Raftwerk's own cluster flags take precedence over etcd's `initial-cluster*` settings.
         let native_flags = ["id", "join", "initial-cluster"];
@@ -255,7 +259,7 @@ impl EtcdSettings {
             "{name}={}",
             url.as_deref().unwrap_or("http://localhost:2380")
         );
-        let Some(list) = self
+        let Some(member_list) = self
             .value("initial-cluster")
             .or(replaces_etcd.then_some(&single_node_list))
         else {
@@ -265,17 +269,20 @@ impl EtcdSettings {
             .value("initial-cluster-token")
             .unwrap_or("etcd-cluster");
         // The `(flag, value)` pairs for --id, --cluster, --initial-cluster and --advertise.
-        let flags = members::flags(list, token, &name);
+        let bootstrap_flags = members::flags(member_list, token, &name);
         let data = settings.text("data");
-        let identity = data.map(|data| Path::new(&data).join("identity.json"));
-        // On restart the list may be out of date, because membership can have changed.
-        if let Some(identity) = identity.filter(|identity| identity.exists()) {
-            let is_given = self.value("initial-cluster").is_some();
-            return match flags {
-                // Take only the advertised URL from the member list. Without `--initial-cluster`,
-                // the list is etcd's single-node default, which applies only if the stored node ID
-                // shows that the node bootstrapped with it.
-                Ok([(_, id), .., (advertise, url)]) if is_given || has_id(&identity, &id) => {
+        let identity_file = data.map(|data| Path::new(&data).join("identity.json"));
+        // A node that has an identity file is restarting. Its member list may be out of date, so it
+        // neither bootstraps nor joins, and an invalid list is not an error.
+        if let Some(identity_file) = identity_file.filter(|path| path.exists()) {
+            let has_explicit_list = self.value("initial-cluster").is_some();
+            return match bootstrap_flags {
+                // Take only the node's own URL from the list. Without `--initial-cluster`, the list
+                // is the single-node default. Its URL is right only if the node was bootstrapped
+                // from that default, in which case the stored ID equals the derived `id`.
+                Ok([(_, id), .., (advertise, url)])
+                    if has_explicit_list || has_id(&identity_file, &id) =>
+                {
                     settings.set_default(advertise, &url)
                 }
                 _ => Ok(()),
@@ -284,15 +291,15 @@ impl EtcdSettings {
         if name.contains([',', '=']) {
             bail!("the name {name:?} must not contain `,` or `=`");
         }
-        let flags = flags.map_err(|err| anyhow!("--initial-cluster: {err}"))?;
+        let bootstrap_flags = bootstrap_flags.map_err(|err| anyhow!("--initial-cluster: {err}"))?;
         match self.value("initial-cluster-state").unwrap_or("new") {
-            "new" => flags
+            "new" => bootstrap_flags
                 .iter()
                 .try_for_each(|(flag, value)| settings.set_default(flag, value)),
             "existing" => {
-                let [.., (advertise, own_url)] = flags;
+                let [.., (advertise, own_url)] = bootstrap_flags;
                 settings.set_default(advertise, &own_url)?;
-                settings.set_default("join", &members::other_urls(list, &name)?)
+                settings.set_default("join", &members::other_urls(member_list, &name)?)
             }
             _ => Err(anyhow!(
                 "--initial-cluster-state must be `new` or `existing`"

@@ -40,22 +40,25 @@ impl<'a> Failures<'a> {
         self.last_url = Some(url);
         self.unknown |= failure.unknown;
         let best = self.most_informative.as_ref();
-        if best.is_none_or(|(_, best)| Source::of(best) <= Source::of(&failure)) {
+        if best.is_none_or(|(_, best)| ErrorScope::of(best) <= ErrorScope::of(&failure)) {
             self.most_informative = Some((url, failure));
         }
     }
 
-    /// The error after the timeout. `probes` explains why no endpoint passed its probe.
-    pub fn timed_out(mut self, probes: Option<String>) -> Failure {
+    /// The error for a request whose timeout has expired. `probe_errors` is set if no endpoint passed its
+    /// health probe, and lists the reasons.
+    pub fn timed_out(mut self, probe_errors: Option<String>) -> Failure {
         let seconds = self.endpoints.timeout().as_secs();
         let failure = match self.most_informative.take() {
-            Some((url, failure)) if Source::of(&failure) > Source::Network => Failure {
+            // A server has responded with an error, which tells the user the most.
+            Some((url, failure)) if ErrorScope::of(&failure) > ErrorScope::Network => Failure {
                 detail: format!("{} (from {url}; tried for {seconds} s)", failure.detail),
                 ..failure
             },
-            best => {
-                let mut reason = probes
-                    .or(best.map(|(_, failed)| failed.detail))
+            // There were only network errors, or no attempt was made.
+            network_failure => {
+                let mut reason = probe_errors
+                    .or(network_failure.map(|(_, failed)| failed.detail))
                     .unwrap_or_default();
                 if !self.unknown {
                     reason += &format!(
@@ -69,10 +72,12 @@ impl<'a> Failures<'a> {
         self.conclude(failure)
     }
 
+    /// What the user should try next, depending on whether any endpoint has ever responded.
     fn advice(&self) -> &'static str {
         // With several endpoints, an attempt is made only after a successful probe.
         let passed_probe = self.endpoints.urls.len() > 1 && self.last_url.is_some();
-        if passed_probe || self.endpoints.cluster.get().is_some() {
+        let had_earlier_response = self.endpoints.cluster.get().is_some();
+        if passed_probe || had_earlier_response {
             "Check the cluster with `raftwerk status`, or raise --timeout."
         } else {
             "Set --endpoint or RAFTWERK_ENDPOINT to a running node, or start a cluster with \
@@ -80,7 +85,9 @@ impl<'a> Failures<'a> {
         }
     }
 
-    /// The final error. A rejection says nothing about an earlier attempt whose response was lost.
+    /// Turns the last `failure` into the final error. If any attempt may have taken effect, the
+    /// error reports an unknown outcome, even if the last attempt was definitely rejected. A node's
+    /// own "outcome unknown" error is returned unchanged.
     pub fn conclude(self, failure: Failure) -> Failure {
         if !(self.unknown || failure.unknown)
             || failure.server_error == Some(ErrorKind::OutcomeUnknown)
@@ -106,24 +113,24 @@ impl<'a> Failures<'a> {
 
 /// What an error describes, from least to most informative.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Source {
+enum ErrorScope {
     Network,
     Endpoint,
     Cluster,
 }
 
-impl Source {
-    fn of(failure: &Failure) -> Source {
+impl ErrorScope {
+    fn of(failure: &Failure) -> ErrorScope {
         use ErrorKind::{
             Fenced, Starting, Stopping, Timeout, Unhealthy, Unreachable, Unrecognized,
         };
         match failure.server_error {
-            None | Some(Unreachable) => Source::Network,
+            None | Some(Unreachable) => ErrorScope::Network,
             Some(Fenced | Starting | Stopping | Timeout | Unhealthy | Unrecognized(_)) => {
-                Source::Endpoint
+                ErrorScope::Endpoint
             }
-            Some(kind) if kind.is_not_participating() => Source::Endpoint,
-            Some(_) => Source::Cluster,
+            Some(kind) if kind.is_not_participating() => ErrorScope::Endpoint,
+            Some(_) => ErrorScope::Cluster,
         }
     }
 }

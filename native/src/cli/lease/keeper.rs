@@ -78,7 +78,9 @@ impl LeaseKeeper {
     pub fn with_token(&self, endpoints: &Endpoints) -> Option<Endpoints> {
         let mut endpoints = endpoints.clone();
         let token = self.token.borrow().clone()?;
-        endpoints.credentials.insert(header::AUTHORIZATION, token);
+        endpoints
+            .request_headers
+            .insert(header::AUTHORIZATION, token);
         Some(endpoints)
     }
 
@@ -105,13 +107,15 @@ impl LeaseKeeper {
         Ok(keeper)
     }
 
-    /// Sends lease requests to whichever range owns this key.
-    pub fn follow(&mut self, key: &[u8]) {
+    /// Records a key that is attached to the lease. If the key migrates to another range (shard),
+    /// lease requests are sent to that range.
+    pub fn follow_key(&mut self, key: &[u8]) {
         self.key = Some(key.to_vec());
     }
 
-    /// Looks up the range of the followed key. Unlike the range map, this needs no `root` role.
-    pub async fn locate(&self) -> Result<(), Failure> {
+    /// Updates the range (shard) that lease requests select to the one that now holds the lease's
+    /// key. It reads the key, because reading the range map would need the `root` role.
+    pub async fn refresh_range(&self) -> Result<(), Failure> {
         let Some(key) = &self.key else {
             return Ok(());
         };
@@ -134,9 +138,11 @@ impl LeaseKeeper {
                 Err(failure) if is_gone(&failure) => failure,
                 result => return result,
             };
-            self.locate().await?;
-            // If the key is now in another range, the next iteration retries there.
-            if self.range.borrow().as_ref() == endpoints.range() {
+            self.refresh_range().await?;
+            // If the key has moved, the next iteration retries in its new range. Otherwise the
+            // lease is gone, unless a node of an older version has reported that in error.
+            let is_same_range = self.range.borrow().as_ref() == endpoints.range();
+            if is_same_range {
                 if !older_versions::lease_still_exists(&endpoints, &path, &failure).await {
                     return Err(failure);
                 }
@@ -168,7 +174,7 @@ impl LeaseKeeper {
                 // The renewal failed or timed out. The lease's key may have migrated away from an
                 // unavailable range, so look up its range again before the retry.
                 _ => drop(tokio::join!(
-                    timeout(MIN_RENEWAL_TIMEOUT / 2, self.locate()),
+                    timeout(MIN_RENEWAL_TIMEOUT / 2, self.refresh_range()),
                     sleep(RETRY_DELAY)
                 )),
             }
@@ -178,7 +184,8 @@ impl LeaseKeeper {
     /// Revokes the lease, and at the same time deletes its attached key (`self.key`), if any. If
     /// both fail, the lease expires by itself.
     pub async fn release(&self) {
-        // Revoking a migrated lease can involve other ranges, which must not delay the next contender.
+        // Deleting the key releases a lock at once. The revocation can take longer, because a lease
+        // whose keys have migrated involves other ranges (shards).
         let delete_key = async {
             let path = format!("/v1/kv/{}", percent_encode(self.key.as_ref()?));
             self.send(&self.endpoints, Method::DELETE, &path).await.ok()

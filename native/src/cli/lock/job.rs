@@ -32,7 +32,7 @@ pub struct Job {
     session: Option<Pid>,
     /// The child's exit status, once it has been reaped.
     status: Option<u8>,
-    child_signals: unix::Signal,
+    sigchld: unix::Signal,
     has_terminal: bool,
     /// Whether the wrapper, the process that the shell waits for, was suspended because the child
     /// has stopped.
@@ -64,29 +64,31 @@ impl Job {
         #[cfg(target_os = "linux")]
         super::tether::tie_process(&mut command);
         descendants::adopt_orphans();
-        let child_signals = unix::signal(SignalKind::child())?;
+        let sigchld = unix::signal(SignalKind::child())?;
         let session = descendants::own_session();
         let has_terminal = terminal::has_controlling_terminal();
-        // This process must leave the wrapper's process group, so that signals to that group do not
-        // stop the lease renewals. Without a terminal, the job gets a group of its own too.
+        // This process renews the lease. It must leave the process group of its parent (the
+        // wrapper), so that a signal to that group, such as Ctrl-Z, does not stop the renewals.
+        // Without a terminal, it leaves before the job starts, and the job gets its own group.
         if !has_terminal {
             command.process_group(0);
             process::setpgid(None, None)?;
-            signals::report_own();
+            signals::report_holder_signals();
         }
         let child = Pid::from_child(&command.spawn()?);
         if has_terminal {
-            // A parent in the same session would keep the job's group from counting as orphaned. The
-            // kernel would then let Ctrl-Z stop it even if no shell can resume it.
+            // On a terminal, the job has to inherit the wrapper's group, so this process leaves
+            // only now. It also leaves the session. Otherwise the kernel would never treat the
+            // job's group as orphaned, and Ctrl-Z could stop it even if no shell can resume it.
             process::setsid().expect("a forked process leads no group");
-            signals::report_own();
+            signals::report_holder_signals();
         }
         Ok(Job {
             child,
             group: Some(child),
             session,
             status: None,
-            child_signals,
+            sigchld,
             has_terminal,
             is_suspended: false,
             // This makes the kernel kill the job if this process dies. If that cannot be set up,
@@ -111,12 +113,12 @@ impl Job {
         }
     }
 
-    /// Passes a signal that the wrapper received to those job processes that have not yet got it.
+    /// Passes a signal on to those processes of the job that have not yet received it.
     fn forward(&self, received: Received) {
         let Received { signal, source } = received;
-        // A signal to the wrapper's whole process group, such as the SIGCONT of a shell's `fg`, has
-        // already reached the job's processes in that group. Only a group that the child has
-        // created still needs it.
+        // A signal to the process group of this process's parent (the wrapper), such as the SIGCONT
+        // of a shell's `fg`, has already reached the job's processes in that group. So it is sent
+        // only to the separate group that the command leads, if there is one.
         if source == Source::Group || signal == Signal::CONT {
             self.signal_group(signal);
             return;
@@ -130,13 +132,13 @@ impl Job {
 
     /// Sends a signal to all processes of the job.
     pub fn signal(&self, signal: Signal) {
-        let group = self.signal_group(signal);
-        // Processes outside that group are signaled one by one, so that none gets the signal twice.
-        let mut others = self.members();
-        others.retain(|process| group.is_none() || process.group != group);
+        let signaled_group = self.signal_group(signal);
+        // Only processes outside that group are signaled one by one, so none gets the signal twice.
+        let mut others = self.processes();
+        others.retain(|process| signaled_group.is_none() || process.group != signaled_group);
         let mut ids = Vec::from_iter(others.iter().map(|process| process.id));
-        // The scan can miss the child itself, for example on a system without `/proc`.
-        if self.status.is_none() && group.is_none() && !ids.contains(&self.child) {
+        // The process list can lack the running child, for example on a system without `/proc`.
+        if self.status.is_none() && signaled_group.is_none() && !ids.contains(&self.child) {
             ids.push(self.child);
         }
         for id in ids {
@@ -144,7 +146,8 @@ impl Job {
         }
     }
 
-    /// Signals the child's own process group. Returns it, unless there is none.
+    /// Signals the process group that the child leads. Returns the group's ID, or `None` if no such
+    /// group could be signaled.
     fn signal_group(&self, signal: Signal) -> Option<Pid> {
         self.group
             .filter(|group| process::kill_process_group(*group, signal).is_ok())
@@ -170,15 +173,18 @@ impl Job {
         loop {
             match self.poll() {
                 Some(status) => return status,
+                // The command has exited, but its descendants have not. They may exit without a
+                // SIGCHLD to this process, so poll them.
                 None if self.status.is_some() => self.back_off(&mut interval).await,
-                None => drop(self.child_signals.recv().await),
+                // The command is still running, and a SIGCHLD will report its next change.
+                None => drop(self.sigchld.recv().await),
             }
         }
     }
 
     /// Sleeps for `interval` or until a SIGCHLD arrives, then doubles the interval.
     async fn back_off(&mut self, interval: &mut Duration) {
-        let _ = timeout(*interval, self.child_signals.recv()).await;
+        let _ = timeout(*interval, self.sigchld.recv()).await;
         *interval = MAX_POLL_INTERVAL.min(2 * *interval);
     }
 
@@ -201,7 +207,7 @@ impl Job {
         // Forget an empty process group, because its ID may be reused.
         self.group
             .take_if(|group| process::test_kill_process_group(*group) == Err(Errno::SRCH));
-        (self.group.is_none() && !self.has_members()).then_some(status)
+        (self.group.is_none() && !self.has_processes()).then_some(status)
     }
 
     /// Suspends or resumes the wrapper, this process's parent, along with the child. The shell
@@ -217,15 +223,16 @@ impl Job {
         self.is_suspended = is_suspended;
     }
 
-    fn has_members(&self) -> bool {
-        // A scan can miss a process whose parent exits meanwhile. A second scan finds it adopted.
-        (0..2).any(|_| !self.members().is_empty())
+    fn has_processes(&self) -> bool {
+        // A scan can miss a process whose parent exits during the scan. This process then adopts
+        // the orphan, so a second scan finds it.
+        (0..2).any(|_| !self.processes().is_empty())
     }
 
     /// The job's live processes: all descendants that have not started their own session.
-    fn members(&self) -> Vec<descendants::Process> {
-        let mut members = descendants::find(&[]);
-        members.retain(|process| process.session == self.session);
-        members
+    fn processes(&self) -> Vec<descendants::Process> {
+        let mut processes = descendants::find(&[]);
+        processes.retain(|process| process.session == self.session);
+        processes
     }
 }

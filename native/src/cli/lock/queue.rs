@@ -63,33 +63,38 @@ impl Queue {
         Ok(queue)
     }
 
-    /// Whether the range selected with `--range` accepts the queue's keys although they are outside
-    /// its bounds. Such a range acts as a separate store, with its own locks.
-    async fn is_in_separate_store(&self, selected: &Endpoints) -> Result<bool, Failure> {
-        if selected.range().is_none_or(|range| range == MAIN) {
+    /// Whether `--range` selects a range (shard) that accepts the lock's keys although another
+    /// range owns them. The selected range then acts as a separate store, with its own locks.
+    async fn is_in_separate_store(&self, selected_endpoints: &Endpoints) -> Result<bool, Failure> {
+        if selected_endpoints.range().is_none_or(|range| range == MAIN) {
             return Ok(false);
         }
+        // Read a key under the lock's prefix, to learn whether the selected range accepts it.
         let path = format!(
             "/v1/kv/{}{}",
             percent_encode(&self.prefix),
             char::from(LAST_SORTING_BYTE)
         );
-        match selected.request(Method::GET, &path, Bytes::new()).await {
+        match selected_endpoints
+            .request(Method::GET, &path, Bytes::new())
+            .await
+        {
+            // The range rejects the key, so the lock is in the range that owns its keys.
             Err(failure) if failure.server_error == Some(ErrorKind::WrongRange) => {
                 return self
-                    .reject_hidden_contenders(selected)
+                    .reject_hidden_contenders(selected_endpoints)
                     .await
                     .map(|()| false);
             }
             Err(failure) if failure.server_error != Some(ErrorKind::NotFound) => {
                 return Err(failure);
             }
+            // The range has served the read, whether or not the key exists.
             _ => {}
         }
-        // The range selected with `--range` accepts the lock's keys. If another range owns these
-        // keys, the selected one is being used as a separate store.
-        match self.last_range().await {
-            Ok((owner, _)) => Ok(owner.range() != selected.range()),
+        // The selected range accepts the lock's keys. It is a separate store unless it owns them.
+        match self.range_to_join().await {
+            Ok((owner, _)) => Ok(owner.range() != selected_endpoints.range()),
             // The owning range is unavailable, which must not affect a lock in a separate store.
             // Look up the owner in the range map instead. That is only the fallback, because it
             // needs the `root` role.
@@ -100,24 +105,32 @@ impl Queue {
                     .map;
                 let owner =
                     map.name_of(map.group_of(&[&self.prefix[..], &[LAST_SORTING_BYTE]].concat()));
-                Ok(selected.range().is_some_and(|range| range != owner))
+                Ok(selected_endpoints
+                    .range()
+                    .is_some_and(|range| range != owner))
             }
         }
     }
 
     /// Fails if the selected range has a contender that requests routed by key cannot see. Earlier
     /// releases could create such a contender after a split, and it may still hold the lock.
-    async fn reject_hidden_contenders(&self, selected: &Endpoints) -> Result<(), Failure> {
-        let visible = self.contenders().await?;
+    async fn reject_hidden_contenders(
+        &self,
+        selected_endpoints: &Endpoints,
+    ) -> Result<(), Failure> {
+        let routed_by_key = self.contenders().await?;
         let selected_queue = Queue {
-            endpoints: selected.clone(),
+            endpoints: selected_endpoints.clone(),
             prefix: self.prefix.clone(),
         };
-        let found = match selected_queue.contenders().await {
+        let in_selected_range = match selected_queue.contenders().await {
             Err(failure) if failure.server_error == Some(ErrorKind::WrongRange) => return Ok(()),
-            found => found?,
+            in_selected_range => in_selected_range?,
         };
-        match found.iter().find(|item| !visible.contains(item)) {
+        match in_selected_range
+            .iter()
+            .find(|item| !routed_by_key.contains(item))
+        {
             Some(hidden) => Err(Failure::new(
                 "locked",
                 format!(
@@ -129,8 +142,10 @@ impl Queue {
         }
     }
 
-    /// The range that new contenders join, and a prefix for their keys that lies entirely within it.
-    async fn last_range(&self) -> Result<(Endpoints, Vec<u8>), Failure> {
+    /// Returns endpoints for the range (shard) that new contenders join, and the prefix for their
+    /// keys. If a split has divided the lock's prefix among several ranges, `~` is appended until
+    /// the prefix lies within one range, as in `job/~`.
+    async fn range_to_join(&self) -> Result<(Endpoints, Vec<u8>), Failure> {
         let mut prefix = self.prefix.clone();
         loop {
             let path = format!("/v1/kv?prefix={}&limit=1", percent_encode(&prefix));
@@ -167,11 +182,14 @@ impl Queue {
                 Ok(key) => return Ok(key),
                 Err(failure) => failure,
             };
-            let has_moved = matches!(
+            // These errors occur if a split or merge has moved the lock's keys during the attempt.
+            // A retry with a new lease finds their new range, unless the user has selected a range.
+            let has_range_changed = matches!(
                 failure.server_error,
                 Some(AcrossRanges | NoSuchRange | UnknownLease | WrongRange)
             );
-            if !has_moved || self.endpoints.range().is_some() || Instant::now() >= deadline {
+            if !has_range_changed || self.endpoints.range().is_some() || Instant::now() >= deadline
+            {
                 return Err(failure);
             }
             if let Some(unused) = lease.take() {
@@ -181,19 +199,20 @@ impl Queue {
         }
     }
 
-    /// Grants a lease in the queue's last range, and puts the contender key under it.
+    /// Grants a lease in the range that new contenders join, and puts the contender's key under it.
     async fn try_join(
         &self,
         lease: &mut Option<LeaseKeeper>,
         ttl: u64,
         value: &[u8],
     ) -> Result<Vec<u8>, Failure> {
-        let (range, prefix) = self.last_range().await?;
-        let keeper = lease.insert(LeaseKeeper::grant(&range, ttl).await?);
+        let (range_endpoints, prefix) = self.range_to_join().await?;
+        let keeper = lease.insert(LeaseKeeper::grant(&range_endpoints, ttl).await?);
         let id = keeper.lease.lease;
         let key = [&prefix, format!("{id:x}").as_bytes()].concat();
+        // A key that is routed by its name can migrate, and lease requests must then follow it.
         if self.endpoints.range().is_none() {
-            keeper.follow(&key);
+            keeper.follow_key(&key);
         }
         let base64 = |bytes: &[u8]| BASE64_STANDARD.encode(bytes);
         // The `list` operation makes the transaction fail if a range split has divided the prefix
@@ -202,7 +221,7 @@ impl Queue {
             {"do": "list", "prefix_base64": base64(&prefix), "limit": 1},
             {"do": "put", "key_base64": base64(&key), "value_base64": base64(value), "lease": id},
         ]});
-        range
+        range_endpoints
             .request(Method::POST, "/v1/txn", txn.to_string().into())
             .await?;
         Ok(key)
@@ -216,24 +235,20 @@ impl Queue {
 
     /// All contenders in order, with the revisions of the first page.
     async fn list(&self) -> Result<ListPage, Failure> {
-        let first = format!(
+        let first_path = format!(
             "/v1/kv?prefix={}&limit={LIST_MAX}",
             percent_encode(&self.prefix)
         );
-        let page = async |path: &str| {
-            parse_json::<ListPage>(
-                &self
-                    .endpoints
-                    .request(Method::GET, path, Bytes::new())
-                    .await?
-                    .1,
-            )
+        let fetch_page = async |path: &str| {
+            let request = self.endpoints.request(Method::GET, path, Bytes::new());
+            let (_, response) = request.await?;
+            parse_json::<ListPage>(&response)
         };
-        let mut list = page(&first).await?;
+        let mut list = fetch_page(&first_path).await?;
         while let Some(next) = list.next.take() {
-            let more = page(&format!("{first}&next={next}")).await?;
-            list.items.extend(more.items);
-            list.next = more.next;
+            let next_page = fetch_page(&format!("{first_path}&next={next}")).await?;
+            list.items.extend(next_page.items);
+            list.next = next_page.next;
         }
         list.items.sort_by_key(|item| item.create_revision);
         Ok(list)
@@ -248,7 +263,10 @@ impl Queue {
     ) -> Result<Item, Failure> {
         let mut items = match self.contenders().await {
             Ok(items) => items,
-            Err(failure) => self.poll(failure, keeper, |_| true).await?,
+            Err(failure) => {
+                self.poll_with_lease_token(failure, keeper, |_| true)
+                    .await?
+            }
         };
         loop {
             let own_position = items
@@ -280,17 +298,21 @@ impl Queue {
             match self.watch(&query, has_left).await {
                 Ok(Some(rest)) => return Ok(rest),
                 Ok(None) => {}
-                Err(failure) => return self.poll(failure, keeper, has_left).await,
+                Err(failure) => return self.poll_with_lease_token(failure, keeper, has_left).await,
             }
-            // A migration may have ended the watch. If this lookup fails, a failed renewal repeats it.
-            let _ = keeper.locate().await;
+            // The watch may have ended because the keys migrated to another range, so update the
+            // range in which the lease is renewed. An error is harmless, because a failed renewal
+            // repeats this lookup.
+            let _ = keeper.refresh_range().await;
         }
     }
 
-    /// Handles a failed read or watch of the queue. If the user's password has changed, this polls
-    /// the contenders with the lease's own token until they meet `condition`. Any other failure is
-    /// returned. The result is empty if this process's own key is gone.
-    async fn poll(
+    /// Continues to wait after `failure`, if the user's credentials were rejected, as they are
+    /// after a password change. The token that came with the lease still allows listing the queue,
+    /// but not watching it. So this polls the contenders until they meet `condition`.
+    ///
+    /// Any other `failure` is returned. The result is empty if this process's own key is gone.
+    async fn poll_with_lease_token(
         &self,
         failure: Failure,
         keeper: &LeaseKeeper,
@@ -299,16 +321,17 @@ impl Queue {
         if failure.server_error != Some(ErrorKind::Unauthenticated) {
             return Err(failure);
         }
-        // Each renewal replaces the token.
+        // Each renewal of the lease replaces the token, so get the current token for every poll.
         while let Some(endpoints) = keeper.with_token(&self.endpoints) {
             let prefix = self.prefix.clone();
             match (Queue { endpoints, prefix }).contenders().await {
                 Ok(items) if condition(&items) => return Ok(items),
                 Ok(_) => {}
+                // A token may list a queue only while its lease has a key in that queue.
                 Err(failure) if failure.server_error == Some(ErrorKind::NotFound) => {
                     return Ok(Vec::new());
                 }
-                Err(failure) if self.is_migration(&failure) => {}
+                Err(failure) if self.is_caused_by_migration(&failure) => {}
                 Err(failure) => return Err(failure),
             }
             sleep(POLL_INTERVAL).await;
@@ -316,11 +339,13 @@ impl Queue {
         Err(failure)
     }
 
-    /// Whether a key migration caused a failure. It may outlast `--timeout`.
-    fn is_migration(&self, failure: &Failure) -> bool {
+    /// Whether a migration of the lock's keys to another range caused a failure. Callers retry such
+    /// failures without a time limit, because a migration may take longer than `--timeout`.
+    fn is_caused_by_migration(&self, failure: &Failure) -> bool {
         match failure.server_error {
             Some(ErrorKind::OldMap | ErrorKind::Compacted) => true,
-            // A range that the user selected does not come back. Any other was merged away.
+            // A range that was found by key has been merged into another, which a retry finds. If
+            // the user selected the range with `--range`, a retry would fail again.
             Some(ErrorKind::NoSuchRange) => self.endpoints.range().is_none(),
             _ => false,
         }
@@ -334,11 +359,11 @@ impl Queue {
         mut report: impl FnMut(Option<&Item>) -> Result<bool, Failure>,
     ) -> Result<(), Failure> {
         let path = format!("/v1/watch?prefix={}", percent_encode(&self.prefix));
-        let mut reported = None;
+        let mut reported_owner = None;
         // Calls `report` if the owner has changed. Returns false if the observer wants to stop.
-        let mut update = |list: &ListPage| {
+        let mut report_if_changed = |list: &ListPage| {
             let owner = list.items.first();
-            let last_reported = reported.replace(owner.cloned());
+            let last_reported = reported_owner.replace(owner.cloned());
             let is_new = last_reported != Some(owner.cloned());
             if is_new { report(owner) } else { Ok(true) }
         };
@@ -350,7 +375,7 @@ impl Queue {
                     stream.set_idle_timeout(WATCH_SILENCE);
                     let mut reader = EventReader::default();
                     loop {
-                        if !update(&list)? {
+                        if !report_if_changed(&list)? {
                             return Ok(());
                         }
                         let Ok(Some(chunk)) = stream.next().await else {
@@ -363,20 +388,22 @@ impl Queue {
                         }
                     }
                 }
-                Err(failure) if self.is_migration(&failure) => {}
+                Err(failure) if self.is_caused_by_migration(&failure) => {}
                 Err(failure) => return Err(failure),
             }
             sleep(RETRY_DELAY).await;
         }
     }
 
-    /// Returns the contenders if they meet a condition, or else `None` once they may have changed.
+    /// Reads the contenders, and returns them if they meet `condition`. Otherwise waits until the
+    /// watch `query` reports a change or ends, and returns `None` so that the caller checks again.
     async fn watch(
         &self,
         query: &str,
         condition: impl Fn(&[Item]) -> bool,
     ) -> Result<Option<Vec<Item>>, Failure> {
-        // Watching before reading misses no change, and needs no revision, which is specific to a range.
+        // The watch is opened before the read, so that no change between them is missed. A start
+        // revision would not work, because each range (shard) has its own revisions.
         let opened = async {
             let stream = self.endpoints.open(&format!("/v1/watch?{query}")).await?;
             Ok::<_, Failure>((stream, self.contenders().await?))
@@ -399,7 +426,7 @@ impl Queue {
                     }
                 }
             }
-            Err(failure) if self.is_migration(&failure) => {}
+            Err(failure) if self.is_caused_by_migration(&failure) => {}
             Err(failure) => return Err(failure),
         }
         sleep(RETRY_DELAY).await;

@@ -56,13 +56,14 @@ static WRAPPER_SENDER_FD: AtomicI32 = AtomicI32::new(-1);
 static HOLDER_SENDER_FD: AtomicI32 = AtomicI32::new(-1);
 /// Whether the holder has left the wrapper's process group.
 static HAS_LEFT_GROUP: AtomicBool = AtomicBool::new(false);
+/// Whether the terminal has sent SIGINT (Ctrl-C) to the wrapper's process group.
 static WAS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// Catches the signals that a job should get. Returns the receiving and the sending socket.
 /// This process must never close the latter.
 pub fn catch() -> io::Result<(UnixStream, UnixStream)> {
-    let (receiver, sender) = UnixStream::pair()?;
-    receiver.set_nonblocking(true)?;
+    let (wrapper_receiver, sender) = UnixStream::pair()?;
+    wrapper_receiver.set_nonblocking(true)?;
     sender.set_nonblocking(true)?;
     WRAPPER_PID.store(process::getpid().as_raw_pid(), Relaxed);
     WRAPPER_SENDER_FD.store(sender.as_raw_fd(), Relaxed);
@@ -83,7 +84,7 @@ pub fn catch() -> io::Result<(UnixStream, UnixStream)> {
         libc::signal(libc::SIGCHLD, libc::SIG_DFL);
         libc::sigprocmask(libc::SIG_SETMASK, &raw const action.sa_mask, null_mut());
     }
-    Ok((receiver, sender))
+    Ok((wrapper_receiver, sender))
 }
 
 /// The signal handler of both the wrapper (the process that the shell started) and the holder (its
@@ -92,7 +93,8 @@ pub fn catch() -> io::Result<(UnixStream, UnixStream)> {
 extern "C" fn on_signal(number: c_int, info: *mut siginfo_t, _: *mut c_void) {
     let is_holder = WRAPPER_PID.load(Relaxed) != process::getpid().as_raw_pid();
     if is_holder {
-        // SIGCONT only means that the holder itself was stopped.
+        // While the holder is in the wrapper's process group, the wrapper reports signals to that
+        // group. A SIGCONT to the holder only resumes the holder, and is not meant for the job.
         if HAS_LEFT_GROUP.load(Relaxed) && number != libc::SIGCONT {
             // SAFETY: The socket is created before a job starts, and is never closed.
             let sender = unsafe { BorrowedFd::borrow_raw(HOLDER_SENDER_FD.load(Relaxed)) };
@@ -109,7 +111,8 @@ extern "C" fn on_signal(number: c_int, info: *mut siginfo_t, _: *mut c_void) {
     };
     let source = Source::of(number, info);
     if (number, source) == (libc::SIGCONT, Source::Holder) {
-        // The holder resumes the wrapper after the job has resumed.
+        // The holder (the wrapper's child) sends this to wake the wrapper after the user's job has
+        // resumed. The job is already running, so the signal is not reported.
         return;
     }
     if (number, source) == (libc::SIGINT, Source::Group) {
@@ -155,7 +158,7 @@ pub fn send_to_wrapper(signal: Signal) {
 /// Makes the holder (the child process that runs the job) report the signals that it receives
 /// itself. Call this when it leaves the process group of its parent, the wrapper. Until then, the
 /// wrapper has received and reported the same signals.
-pub fn report_own() {
+pub fn report_holder_signals() {
     HAS_LEFT_GROUP.store(true, Relaxed);
 }
 
@@ -169,24 +172,27 @@ pub fn repeat_interrupt() {
     }
 }
 
-/// Where a signal to the wrapper came from.
+/// Who received a signal. The wrapper is the process that the shell started, and the holder is its
+/// child, which runs the user's job. The values are the bits outside [`NUMBER_MASK`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Source {
-    /// Another process, which has signaled the wrapper.
+    /// Another process signaled the wrapper.
     Process = 0,
-    /// The holder, which has received the signal itself.
+    /// The holder received the signal, or sent it to the wrapper.
     Holder = 0x40,
-    /// The terminal or a process, which has signaled the wrapper's whole process group.
+    /// The terminal or a process signaled the wrapper's whole process group.
     Group = 0x80,
 }
 
 impl Source {
+    /// Classifies a signal that the wrapper has received.
     fn of(number: c_int, info: &siginfo_t) -> Source {
-        let reaches_group =
+        // The kernel sends these signals to a terminal's whole process group, such as on Ctrl-C.
+        let is_terminal_signal =
             matches!(number, libc::SIGINT | libc::SIGQUIT) || NON_TERMINATING.contains(&number);
         // SAFETY: The kernel initializes all of `info`, and any bytes are a valid ID.
         let sender = unsafe { info.si_pid() };
-        if reaches_group && is_from_kernel(info) {
+        if is_terminal_signal && is_from_kernel(info) {
             Source::Group
         } else if sender == HOLDER_PID.load(Relaxed) {
             Source::Holder
@@ -203,7 +209,7 @@ impl Source {
     }
 }
 
-/// A signal that the wrapper has received.
+/// A signal that the wrapper or the holder has received.
 #[derive(Clone, Copy)]
 pub struct Received {
     pub signal: Signal,
@@ -211,69 +217,77 @@ pub struct Received {
 }
 
 impl Received {
-    /// Whether it is ignored or blocked by inheritance. A job may still choose to handle it.
+    /// Whether the program was started with this signal ignored or blocked, as under `nohup`. The
+    /// user's job may still choose to handle it.
     pub fn is_suppressed(self) -> bool {
         inherited::is_suppressed(self.signal.as_raw())
     }
 }
 
-/// The signals of the wrapper process.
+/// The stream of signals that the wrapper and the holder have received, without duplicates.
 pub struct Signals {
-    receiver: tokio::net::UnixStream,
+    /// Carries the signals that the wrapper receives. EOF means that the wrapper has died.
+    wrapper_receiver: tokio::net::UnixStream,
+    /// Carries the signals that the holder receives.
     holder_receiver: tokio::net::UnixStream,
-    /// For each signal, the source and time of its last delivery. If the wrapper and its child, the
-    /// holder, both receive a signal, this identifies the second report as a duplicate.
-    unpaired: [Option<(Source, Instant)>; NUMBER_MASK as usize + 1],
+    /// For each signal number, the source and time of its last report. If both processes receive a
+    /// signal, this identifies the second report as a duplicate.
+    last_reports: [Option<(Source, Instant)>; NUMBER_MASK as usize + 1],
     /// A helper process that detects signals to the wrapper's whole process group. It is present if
     /// the job runs in that group.
     witness: Option<Witness>,
 }
 
 impl Signals {
-    pub fn new(receiver: UnixStream, witness: Option<Witness>) -> io::Result<Signals> {
+    pub fn new(wrapper_receiver: UnixStream, witness: Option<Witness>) -> io::Result<Signals> {
         let (holder_receiver, holder_sender) = UnixStream::pair()?;
         holder_receiver.set_nonblocking(true)?;
         holder_sender.set_nonblocking(true)?;
         HOLDER_SENDER_FD.store(holder_sender.into_raw_fd(), Relaxed);
         Ok(Signals {
             holder_receiver: tokio::net::UnixStream::from_std(holder_receiver)?,
-            receiver: tokio::net::UnixStream::from_std(receiver)?,
-            unpaired: [None; _],
+            wrapper_receiver: tokio::net::UnixStream::from_std(wrapper_receiver)?,
+            last_reports: [None; _],
             witness,
         })
     }
 
     /// The next signal, or `None` if the wrapper has died. This is cancel safe.
+    ///
+    /// `pkill -f` sends one signal to both the wrapper (the process that the shell started) and the
+    /// holder (its child, which runs the user's job). Such a signal is returned only once, so that
+    /// the job does not get it twice.
     pub async fn next(&mut self) -> Option<Received> {
         loop {
             let byte = tokio::select! {
                 biased;
-                byte = self.receiver.read_u8() => byte.ok()?,
+                byte = self.wrapper_receiver.read_u8() => byte.ok()?,
                 byte = self.holder_receiver.read_u8() => byte.ok()?,
             };
-            // Decode the byte, and check whether the whole process group got the signal.
             let index = byte & NUMBER_MASK;
             let source = Source::decode(byte);
             let signal = signal(c_int::from(index) + 1);
+            // The witness is an idle process in the wrapper's process group. If it got the signal
+            // too, the signal was probably sent to that whole group.
             let witness = self.witness.as_mut();
             let has_reached_group = witness.is_some_and(|witness| witness.has_received(signal));
-            let unpaired = &mut self.unpaired[usize::from(index)];
-            // `pkill -f` signals both processes, so the holder reports a copy.
-            let is_copy = unpaired.take().is_some_and(|(earlier, time)| {
-                (earlier == Source::Holder) != (source == Source::Holder)
+            let last_report = &mut self.last_reports[usize::from(index)];
+            // A report is a duplicate if the other process has just reported the same signal.
+            let is_duplicate = last_report.take().is_some_and(|(earlier_source, time)| {
+                (earlier_source == Source::Holder) != (source == Source::Holder)
                     && time.elapsed() < DELIVERY_WINDOW
             });
-            if is_copy {
+            if is_duplicate {
                 continue;
             }
-            // The signal seems to have reached the whole group, including the job. It is not
-            // recorded in `unpaired`, because `pkill -f` also signals the witness but not the job.
-            // In that case, the holder's report of the same signal must still be forwarded.
+            // A signal to the whole group has already reached the job. But `pkill -f` looks the
+            // same, although it misses the job. So this report is not remembered: if the holder
+            // reports the signal too, its report is no duplicate, and is forwarded to the job.
             if source == Source::Process && has_reached_group {
                 let source = Source::Group;
                 return Some(Received { signal, source });
             }
-            *unpaired = Some((source, Instant::now()));
+            *last_report = Some((source, Instant::now()));
             return Some(Received { signal, source });
         }
     }
@@ -304,10 +318,11 @@ impl Signals {
     /// cleanup. If the wrapper dies, the cleanup continues.
     pub async fn clean_up(&mut self, cleanup: impl Future<Output = ()>) {
         let second_signal = async {
-            // The signal that ended the job may have been sent to the wrapper too, and still be on its way.
+            // The signal that ended the job may have been sent to the wrapper too, and still be on
+            // its way. It must not abandon the cleanup, so the first signals are discarded.
             let discard = async { while self.next().await.is_some() {} };
             let _ = timeout(DELIVERY_WINDOW, discard).await;
-            // `None` means that the wrapper has died.
+            // `None` means that the wrapper has died, so only the cleanup can end the `select!`.
             if self.next_terminating().await.is_none() {
                 pending::<()>().await;
             }

@@ -47,20 +47,22 @@ pub fn run(
         let (receiver, sender) = signals::catch().map_err(setup_failed)?;
         // Processes that already exist are not part of the job. A shell may have started them for a
         // redirection such as `> >(tee log)`.
-        let unrelated = Vec::from_iter(descendants::find(&[]).iter().map(|process| process.id));
+        let unrelated_pids =
+            Vec::from_iter(descendants::find(&[]).iter().map(|process| process.id));
         // This guard makes the kernel kill the job if both the wrapper and the holder are killed.
         #[cfg(target_os = "linux")]
         let _tether = has_job.then(super::tether::WrapperGroup::tie);
-        // The sending socket must stay open only in the wrapper, because EOF signals the wrapper's
-        // death.
+        // The child (the holder) detects the death of its parent (the wrapper) by EOF on
+        // `receiver`. So the parent keeps `sender` open forever, and the child closes its copy.
         if !has_job {
+            // Without a job there is no fork, and this process has both roles.
             std::mem::forget(sender);
         } else if let Some(holder) = fork().map_err(setup_failed)? {
             // This is the parent process, the wrapper.
             std::mem::forget(sender);
             drop(witness);
             signals::set_holder(holder);
-            return await_holder(holder, &unrelated);
+            return await_holder(holder, &unrelated_pids);
         } else {
             // This is the child process, the holder, which renews the lease and runs the job.
             drop(sender);
@@ -105,7 +107,7 @@ pub(super) fn rename(name: &std::ffi::CStr) {
 
 /// Runs in the parent process (the wrapper), and waits for the child that holds the lease (the
 /// holder). Returns the holder's exit status. If the holder is killed, this kills the user's job.
-fn await_holder(holder: Pid, unrelated: &[Pid]) -> Result<u8, Failure> {
+fn await_holder(holder: Pid, unrelated_pids: &[Pid]) -> Result<u8, Failure> {
     while let Ok(Some((id, status))) = retry_on_intr(|| process::wait(WaitOptions::UNTRACED)) {
         if id != holder {
             continue;
@@ -125,7 +127,9 @@ fn await_holder(holder: Pid, unrelated: &[Pid]) -> Result<u8, Failure> {
             None => break,
         }
     }
-    while descendants::kill_all(unrelated) {
+    // The process that renews the lease is dead, so the job must not keep running. Repeat until no
+    // process of the job is left to kill.
+    while descendants::kill_all(unrelated_pids) {
         std::thread::sleep(KILL_INTERVAL);
     }
     let detail = "the process that renews the lease was killed, so the command was stopped. The \

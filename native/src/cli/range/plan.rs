@@ -84,6 +84,7 @@ fn summary(plan: &Migration) -> Vec<String> {
         ..
     } = plan;
     let mut lines = vec![format!("Keys move from {source} to {target}.")];
+    // A plan for an older cluster has no size, and no bounds if the server chooses the split key.
     if !(from.is_empty() && to.is_empty() && plan.size.is_none()) {
         lines.push(format!(
             "  Interval: {}..{}",
@@ -156,31 +157,32 @@ fn warnings(plan: &Migration, metrics: &ClusterMetrics) -> Vec<String> {
         let group = metrics.ranges.iter().find(|group| group.name == name);
         group.map_or(0, |group| group.bytes)
     };
-    let (moved, result) = match &plan.size {
+    let (moved_bytes, target_bytes_after) = match &plan.size {
         Some(size) => (size.bytes, size.target_bytes),
+        // An older cluster does not report the size, so assume that the whole source moves.
         None => (
             total_bytes(source),
             total_bytes(source) + total_bytes(target),
         ),
     };
     let mut lines = Vec::new();
-    if moved > LARGE_MIGRATION_BYTES {
+    if moved_bytes > LARGE_MIGRATION_BYTES {
         lines.push(format!(
             "Warning: up to {} will move. Copying more than about {} takes over 5 seconds, so \
              requests for these keys get 503. To avoid this, move smaller intervals one at a time \
              with `raftwerk range split {source} AT`.",
-            format_size(moved),
+            format_size(moved_bytes),
             format_size(LARGE_MIGRATION_BYTES)
         ));
     }
     // Warn if the target would exceed 80% of the smallest quota.
     let quotas = metrics.nodes.iter().map(|node| node.quota);
     if let Some(quota) = quotas.filter(|quota| *quota > 0).min()
-        && result > quota / 5 * 4
+        && target_bytes_after > quota / 5 * 4
     {
         lines.push(format!(
             "Warning: {target} will hold up to {}. At the quota of {}, the whole cluster rejects new data.",
-            format_size(result),
+            format_size(target_bytes_after),
             format_size(quota)
         ));
     }

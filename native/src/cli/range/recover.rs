@@ -107,7 +107,7 @@ pub async fn recover(endpoints: &Endpoints, flags: &RecoverFlags) -> Result<Outp
         range,
         data: &data,
         cluster: Status::default(),
-        file: None,
+        backup_name: None,
     };
     let result = range::recover(&mut recovery, &view, range, &data).await;
     let mut output = result.map_err(|error| match error {
@@ -117,7 +117,7 @@ pub async fn recover(endpoints: &Endpoints, flags: &RecoverFlags) -> Result<Outp
         }
         RangeRecoveryError::Driver(failure) => failure,
     })?;
-    output.json["file"] = recovery.file.into();
+    output.json["file"] = recovery.backup_name.into();
     Ok(output)
 }
 
@@ -132,8 +132,9 @@ struct Recovery<'a> {
     data: &'a RecoverySource<BackupFile>,
     /// The response to the last [`Driver::members`].
     cluster: Status,
-    /// The file to name in a rerun.
-    file: Option<String>,
+    /// The backup file that the keys are restored from. After an interruption, the error tells the
+    /// user to rerun the command with this file.
+    backup_name: Option<String>,
 }
 
 impl Recovery<'_> {
@@ -142,13 +143,14 @@ impl Recovery<'_> {
         member.expect("it was listed").url.trim_end_matches('/')
     }
 
+    /// The error for a recovery that stopped partway. It names the command that completes it.
     fn interrupted(&self, message: &str) -> Failure {
         let message = message.lines().next().unwrap_or_default();
         let name = &self.range.name;
-        let file = self.file.as_ref();
-        let keys = file.map_or("--empty".to_string(), |file| format!("--from {file}"));
+        let file = self.backup_name.as_ref();
+        let source_flag = file.map_or("--empty".to_string(), |file| format!("--from {file}"));
         Failure::unknown(format!(
-            "{message}\nThe recovery was interrupted. To complete it, run `raftwerk range recover {name} {keys}`"
+            "{message}\nThe recovery was interrupted. To complete it, run `raftwerk range recover {name} {source_flag}`"
         ))
     }
 }
@@ -237,33 +239,37 @@ impl Driver for Recovery<'_> {
         Ok(())
     }
 
-    /// Downloads a node's replica to a new backup file.
+    /// Downloads a replica from `node` to a new backup file. Normally that is the replica of the
+    /// range being recovered. If keys were migrating into that range, a separate call passes the
+    /// migration to download the replica of its source range, which still has those keys.
+    ///
+    /// The inner error means that the node did not supply the replica. The outer error is local.
     async fn save(
         &mut self,
         node: u64,
-        source_of: Option<&KeyMigration>,
+        incoming_migration: Option<&KeyMigration>,
     ) -> Result<Saved<PathBuf>, Failure> {
         let at_node = |endpoints: &Endpoints| endpoints.only(self.url(node), endpoints.timeout());
-        // Save either the lost range's own replica, or the source of a migration into that range.
-        let Some(migration) = source_of else {
+        let Some(migration) = incoming_migration else {
             let file = file_for(&self.range.name, node, self.flags)?;
             return Ok(save_replica(&at_node(&self.range_endpoints), node, "", file).await);
         };
-        let name = self.view.map.name_of(migration.source);
-        let file = file_for(name, node, self.flags)?;
+        let source_name = self.view.map.name_of(migration.source);
+        let file = file_for(source_name, node, self.flags)?;
         let query = format!("&hand_over={}", migration.id);
         let saved = save_replica(&at_node(self.endpoints), node, &query, file).await;
         match &saved {
-            // Sealed keys are frozen at the source for the migration, so this copy is final.
+            // A migration seals its keys: the source stops accepting writes to them. So this copy
+            // has their final values.
             Ok((header, _)) if header.is_sealed() => print_stderr(&format!(
-                "The keys in {}..{} come from {name}, which has sealed {}.",
+                "The keys in {}..{} come from {source_name}, which has sealed {}.",
                 migration.from,
                 migration.to,
                 pluralize(migration.keys, "key")
             )),
             Ok(_) => {}
             Err(err) => print_stderr(&format!(
-                "The replica of {name} on node {node} cannot be saved: {err}"
+                "The replica of {source_name} on node {node} cannot be saved: {err}"
             )),
         }
         Ok(saved)
@@ -278,10 +284,11 @@ impl Driver for Recovery<'_> {
         planner: &mut Planner<'a, BackupFile>,
         file: &'a BackupFile,
     ) -> Result<(), Failure> {
-        self.file = Some(file.name.clone());
+        self.backup_name = Some(file.name.clone());
         add_stores(planner, file, self.range)
     }
 
+    /// Writes the keys and leases that the range will get to a temporary backup file.
     async fn stage(
         &mut self,
         plan: &Plan<'_, BackupFile>,
@@ -299,11 +306,14 @@ impl Driver for Recovery<'_> {
             .request(Method::POST, path, Bytes::new())
             .await
         {
+            // A 4xx status is a definite rejection. After any other failure the group may have
+            // been replaced, so the recovery counts as interrupted.
             Err(failure) if failure.server_error.is_some_and(|kind| kind.status() < 500) => {
                 return Err(failure);
             }
             response => response.map_err(interrupted)?,
         };
+        // Read the map from the node that served the request, because other nodes may lag behind.
         let view = fetch_ranges(&self.endpoints.only(url, self.endpoints.timeout())).await;
         Ok(view.map_err(interrupted)?.map)
     }
@@ -327,7 +337,8 @@ impl Driver for Recovery<'_> {
     }
 }
 
-/// Shows what would reveal a wrong backup: its key count next to the survivor's, and its cluster.
+/// Helps the user notice that `file` is the wrong backup. Prints its key count next to that of the
+/// surviving replica, and warns if it comes from another cluster.
 async fn compare_backup(
     endpoints: &Endpoints,
     name: &str,
@@ -345,7 +356,7 @@ async fn compare_backup(
     let mut line = format!("{} has {keys} for this range.", file.name);
     if has_survivor
         && let Some(range) = fetch_metrics(endpoints).await.ranges.iter().find(|range| range.name == name)
-        // A replica that has not reported yet also counts as 0.
+        // A replica that has not reported yet also shows 0 keys, so that count is not printed.
         && range.keys > 0
     {
         line += &format!(
@@ -380,8 +391,10 @@ fn file_for(name: &str, node: u64, flags: &RecoverFlags) -> Result<PathBuf, Fail
     let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     let file = format!("{name}-node{node}-{}.backup", time.as_millis());
     let file = flags.save_to.join(file);
-    // A local file error is not the survivor's fault, so `--accept-loss` must not override it.
-    if let Err(Failure { detail, .. }) = begin(&file, false) {
+    // Check now that the file can be created. A failure during the download would count as an
+    // unavailable replica, which `--accept-loss` overrides.
+    let overwrite = false;
+    if let Err(Failure { detail, .. }) = begin(&file, overwrite) {
         return Err(rejected(format!(
             "{detail}. Use --save-to to choose a directory for the surviving replicas"
         )));
@@ -441,7 +454,9 @@ fn missing_keys_message(name: &str, missing: &[Keys], data: &RecoverySource<Back
     )
 }
 
-/// Adds the stores of a backup, each with the intervals that it held.
+/// Offers a backup to the planner, which chooses the source of each key of the recovered `range`.
+/// The planner needs to know which key intervals the backup holds. `Role::Own` marks a complete copy
+/// of the range, and `Role::Partial` a store that may lack some keys.
 fn add_stores<'a>(
     planner: &mut Planner<'a, BackupFile>,
     file: &'a BackupFile,
@@ -450,17 +465,20 @@ fn add_stores<'a>(
     file.warnings().for_each(|warning| print_stderr(&warning));
     let header = &file.preamble.header;
     // Older backups of a single range do not record which intervals the range owned.
-    let has_no_bounds = header.complete_intervals.is_none()
+    let lacks_recorded_bounds = header.complete_intervals.is_none()
         && (!header.range.is_empty() || older_versions::has_only_keys(file));
     if !header.prefix.is_empty() || matches!(file.kind, Kind::Etcd { .. }) {
+        // A prefix backup or an etcd snapshot is not known to hold any interval completely.
         planner.add(Role::Partial, Vec::new(), file);
-    } else if has_no_bounds {
+    } else if lacks_recorded_bounds {
+        // Assume that the backup had the range's current bounds.
         let role = match older_versions::has_all_keys_of(range) {
             true => Role::Own,
             false => Role::Partial,
         };
         planner.add(role, range_keys(&range.from, &range.to), file);
     } else {
+        // The backup's header records the intervals of each of its stores.
         planner.add_backup(header, file, &file.ranges);
     }
     if planner.plan().stores().next().is_none() {

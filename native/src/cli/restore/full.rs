@@ -67,7 +67,8 @@ pub enum FullRestoreBlocker {
 
 impl Restore {
     /// Starts a full restore if the cluster can accept one, and creates the ranges that it lacks.
-    /// `migration_id` is the ID of a migration in progress whose keys the file includes.
+    /// `migration_id` is the ID of a migration in progress whose keys the file includes. The inner
+    /// error means that the cluster cannot accept a full restore, and that nothing was changed.
     pub async fn begin(
         endpoints: &Endpoints,
         file: &BackupFile,
@@ -82,22 +83,25 @@ impl Restore {
             id,
             lead: 0,
         };
-        let ranges = metadata_chunk(header.ranges.clone(), Vec::new(), 0);
+        let ranges_chunk = metadata_chunk(header.ranges.clone(), Vec::new(), 0);
         let begin = migration_id.map_or("begin".to_string(), |id| format!("begin&hand_over={id}"));
-        let Err(failure) = restore.step(&begin, ranges).await else {
+        let Err(failure) = restore.step(&begin, ranges_chunk).await else {
             return Ok(Ok(restore));
         };
         let message = match failure.server_error {
             Some(ErrorKind::NotEmpty) => return Ok(Err(FullRestoreBlocker::NotEmpty)),
-            // An earlier restore has activated some ranges. Resume it if it used the same backup.
+            // An interrupted restore has already made the keys of some ranges visible. Continue
+            // under its ID if it used the same backup, and fail otherwise.
             Some(ErrorKind::NotPossible) => {
-                // A restore ID contains a hash of the backup's header, so it identifies the backup.
-                let earlier = unfinished(&restore.endpoints).await?;
-                let same_backup = earlier.filter(|id| *id == header.restore_id(*id));
-                restore.id = same_backup.ok_or(failure)?;
+                // `restore_id` replaces the upper half of an ID with a hash of the backup's header.
+                // So it leaves an ID unchanged only if that ID was made for this backup.
+                let earlier_id = unfinished_restore_id(&restore.endpoints).await?;
+                let matching_id = earlier_id.filter(|id| *id == header.restore_id(*id));
+                restore.id = matching_id.ok_or(failure)?;
                 return Ok(Ok(restore));
             }
-            // The node's version has no restore route.
+            // The node's version has no restore route. If the cluster has keys, report that
+            // instead, because the caller can then merge the backup without an upgrade.
             Some(ErrorKind::NoSuchPath) if has_keys(&restore.endpoints).await? => {
                 return Ok(Err(FullRestoreBlocker::NotEmpty));
             }
@@ -106,7 +110,8 @@ impl Restore {
                  first"
             }
             Some(ErrorKind::TooOld) => &failure.detail,
-            // This step creates the backup's ranges one by one.
+            // The `begin` step creates the backup's ranges one by one, so after a server error
+            // some of them may exist.
             Some(kind) if kind.status() >= 500 && !header.ranges.is_empty() => {
                 return Err(interrupted(
                     failure,
@@ -119,7 +124,8 @@ impl Restore {
         Ok(Err(FullRestoreBlocker::TooOld(message.to_string())))
     }
 
-    /// Uploads the backup and activates it.
+    /// Uploads the backup, chooses the revisions at which its stores continue, and makes the data
+    /// visible.
     pub async fn complete(
         mut self,
         file: &BackupFile,
@@ -127,43 +133,43 @@ impl Restore {
     ) -> Result<Output, Failure> {
         let prepared = async {
             self.upload_all(file).await?;
-            self.highest_known(file).await
+            self.highest_known_revision(file).await
         };
-        let highest = prepared.await.map_err(|failure| {
+        let highest_revision = prepared.await.map_err(|failure| {
             interrupted(
                 failure,
                 "The cluster appears empty and rejects writes",
                 RERUN_ADVICE,
             )
         })?;
-        // Choose the revision at which each store continues. By default it is derived from the wall
-        // clock, so that it exceeds every revision that clients of the lost cluster saw.
+        // By default, the new revision is derived from the wall clock, so that it exceeds every
+        // revision that clients of the lost cluster saw. An earlier restore may have put a cluster's
+        // revisions ahead of the clock. `lead` is that distance, and is added to the new revision.
         let header = &BackupHeader {
-            // Revisions are derived from the wall clock, but earlier restores may have pushed them
-            // ahead of it. `lead` is that distance. Use the larger of the backup's and the
-            // cluster's.
             lead: file.preamble.header.lead.max(self.lead),
             ..file.preamble.header.clone()
         };
-        // `clock` is the scale on which the time is converted to a revision. It has to cover the
-        // highest known revision.
-        let clock = RevisionClock::for_backup(header).max(RevisionClock::covering(highest));
+        // There are two ways to convert a time to a revision. One stays below 10^14, and the other
+        // is above it. `max` selects the latter if the backup or the highest revision requires it.
+        let clock =
+            RevisionClock::for_backup(header).max(RevisionClock::covering(highest_revision));
         let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
-        let by_clock = clock.after_restore(header, highest, now);
-        let next = |revision: u64| match start {
-            NextRevision::Clock => by_clock,
+        let clock_revision = clock.after_restore(header, highest_revision, now);
+        let next_revision = |revision: u64| match start {
+            NextRevision::Clock => clock_revision,
             NextRevision::Seamless => revision.saturating_add(1),
             NextRevision::Chosen(chosen) => chosen,
         };
-        let wanted = next(header.revision);
+        let main_revision = next_revision(header.revision);
         let mut ranges = header.ranges.clone();
         for range in &mut ranges {
-            range.revision = next(range.revision);
+            range.revision = next_revision(range.revision);
         }
         // The final step carries the ranges' revisions and the users, and makes the data visible.
-        let last = metadata_chunk(ranges, file.preamble.users.clone(), clock.lead_of(header));
-        let finish = format!("finish&keys={}&revision={wanted}", header.keys);
-        let finished = self.step(&finish, last).await;
+        let final_chunk =
+            metadata_chunk(ranges, file.preamble.users.clone(), clock.lead_of(header));
+        let finish = format!("finish&keys={}&revision={main_revision}", header.keys);
+        let finished = self.step(&finish, final_chunk).await;
         let revision = finished.map_err(|failure| {
             let state = "It may have completed anyway; check whether the cluster has keys. You \
                          may need credentials from the backup";
@@ -188,11 +194,13 @@ impl Restore {
                 pluralize(users, "user")
             ),
         );
-        // Warn if the new revisions are ahead of the clock, or have to jump above 10^14.
         let warning = match start {
-            NextRevision::Clock if by_clock > clock.after_loss(0, header.lead) => {
+            // `after_loss(0, lead)` is the clock's current reading plus the lead. The new revision
+            // exceeds it only if the highest known revision was already beyond the clock.
+            NextRevision::Clock if clock_revision > clock.after_loss(0, header.lead) => {
                 Some(AHEAD_OF_CLOCK)
             }
+            // The backup's revision is below 10^14, but the new revision is above it.
             NextRevision::Clock if clock > RevisionClock::covering(header.revision) => {
                 Some(LONG_REVISIONS)
             }
@@ -203,32 +211,31 @@ impl Restore {
         Ok(Output { note, ..output })
     }
 
-    /// The highest revision that clients may have seen. It considers the backup, the scheduled
-    /// backups in the same directory and, if only one range is restored, the other Raft groups of
-    /// the cluster. A key migration may have carried that revision into any group.
-    async fn highest_known(&self, file: &BackupFile) -> Result<u64, Failure> {
+    /// The highest revision that clients may have seen: that of the backup, or of a scheduled backup
+    /// in the same directory. If only one range is restored, the cluster's other Raft groups count
+    /// too, because a key migration can carry a revision from one group into another.
+    async fn highest_known_revision(&self, file: &BackupFile) -> Result<u64, Failure> {
         let header = &file.preamble.header;
         let path = Path::new(&file.name).canonicalize().ok();
         let dir = path.as_deref().and_then(Path::parent);
-        let saved = dir
+        let highest_in_backups = dir
             .map_or(0, BackupSchedule::highest_revision_in)
             .max(header.highest_revision());
         if header.range.is_empty() {
-            return Ok(saved);
+            return Ok(highest_in_backups);
         }
         let main = self.endpoints.in_range(None);
-        let status: Status = parse_json(
-            &main
-                .request(Method::GET, "/v1/cluster", Bytes::new())
-                .await?
-                .1,
-        )?;
+        let (_, response) = main
+            .request(Method::GET, "/v1/cluster", Bytes::new())
+            .await?;
+        let status: Status = parse_json(&response)?;
         let reports = range::fetch_ranges(&main).await?.reports;
-        let ranges = reports.iter().map(|report| report.revision);
-        Ok(ranges.fold(saved.max(status.revision), u64::max))
+        let range_revisions = reports.iter().map(|report| report.revision);
+        Ok(range_revisions.fold(highest_in_backups.max(status.revision), u64::max))
     }
 
-    /// Uploads all stores. Every range is made to reject writes before the first key is sent.
+    /// Uploads the store of each range, and then that of `main`. All ranges get their `begin` step,
+    /// which makes them reject writes, before the first key is sent.
     async fn upload_all(&mut self, file: &BackupFile) -> Result<(), Failure> {
         let mut ranges = Vec::new();
         for store in &file.ranges {
@@ -285,12 +292,14 @@ impl Restore {
     }
 }
 
-/// The copies of a shared lease count as one lease.
+/// Counts the leases in a backup. A lease with keys in several Raft groups has a copy in each, and
+/// counts only once.
 fn count_leases(file: &BackupFile) -> usize {
     let leases = || file.stores().flat_map(|store| &store.preamble.leases);
-    // Copies of one lease in several groups have the same ID and the same `mark`.
+    // The copies of one lease have the same ID and `mark`. A lease without copies has no mark.
     let shared = leases().filter_map(|lease| Some((lease.id, lease.mark()?)));
-    BTreeSet::from_iter(shared).len() + leases().filter(|lease| lease.copies.is_none()).count()
+    let unshared = leases().filter(|lease| lease.copies.is_none());
+    BTreeSet::from_iter(shared).len() + unshared.count()
 }
 
 /// Encodes a chunk that has only metadata.
@@ -330,7 +339,7 @@ pub async fn abort(endpoints: &Endpoints) -> Result<Output, Failure> {
 }
 
 /// The id of the restore that was interrupted, if there is one.
-pub async fn unfinished(endpoints: &Endpoints) -> Result<Option<u64>, Failure> {
+pub async fn unfinished_restore_id(endpoints: &Endpoints) -> Result<Option<u64>, Failure> {
     let (_, response) = endpoints
         .request(Method::POST, "/v1/restore?do=find", Bytes::new())
         .await?;

@@ -4,7 +4,7 @@
 //! had migrated. If it conflicts with a range of the backup, it is removed: two groups number their leases
 //! independently, so their keys cannot always be combined.
 
-use super::full::{has_keys, unfinished};
+use super::full::{has_keys, unfinished_restore_id};
 use crate::cli::backup::BackupFile;
 use crate::cli::endpoints::Endpoints;
 use crate::cli::output::{Failure, print_stderr};
@@ -29,7 +29,7 @@ pub async fn adapt(
     }
     // An interrupted restore may already have activated the keys of some ranges.
     let is_empty = is_empty(endpoints, map).await?;
-    if !is_empty && unfinished(endpoints).await?.is_none() {
+    if !is_empty && unfinished_restore_id(endpoints).await?.is_none() {
         return Ok(file.clone());
     }
     // Keep each additional range if it fits next to the backup's ranges, and remove it otherwise.
@@ -91,29 +91,32 @@ fn partition(file: &BackupFile, map: &RangeMap) -> Result<BackupFile, BackupErro
             .position(|entry| *entry == group)
             .unwrap_or(MAIN_STORE)
     };
-    let mut stores = vec![Preamble::default(); groups.len()];
+    let mut preambles = vec![Preamble::default(); groups.len()];
     // Count each store's keys, and collect the `(lease, store)` pairs that have a key.
-    let mut used = BTreeSet::new();
+    let mut leases_in_stores = BTreeSet::new();
     let mut reader = file.read()?;
     while let Some(item) = reader.next_key()? {
         let store = store_of(&item.key);
-        stores[store].header.keys += 1;
-        used.insert((item.lease, store));
+        preambles[store].header.keys += 1;
+        leases_in_stores.insert((item.lease, store));
     }
     let header = &file.preamble.header;
-    // A lease goes to `main` and to each store that has one of its keys or anchors. An
-    // anchor is a key by which the other copies of the lease find a group.
+    // A lease is copied to `main` and to each store that has one of its keys. If the lease already
+    // has copies, it lists an anchor for each: a key by which that copy's Raft group is found. The
+    // stores that now own those anchors need a copy too.
     for lease in &file.preamble.leases {
-        let with_keys = used.range((lease.id, 0)..=(lease.id, usize::MAX));
+        let with_keys = leases_in_stores.range((lease.id, 0)..=(lease.id, usize::MAX));
         let mut lease_stores = BTreeSet::from_iter(with_keys.map(|(_, store)| *store));
         lease_stores.extend(lease.anchors().iter().map(|key| store_of(key)));
         lease_stores.insert(MAIN_STORE);
         let mut lease = lease.clone();
+        // If several stores get a copy, link the copies. Each copy lists one key that every such
+        // store owns (an anchor), so that a renewal or revocation can reach the other copies.
         if lease_stores.len() > 1 {
             let anchors =
                 Vec::from_iter(lease_stores.iter().map(|store| map.key_of(groups[*store])));
-            // All copies of a lease share an ID, the mark. A new mark must be the same if the
-            // restore is rerun, so it is a hash of the backup's header, with no random part.
+            // The mark tells the copies apart from unrelated leases with the same ID. A rerun of
+            // the restore must choose the same mark, so a new mark is a hash of the backup's header.
             let mark = lease.mark().unwrap_or(header.restore_id(0));
             lease.link(&Lease {
                 copies: Some(Arc::new(Copies { mark, anchors })),
@@ -121,28 +124,30 @@ fn partition(file: &BackupFile, map: &RangeMap) -> Result<BackupFile, BackupErro
             });
         }
         for store in lease_stores {
-            stores[store].leases.push(lease.clone());
+            preambles[store].leases.push(lease.clone());
         }
     }
     // Write the headers of the new range stores and of the reduced `main`.
-    let mut added = Vec::new();
-    for (store, range) in stores[1..].iter_mut().zip(&map.ranges) {
+    let mut added_ranges = Vec::new();
+    for (store, range) in preambles[1..].iter_mut().zip(&map.ranges) {
         store.header.range.clone_from(&range.name);
         store.header.revision = header.revision;
-        added.push(SavedRange {
+        added_ranges.push(SavedRange {
+            // `span` is the interval that a range was split from, which is not recorded here.
             span: None,
             ..SavedRange::new(map, range, header.revision, store.header.keys)
         });
     }
-    stores[MAIN_STORE].users.clone_from(&file.preamble.users);
-    stores[MAIN_STORE].header = BackupHeader {
-        keys: stores[MAIN_STORE].header.keys,
+    preambles[MAIN_STORE].users.clone_from(&file.preamble.users);
+    preambles[MAIN_STORE].header = BackupHeader {
+        keys: preambles[MAIN_STORE].header.keys,
         ranges: Vec::new(),
         ..header.clone()
     };
-    let mut stores = file.split(&stores, store_of)?;
-    let mut main = stores.remove(MAIN_STORE);
-    main.preamble.header.ranges = [header.ranges.clone(), added].concat();
-    main.ranges = [file.ranges.clone(), stores].concat();
+    // Distribute the keys, and then list the new stores after the ranges that the backup had.
+    let mut new_stores = file.split(&preambles, store_of)?;
+    let mut main = new_stores.remove(MAIN_STORE);
+    main.preamble.header.ranges = [header.ranges.clone(), added_ranges].concat();
+    main.ranges = [file.ranges.clone(), new_stores].concat();
     Ok(main)
 }

@@ -44,7 +44,7 @@ enum KeyAction {
 #[derive(Debug, Default)]
 struct Plan {
     /// One action per key, in file order.
-    steps: Vec<KeyAction>,
+    actions: Vec<KeyAction>,
     /// The number of keys that exist with a different value. `examples` holds the first few.
     conflicts: u64,
     examples: Vec<String>,
@@ -69,7 +69,7 @@ pub async fn merge(
         }
         plans.push(compare_all(endpoints, file, key_prefix).await?);
     }
-    let total: usize = plans.iter().map(|plan| plan.steps.len()).sum();
+    let total: usize = plans.iter().map(|plan| plan.actions.len()).sum();
     let conflicts: u64 = plans.iter().map(|plan| plan.conflicts).sum();
     if conflicts > 0 && !overwrite {
         let examples = plans
@@ -89,22 +89,22 @@ pub async fn merge(
         );
         return Err(Failure::new("exists", message));
     }
-    let steps = plans.iter().flat_map(|plan| &plan.steps);
-    let to_write = steps.filter(|step| **step != KeyAction::Skip).count();
+    let actions = plans.iter().flat_map(|plan| &plan.actions);
+    let to_write = actions.filter(|action| **action != KeyAction::Skip).count();
     let mut writer = Writer {
         progress: Progress::new("restore", "keys", to_write as u64),
-        done: 0,
-        changed: Vec::new(),
+        processed_count: 0,
+        concurrently_changed: Vec::new(),
     };
     for ((endpoints, file), plan) in stores.iter().zip(plans) {
         if let Err(Failure { detail, .. }) = writer
-            .write_store(endpoints, file, key_prefix, plan.steps)
+            .write_store(endpoints, file, key_prefix, plan.actions)
             .await
         {
             let message = format!(
                 "{detail}\n{} of {to_write} keys were restored, and up to {BATCH_KEYS} more may have \
                  been. Run the command again to resume",
-                writer.done - writer.changed.len()
+                writer.processed_count - writer.concurrently_changed.len()
             );
             return Err(Failure {
                 unknown: true,
@@ -112,23 +112,24 @@ pub async fn merge(
             });
         }
     }
-    let changed = writer.changed;
+    let concurrently_changed = writer.concurrently_changed;
     let kept = total - to_write;
-    let written = to_write - changed.len();
+    let written = to_write - concurrently_changed.len();
+    let (_, first_store) = &stores[0];
     let line = format!(
         "wrote {written} of {total} keys (revision {}): {kept} were there already, {conflicts} had \
          another value",
-        stores[0].1.preamble.header.revision
+        first_store.preamble.header.revision
     );
-    if !changed.is_empty() {
-        let examples: Vec<&str> = changed
+    if !concurrently_changed.is_empty() {
+        let examples: Vec<&str> = concurrently_changed
             .iter()
             .take(MAX_EXAMPLES)
             .map(String::as_str)
             .collect();
         let message = format!(
             "{line}. {} keys were changed by other clients meanwhile and stay as they are: {}",
-            changed.len(),
+            concurrently_changed.len(),
             examples.join(", ")
         );
         return Err(Failure {
@@ -153,7 +154,9 @@ fn join_failure(err: tokio::task::JoinError) -> Failure {
 /// Warns about the leases and users in the backup, which a merge does not restore.
 fn skipped_data_warning(stores: &[(Endpoints, &BackupFile)]) -> Option<String> {
     let leased: u64 = stores.iter().map(|(_, file)| file.leased).sum();
-    let users = stores[0].1.users.as_ref();
+    // Only the first store of a backup has users.
+    let (_, first_store) = &stores[0];
+    let users = first_store.users.as_ref();
     let users = users.map_or(0, |access| access.users.len());
     (leased > 0 || users > 0).then(|| {
         format!(
@@ -163,7 +166,8 @@ fn skipped_data_warning(stores: &[(Endpoints, &BackupFile)]) -> Option<String> {
     })
 }
 
-/// Compares the file with the cluster, range by range if the prefix spans several.
+/// Plans the writes by comparing the file with the cluster's keys under `key_prefix`. If those keys
+/// span several ranges (shards), the file is compared with each range, and the plans are combined.
 async fn compare_all(
     endpoints: &Endpoints,
     file: &BackupFile,
@@ -175,30 +179,30 @@ async fn compare_all(
         current => return compare(current?, file, key_prefix, |_| true).await,
     }
     let map = range::fetch_ranges(endpoints).await?.map;
-    let mut all = Plan::default();
+    let mut combined = Plan::default();
     for name in map.owners(&raftwerk_kv::Keys::prefix(key_prefix)) {
         let endpoints = range::with_range(endpoints, name)?;
         let map = map.clone();
         let name = name.to_string();
         let owns = move |key: &[u8]| map.range_of(key).map_or(MAIN, |range| &range.name) == name;
-        let mut part = compare(endpoints.open(&path).await?, file, key_prefix, owns).await?;
+        let mut range_plan = compare(endpoints.open(&path).await?, file, key_prefix, owns).await?;
         // This range's plan skips the keys of other ranges, so take their actions from the earlier
         // plans.
-        for (step, earlier) in part.steps.iter_mut().zip(all.steps) {
-            if *step == KeyAction::Skip {
-                *step = earlier;
+        for (action, earlier) in range_plan.actions.iter_mut().zip(combined.actions) {
+            if *action == KeyAction::Skip {
+                *action = earlier;
             }
         }
-        part.conflicts += all.conflicts;
-        part.examples = all
+        range_plan.conflicts += combined.conflicts;
+        range_plan.examples = combined
             .examples
             .into_iter()
-            .chain(part.examples)
+            .chain(range_plan.examples)
             .take(MAX_EXAMPLES)
             .collect();
-        all = part;
+        combined = range_plan;
     }
-    Ok(all)
+    Ok(combined)
 }
 
 /// Compares the file with a streamed backup of the cluster's current keys.
@@ -260,7 +264,7 @@ fn plan(
             existing = current.next_key()?;
         }
         let found = existing.as_ref().filter(|found| found.key[..] == key[..]);
-        plan.steps.push(match found {
+        plan.actions.push(match found {
             _ if !owns(&key) => KeyAction::Skip,
             None => KeyAction::Write(0),
             Some(found) if found.value == item.value => KeyAction::Skip,
@@ -290,68 +294,71 @@ struct Put {
 /// Writes the planned keys, and tracks progress and conflicts.
 struct Writer {
     progress: Progress,
-    done: usize,
+    /// The number of planned writes that were either applied or lost to a concurrent change.
+    processed_count: usize,
     /// The keys that other clients changed meanwhile.
-    changed: Vec<String>,
+    concurrently_changed: Vec<String>,
 }
 
 impl Writer {
-    /// Applies one store's planned writes in batches. `steps` has one action per key of `file`.
+    /// Applies one store's planned writes in batches. `actions` has one action per key of `file`.
     async fn write_store(
         &mut self,
         endpoints: &Endpoints,
         file: &BackupFile,
         key_prefix: &[u8],
-        steps: Vec<KeyAction>,
+        actions: Vec<KeyAction>,
     ) -> Result<(), Failure> {
         let unreadable = |err: BackupError| Failure::new("backup", format!("{}: {err}", file.name));
         let mut endpoints = endpoints.idempotent();
         let mut reader = file.read().map_err(unreadable)?;
         let mut batch = Vec::new();
-        let mut bytes = 0;
-        for step in steps {
+        let mut batch_bytes = 0;
+        for action in actions {
             let item = reader
                 .next_key()
                 .and_then(|item| item.ok_or(BackupError::Truncated));
-            let (item, KeyAction::Write(revision)) = (item.map_err(unreadable)?, step) else {
+            let (item, KeyAction::Write(revision)) = (item.map_err(unreadable)?, action) else {
                 continue;
             };
             let key = [key_prefix, &item.key].concat();
             let value = item.value;
             // The key appears twice, in the condition and in the put.
             let size = 2 * key.len() + value.len();
-            if batch.len() == BATCH_KEYS || bytes + size > BATCH_BYTES {
+            if batch.len() == BATCH_KEYS || batch_bytes + size > BATCH_BYTES {
                 self.write_batch(&mut endpoints, &std::mem::take(&mut batch))
                     .await?;
-                bytes = 0;
+                batch_bytes = 0;
             }
             batch.push(Put {
                 key,
                 value,
                 revision,
             });
-            bytes += size;
+            batch_bytes += size;
         }
         self.write_batch(&mut endpoints, &batch).await
     }
 
-    /// A batch that spans ranges is halved until it fits, which also follows a concurrent split.
+    /// Writes the puts in one transaction if possible. A transaction must stay within one range
+    /// (shard), so a batch that the cluster rejects for spanning ranges is halved until it is
+    /// accepted. The remaining puts are then written in the same way.
     async fn write_batch(
         &mut self,
         endpoints: &mut Endpoints,
         mut puts: &[Put],
     ) -> Result<(), Failure> {
-        let mut count = puts.len();
-        while count > 0 {
-            let (batch, rest) = puts.split_at(count);
+        let mut batch_size = puts.len();
+        while batch_size > 0 {
+            let (batch, rest) = puts.split_at(batch_size);
             let (url, response) = match endpoints
                 .request(Method::POST, "/v1/txn", transaction(batch))
                 .await
             {
                 Err(failure)
-                    if failure.server_error == Some(ErrorKind::AcrossRanges) && count > 1 =>
+                    if failure.server_error == Some(ErrorKind::AcrossRanges) && batch_size > 1 =>
                 {
-                    count /= 2;
+                    batch_size /= 2;
                     continue;
                 }
                 result => result?,
@@ -366,15 +373,17 @@ impl Writer {
                         ..
                     })
                 );
-                // An earlier attempt may have written it, and lost its response.
+                // The condition also fails if an earlier attempt wrote the key and its response
+                // was lost. So it is a conflict only if the key has a different value.
                 if !succeeded && !has_value(endpoints, put).await? {
-                    self.changed.push(encoding::escape_bytes(&put.key));
+                    self.concurrently_changed
+                        .push(encoding::escape_bytes(&put.key));
                 }
-                self.done += 1;
+                self.processed_count += 1;
             }
-            self.progress.update(self.done as u64);
+            self.progress.update(self.processed_count as u64);
             puts = rest;
-            count = rest.len();
+            batch_size = rest.len();
         }
         Ok(())
     }

@@ -18,7 +18,7 @@ pub struct Feed<'a> {
     /// The next revision, or 0 until a node reports the current one.
     from: u64,
     /// The revision of the store when the watch was first opened.
-    opened_at: Option<u64>,
+    opening_revision: Option<u64>,
     /// The position of a multi-range watch, which a single revision cannot express.
     position: Option<MultiRangePosition>,
     stream: Option<(ResponseStream, EventReader)>,
@@ -40,7 +40,7 @@ impl<'a> Feed<'a> {
             endpoints,
             query,
             from,
-            opened_at: None,
+            opening_revision: None,
             position: None,
             stream: None,
             events: Vec::new().into_iter(),
@@ -51,7 +51,9 @@ impl<'a> Feed<'a> {
     pub fn has_caught_up(&self) -> bool {
         match &self.position {
             Some(position) => position.ends_replay,
-            None => self.opened_at.is_some_and(|revision| self.from > revision),
+            None => self
+                .opening_revision
+                .is_some_and(|revision| self.from > revision),
         }
     }
 
@@ -66,7 +68,8 @@ impl<'a> Feed<'a> {
                 // error.
                 if let WatchEvent::Update(update) = event {
                     self.from = update.revision.saturating_add(1);
-                    // In a multi-range watch, an event without a range marks the end of the replay.
+                    // Only a multi-range watch sets `covered`, which is the event's ID. In such a
+                    // watch, an event without a range marks the end of the replay of history.
                     self.position = update.covered.clone().map(|event_id| MultiRangePosition {
                         event_id,
                         ends_replay: update.range.is_none(),
@@ -95,12 +98,13 @@ impl<'a> Feed<'a> {
         let path = format!("/v1/watch?{}&from={}", self.query, self.from);
         let mut endpoints = self.endpoints.clone();
         // Unlike `from`, an event ID stays valid when the keys migrate to another range.
-        let id = self.position.as_ref().map(|last| last.event_id.clone());
-        // On reconnecting a single-range watch, the event ID is the last revision received.
-        let id = id.or(self.opened_at.map(|_| (self.from - 1).to_string()));
-        if let Some(id) = id {
+        let multi_range_id = self.position.as_ref().map(|last| last.event_id.clone());
+        // A single-range watch that reconnects uses the last revision that it received as the ID.
+        // The first connection of a watch sends no ID.
+        let single_range_id = self.opening_revision.map(|_| (self.from - 1).to_string());
+        if let Some(id) = multi_range_id.or(single_range_id) {
             endpoints
-                .credentials
+                .request_headers
                 .insert(HEADER_LAST_EVENT, id.parse().map_err(invalid_response)?);
         }
         let mut stream = endpoints.open(&path).await?;
@@ -113,7 +117,7 @@ impl<'a> Feed<'a> {
         }
         let revision = stream.headers.get(HEADER_REVISION);
         if let Some(revision) = revision.and_then(|text| text.to_str().ok()?.parse::<u64>().ok()) {
-            self.opened_at.get_or_insert(revision);
+            self.opening_revision.get_or_insert(revision);
             // 0 stands for the next revision. Resolve it now, so that a reconnection misses
             // nothing.
             if self.from == 0 {

@@ -31,8 +31,8 @@ fn completed(sent: u64, action: Action, response: Reply) -> Operation {
 /// A response that changed nothing and shows the key at `key_revision`. 0 means that it is missing.
 fn saw(key_revision: u64, value: Option<u64>) -> Reply {
     Reply::Unchanged {
-        store: None,
-        key: Some(key_revision),
+        store_revision: None,
+        key_revision: Some(key_revision),
         value,
     }
 }
@@ -40,8 +40,8 @@ fn saw(key_revision: u64, value: Option<u64>) -> Reply {
 /// Like [`saw`], from an API that also reports the store's revision.
 fn saw_at(store_revision: u64, key_revision: u64, value: Option<u64>) -> Reply {
     Reply::Unchanged {
-        store: Some(store_revision),
-        key: Some(key_revision),
+        store_revision: Some(store_revision),
+        key_revision: Some(key_revision),
         value,
     }
 }

@@ -48,8 +48,9 @@ pub async fn run(mut caller: Caller, writer_index: usize) {
         let key = &mut keys[index];
         loop {
             let (found, range) = caller.read(&key.known.key).await;
-            // An earlier attempt took effect although its response was lost.
-            if was_sent && found == key.after(value, found.mod_revision) {
+            // If the key already shows this write, an earlier attempt took effect although its
+            // response was lost.
+            if was_sent && found == key.expected_after_write(value, found.mod_revision) {
                 key.known = found;
                 break;
             }
@@ -62,7 +63,7 @@ pub async fn run(mut caller: Caller, writer_index: usize) {
             };
             if let Some(response) = response {
                 let result: WriteResult = serde_json::from_slice(&response.body).unwrap();
-                key.known = key.after(value, result.revision);
+                key.known = key.expected_after_write(value, result.revision);
                 assert_eq!(
                     key.known.mod_revision, result.revision,
                     "the revision decreased"
@@ -78,8 +79,9 @@ pub async fn run(mut caller: Caller, writer_index: usize) {
 }
 
 impl Key {
-    /// The expected key after one more write. Its revision must be higher than the previous one.
-    fn after(&self, value: u64, revision: u64) -> Item {
+    /// The key's state after one more write. A `revision` that is too low is raised, so that the
+    /// caller's comparison fails.
+    fn expected_after_write(&self, value: u64, revision: u64) -> Item {
         Item {
             value: value.to_string(),
             mod_revision: revision.max(self.known.mod_revision + 1),
@@ -124,7 +126,7 @@ impl Key {
                 id,
                 sequence,
             });
-            // The key may have moved meanwhile.
+            // The key may have migrated meanwhile, so make the caller read it again before writing.
             return None;
         };
         session.sequence += 1;

@@ -87,8 +87,9 @@ async fn start_with_proxied_leader(port: &Port) -> (Cluster, Arc<Proxy>) {
     (cluster, proxy)
 }
 
-/// A node notifies the ranges from the settings that it has applied. If it reported success before
-/// it had applied its own change, it would notify none.
+/// The node that serves `access enable` must also tell the ranges (shards) about the change, and it
+/// acts on the settings that it has applied itself. So it must not report success while it lags
+/// behind its own change: the ranges would not have been told.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn enabling_waits_until_its_own_node_has_applied_the_change() {
     let port = Port::for_node();
@@ -100,7 +101,8 @@ async fn enabling_waits_until_its_own_node_has_applied_the_change() {
         send_ok(&cluster, 3, "", request).await;
     }
 
-    // Node 3 reads the settings and forwards its write. From then on, it gets no Raft message.
+    // Node 3 forwards the write to the leader. While the proxy holds that request, cut the leader's
+    // link to node 3, so that the write commits but node 3 does not receive it.
     let enable = cluster.client(3).post("/v1/access", r#"{"do":"enable"}"#);
     let mut enable = tokio::spawn(enable);
     timeout(TIMEOUT, proxy.is_holding.notified()).await.unwrap();

@@ -33,15 +33,20 @@ async fn running_work_survives_a_password_change() {
         let key_path = format!("/v1/kv/{}", group.allowed_prefix);
         // Bob starts a watch on each API and takes a lock. With a second lease (ID 9), he also
         // queues for that lock, and he keeps that lease alive through a stream.
-        let mut http = bob.watch(&format!("key={prefix}")).await;
-        let (mut creations, mut etcd) = bob.try_grpc("etcdserverpb.Watch/Watch").await.unwrap();
-        let creation = watch_request(prefix, "", 0).encode_to_vec();
-        creations.send(&creation).await;
-        assert!(!response::<pb::WatchResponse>(&mut etcd).await.canceled);
+        let mut http_watch = bob.watch(&format!("key={prefix}")).await;
+        let (mut watch_requests, mut etcd_watch) =
+            bob.try_grpc("etcdserverpb.Watch/Watch").await.unwrap();
+        let create_watch = watch_request(prefix, "", 0).encode_to_vec();
+        watch_requests.send(&create_watch).await;
+        assert!(
+            !response::<pb::WatchResponse>(&mut etcd_watch)
+                .await
+                .canceled
+        );
 
         let (held_lease, token) = grant(&bob).await;
         let held_path = format!("/v1/leases/{held_lease}");
-        let holder = group.client(cluster, BEHIND, &token);
+        let token_client = group.client(cluster, BEHIND, &token);
         group.grant(cluster, 9).await;
         let lock = |lease| {
             bob.grpc(
@@ -54,21 +59,22 @@ async fn running_work_survives_a_password_change() {
         };
         response::<LockResponse>(&mut lock(held_lease).await).await;
         let mut waiter = lock(9).await;
-        let queued = format!("{key_path}/9");
-        wait_until(|| bob.get(&queued), |reply| reply.status == 200).await;
-        let (mut renewals, mut renewed) = bob
+        let waiter_key_path = format!("{key_path}/9");
+        wait_until(|| bob.get(&waiter_key_path), |reply| reply.status == 200).await;
+        let (mut renewal_requests, mut renewal_responses) = bob
             .try_grpc("etcdserverpb.Lease/LeaseKeepAlive")
             .await
             .unwrap();
         let mut renew = async || {
-            renewals
+            renewal_requests
                 .send(&pb::LeaseKeepAliveRequest { id: 9 }.encode_to_vec())
                 .await;
-            renewed.next().await.is_ok()
+            renewal_responses.next().await.is_ok()
         };
         assert!(renew().await);
 
-        // Setting the password invalidates his login. New requests fail, while open streams go on.
+        // Setting Bob's password, even to the same value, invalidates his login. New requests fail,
+        // including a new watch on the open stream. Existing watches and renewals continue.
         change(
             cluster,
             json!({"do": "set_password", "user": "bob", "password": "pw"}),
@@ -77,25 +83,32 @@ async fn running_work_survives_a_password_change() {
         assert_eq!(bob.get(&key_path).await.status, 401);
         assert_eq!(bob.post(&held_path, "").await.status, 401);
         assert!(renew().await);
-        creations.send(&creation).await;
-        let rejected: pb::WatchResponse = response(&mut etcd).await;
+        watch_requests.send(&create_watch).await;
+        let rejected: pb::WatchResponse = response(&mut etcd_watch).await;
         assert!(
             rejected.cancel_reason.contains("invalid auth token"),
             "{rejected:?}"
         );
         group.run(cluster, "PUT", &key_path, "rotated").await;
         assert_eq!(
-            response::<pb::WatchResponse>(&mut etcd).await.events.len(),
+            response::<pb::WatchResponse>(&mut etcd_watch)
+                .await
+                .events
+                .len(),
             1
         );
-        while !String::from_utf8_lossy(&http.next().await.unwrap().unwrap()).contains("rotated") {}
+        while !String::from_utf8_lossy(&http_watch.next().await.unwrap().unwrap())
+            .contains("rotated")
+        {}
 
-        // A lease token covers only its own lease and the current keys of that lock.
-        assert_eq!(holder.post(&held_path, "").await.status, 200);
-        assert_eq!(holder.post("/v1/leases/9", "").await.status, 401);
+        // The token that came with the grant of `held_lease` still works. It can renew that lease,
+        // read that lease's key in the lock's queue, and list the queue. Other keys and past
+        // revisions get 401, and a prefix that is not that queue gets 404.
+        assert_eq!(token_client.post(&held_path, "").await.status, 200);
+        assert_eq!(token_client.post("/v1/leases/9", "").await.status, 401);
         for (path, status) in [
             (key_path.clone(), 401),
-            (queued.clone(), 401),
+            (waiter_key_path.clone(), 401),
             (format!("{key_path}/{held_lease:x}"), 200),
             (format!("{key_path}/{held_lease:x}?revision=2"), 401),
             (format!("/v1/kv?prefix={prefix}/"), 200),
@@ -103,7 +116,7 @@ async fn running_work_survives_a_password_change() {
             (format!("/v1/kv?prefix={prefix}"), 404),
             (format!("/v1/kv?prefix={prefix}/other/"), 404),
         ] {
-            assert_eq!(holder.get(&path).await.status, status, "{path}");
+            assert_eq!(token_client.get(&path).await.status, status, "{path}");
         }
         // Unlike a password change, revoking the role stops the token and the open stream.
         change(
@@ -111,14 +124,14 @@ async fn running_work_survives_a_password_change() {
             json!({"do": "revoke", "user": "bob", "role": "own"}),
         )
         .await;
-        assert_eq!(holder.post(&held_path, "").await.status, 403);
+        assert_eq!(token_client.post(&held_path, "").await.status, 403);
         assert!(!renew().await);
         change(
             cluster,
             json!({"do": "grant", "user": "bob", "role": "own"}),
         )
         .await;
-        assert_eq!(holder.delete(&held_path).await.status, 204);
+        assert_eq!(token_client.delete(&held_path).await.status, 204);
         response::<LockResponse>(&mut waiter).await;
     }
 }

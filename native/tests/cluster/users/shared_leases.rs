@@ -55,7 +55,8 @@ async fn a_key_that_is_attached_during_a_revocation_keeps_the_whole_lease() {
     assert_eq!(left["items"].as_array().unwrap().len(), 2, "{left}");
 
     // Isolate node 2, the range's leader, so that it cannot confirm a read. The revocation's search
-    // for the lease's keys then stalls after it has checked `main`.
+    // for lease 8's keys then stalls after `main`, where root now attaches a key that Bob
+    // may not write.
     for to in [1, 3] {
         let cut = json!({"fault": "cut", "from": 2, "to": to});
         send_ok(cluster, 2, ROOT, &format!("POST /v1/chaos {cut}")).await;

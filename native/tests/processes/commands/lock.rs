@@ -216,14 +216,15 @@ fn locks_follow_their_keys_through_migrations() {
     let listener = start(&cluster, "elect job --listen", "");
     assert_eq!(listener.line(), "");
     let service = start(&cluster, "register web --port 80 --ttl 5", "");
-    let record = service.line();
-    let registered = output_of(&cluster, &format!("list {record}"));
+    let record_key = service.line();
+    let record_listing = output_of(&cluster, &format!("list {record_key}"));
     output_of(&cluster, "range add all ..");
     let ada = start(&cluster, "elect job ada --ttl 5 --range all", "");
     ada.line();
     assert_eq!(listener.line(), "ada");
     let bob = start(&cluster, "elect job bob --ttl 5", "");
     await_contenders(&cluster, 2);
+    // After each range change, a contender that selects `range` must find that Ada holds the lock.
     for (change, range) in [
         ("split all j --new top", "all"),
         ("merge top all", "main"),
@@ -231,19 +232,23 @@ fn locks_follow_their_keys_through_migrations() {
         ("add jobs j..k", "jobs"),
     ] {
         output_of(&cluster, &format!("range {change}"));
-        let late = start(
+        let contender = start(
             &cluster,
             &format!("lock job --wait 0 --range {range}"),
             "echo ran",
         );
-        assert_eq!(late.wait_for_exit(), Some(STILL_LOCKED), "{change}");
+        assert_eq!(contender.wait_for_exit(), Some(STILL_LOCKED), "{change}");
     }
-    // This outlasts the TTL, so the others must have renewed their leases.
+    // This wait outlasts the TTL of 5 seconds, so Ada, Bob and the service must have renewed their
+    // leases after the migrations.
     assert_eq!(
         start(&cluster, "lock job --wait 6", "echo ran").wait_for_exit(),
         Some(STILL_LOCKED)
     );
-    assert_eq!(output_of(&cluster, &format!("list {record}")), registered);
+    assert_eq!(
+        output_of(&cluster, &format!("list {record_key}")),
+        record_listing
+    );
     ada.signal(Signal::TERM);
     assert_eq!(ada.wait_for_exit(), Some(0));
     bob.line();

@@ -87,16 +87,16 @@ fn killing_the_wrapper_or_its_group_kills_the_whole_job_and_releases_the_lease()
                   (setsid sh -c 'echo started; exec sleep 600' &); wait";
     for args in WRAPPERS {
         for (has_terminal, kills_group) in [(false, false), (false, true), (true, false)] {
-            let wrapper = wrapped(&cluster, &format!("{args} --ttl 600"), script);
-            let (job, _keyboard) = start(wrapper, has_terminal);
-            assert_eq!(job.line(), "started");
+            let command = wrapped(&cluster, &format!("{args} --ttl 600"), script);
+            let (wrapper, _keyboard) = start(command, has_terminal);
+            assert_eq!(wrapper.line(), "started");
             if kills_group {
-                process::kill_process_group(job.id(), Signal::KILL).unwrap();
+                process::kill_process_group(wrapper.id(), Signal::KILL).unwrap();
             } else {
-                job.signal(Signal::KILL);
+                wrapper.signal(Signal::KILL);
             }
             // A process that a signal has killed has no exit code.
-            assert_eq!(job.wait_for_exit(), None);
+            assert_eq!(wrapper.wait_for_exit(), None);
             await_release(&cluster);
         }
     }
@@ -106,34 +106,36 @@ fn killing_the_wrapper_or_its_group_kills_the_whole_job_and_releases_the_lease()
 fn killing_the_holder_kills_the_job() {
     let cluster = started(1);
     let script = "trap '' HUP USR1; sleep 600 & trap 'echo ready' USR1; echo $PPID; wait; wait";
-    // The holder is the job's parent process, which renews the lease. If the wrapper dies too, only
-    // the kernel can kill the job.
+    // The `raftwerk lock` process (the wrapper) forks a child (the holder), which renews the lease
+    // and runs the script. The script prints the holder's PID. If the wrapper dies too, only the
+    // kernel can kill the script.
     for (has_terminal, wrapper_survives) in
         [(false, true), (false, false), (true, true), (true, false)]
     {
         let args = format!("lock {has_terminal}-{wrapper_survives}");
-        let (job, _keyboard) = start(wrapped(&cluster, &args, script), has_terminal);
-        let holder = pid(&job.line());
-        job.signal(Signal::USR1);
-        assert_eq!(job.line(), "ready");
+        let (wrapper, _keyboard) = start(wrapped(&cluster, &args, script), has_terminal);
+        let holder = pid(&wrapper.line());
+        wrapper.signal(Signal::USR1);
+        assert_eq!(wrapper.line(), "ready");
+        // To kill both, stop the wrapper first, so that it cannot react to the holder's death.
         if !wrapper_survives {
-            job.signal(Signal::STOP);
+            wrapper.signal(Signal::STOP);
         }
         process::kill_process(holder, Signal::KILL).unwrap();
         if !wrapper_survives {
-            job.signal(Signal::KILL);
+            wrapper.signal(Signal::KILL);
         }
         // A surviving wrapper exits with 2, which means that the lock was lost.
-        assert_eq!(job.wait_for_exit(), wrapper_survives.then_some(2));
+        assert_eq!(wrapper.wait_for_exit(), wrapper_survives.then_some(2));
     }
 }
 
 #[test]
 fn the_holder_has_another_name_than_the_wrapper() {
     let cluster = started(1);
-    let job = in_session(wrapped(&cluster, "lock job", "cat /proc/$PPID/comm"), None);
-    assert_eq!(job.line(), "lease-holder");
-    assert_eq!(job.wait_for_exit(), Some(0));
+    let wrapper = in_session(wrapped(&cluster, "lock job", "cat /proc/$PPID/comm"), None);
+    assert_eq!(wrapper.line(), "lease-holder");
+    assert_eq!(wrapper.wait_for_exit(), Some(0));
 }
 
 #[test]
@@ -142,10 +144,10 @@ fn a_pipeline_outlives_the_wrapper() {
     // The second half of the pipeline keeps running after the wrapper has exited. It prints no
     // lease, because the lock's lease is already released.
     let script = "set -m; \"$0\" lock job -- echo ran | { cat; \"$0\" lease list; echo done; }";
-    let (job, _keyboard) = on_terminal(shell(&cluster, script));
-    assert_eq!(job.line(), "ran");
-    assert_eq!(job.line(), "done");
-    assert_eq!(job.wait_for_exit(), Some(0));
+    let (pipeline, _keyboard) = on_terminal(shell(&cluster, script));
+    assert_eq!(pipeline.line(), "ran");
+    assert_eq!(pipeline.line(), "done");
+    assert_eq!(pipeline.wait_for_exit(), Some(0));
 }
 
 #[test]
@@ -154,21 +156,22 @@ fn the_signal_that_ends_a_job_does_not_cancel_the_release() {
     for args in WRAPPERS {
         let args = format!("{args} --ttl 600");
         let script = "echo $PPID; echo $$; exec sleep 600";
-        let job = in_session(wrapped(&cluster, &args, script), None);
-        let holder = pid(&job.line());
-        let child = job.line();
-        // The holder learns of the job's exit and of the wrapper's signals at the same time.
-        job.signal(Signal::STOP);
+        let wrapper = in_session(wrapped(&cluster, &args, script), None);
+        let holder = pid(&wrapper.line());
+        let script_pid = wrapper.line();
+        // The wrapper's child (the holder) releases the lease. Stop both while the script dies, so
+        // that the holder then learns of that exit and of the wrapper's signals at the same time.
+        wrapper.signal(Signal::STOP);
         process::kill_process(holder, Signal::STOP).unwrap();
-        process::kill_process(pid(&child), Signal::TERM).unwrap();
+        process::kill_process(pid(&script_pid), Signal::TERM).unwrap();
         wait_blocking("the job has exited", || {
-            let stat = std::fs::read_to_string(format!("/proc/{child}/stat")).unwrap();
+            let stat = std::fs::read_to_string(format!("/proc/{script_pid}/stat")).unwrap();
             stat.contains(") Z ").then_some(())
         });
         for signal in [Signal::HUP, Signal::INT, Signal::TERM, Signal::CONT] {
-            job.signal(signal);
+            wrapper.signal(signal);
         }
-        assert_eq!(job.wait_for_exit(), Some(128 + Signal::TERM.as_raw()));
+        assert_eq!(wrapper.wait_for_exit(), Some(128 + Signal::TERM.as_raw()));
         assert_eq!(stdout_of(&cluster, &["lease", "list"]), "");
     }
 }
@@ -179,22 +182,22 @@ fn each_signal_is_forwarded_once() {
     let script = "trap '' USR1 USR2; sleep 600 & \
                   for name in USR1 USR2 WINCH CONT; do trap \"echo $name\" $name; done; \
                   echo $PPID; while true; do wait; done";
-    let job = in_session(wrapped(&cluster, "lock job", script), None);
-    let holder = pid(&job.line());
+    let wrapper = in_session(wrapped(&cluster, "lock job", script), None);
+    let holder = pid(&wrapper.line());
     for (name, signal) in [("WINCH", Signal::WINCH), ("CONT", Signal::CONT)] {
         for _ in 0..2 {
-            job.signal(signal);
-            assert_eq!(job.line(), name);
+            wrapper.signal(signal);
+            assert_eq!(wrapper.line(), name);
         }
     }
     // As with `pkill -f`, both processes get the signal, but the job must see it only once.
     for (name, signal) in [("USR1", Signal::USR1), ("USR2", Signal::USR2)] {
-        job.signal(signal);
+        wrapper.signal(signal);
         process::kill_process(holder, signal).unwrap();
-        assert_eq!(job.line(), name);
+        assert_eq!(wrapper.line(), name);
     }
     process::kill_process(holder, Signal::TERM).unwrap();
-    assert_eq!(job.wait_for_exit(), Some(128 + Signal::TERM.as_raw()));
+    assert_eq!(wrapper.wait_for_exit(), Some(128 + Signal::TERM.as_raw()));
 }
 
 #[test]
@@ -203,27 +206,27 @@ fn a_signal_to_the_group_reaches_a_job_on_a_terminal_once() {
     let script = "trap '' USR1 USR2 ALRM; sleep 600 & \
                   for name in USR1 USR2 ALRM; do trap \"echo $name\" $name; done; \
                   echo $PPID; while true; do wait; done";
-    let (job, _keyboard) = on_terminal(wrapped(&cluster, "lock job", script));
-    // `job` is the wrapper process. The script prints the PID of its parent, the holder, which is
+    let (wrapper, _keyboard) = on_terminal(wrapped(&cluster, "lock job", script));
+    // The script prints the PID of its parent process. That is the holder, which is
     // the wrapper's child that renews the lease.
-    let holder = pid(&job.line());
+    let holder = pid(&wrapper.line());
     // Stop the wrapper, so that the script handles the group's signal before the wrapper could
     // forward a duplicate.
-    job.signal(Signal::STOP);
-    process::kill_process_group(job.id(), Signal::USR1).unwrap();
-    assert_eq!(job.line(), "USR1");
-    job.signal(Signal::CONT);
+    wrapper.signal(Signal::STOP);
+    process::kill_process_group(wrapper.id(), Signal::USR1).unwrap();
+    assert_eq!(wrapper.line(), "USR1");
+    wrapper.signal(Signal::CONT);
     for (name, signal) in [("USR2", Signal::USR2), ("USR1", Signal::USR1)] {
-        job.signal(signal);
-        assert_eq!(job.line(), name);
+        wrapper.signal(signal);
+        assert_eq!(wrapper.line(), name);
     }
     // A signal sent to the holder reaches the script even while the wrapper is stopped.
-    job.signal(Signal::STOP);
+    wrapper.signal(Signal::STOP);
     process::kill_process(holder, Signal::ALARM).unwrap();
-    assert_eq!(job.line(), "ALRM");
-    job.signal(Signal::CONT);
+    assert_eq!(wrapper.line(), "ALRM");
+    wrapper.signal(Signal::CONT);
     process::kill_process(holder, Signal::TERM).unwrap();
-    assert_eq!(job.wait_for_exit(), Some(128 + Signal::TERM.as_raw()));
+    assert_eq!(wrapper.wait_for_exit(), Some(128 + Signal::TERM.as_raw()));
 }
 
 #[test]

@@ -346,13 +346,15 @@ async fn restored(args: &[&str]) -> (Cluster, u64, String) {
     )
 }
 
-/// A backup's `lead` records how far its cluster's revisions are ahead of the clock-derived ones.
+/// A restore normally derives the new revision from the wall clock. A cluster that was restored ahead
+/// of the clock records that distance in its backups as `lead`, so that later restores add it.
 #[tokio::test(flavor = "multi_thread")]
 async fn revision_lead_is_inherited_by_later_backups() {
     let dir = tempfile::tempdir().unwrap();
     let original = Cluster::start(1, &[]);
-    let [first, second, third] = ["1", "2", "3"].map(|name| dir.path().join(name));
-    let save = |cluster: &Cluster, file: &std::path::Path| {
+    let [original_backup, ahead_backup, latest_backup] =
+        ["1", "2", "3"].map(|name| dir.path().join(name));
+    let back_up_and_read_lead = |cluster: &Cluster, file: &std::path::Path| {
         run_ok(&["backup", text(file), "--endpoint", &cluster.url(1)]);
         Reader::open(std::fs::File::open(file).unwrap())
             .unwrap()
@@ -361,20 +363,21 @@ async fn revision_lead_is_inherited_by_later_backups() {
             .lead
     };
     original.leader_of(&[1]).await;
-    assert_eq!(save(&original, &first), 0);
+    assert_eq!(back_up_and_read_lead(&original, &original_backup), 0);
     // Restore far ahead of the clock. Each later restore must continue above the previous one.
-    let (ahead, mut last, _) = restored(&[text(&first), "--revision", "90000000000000"]).await;
-    let lead = save(&ahead, &second);
+    let (ahead_cluster, mut previous_revision, _) =
+        restored(&[text(&original_backup), "--revision", "90000000000000"]).await;
+    let lead = back_up_and_read_lead(&ahead_cluster, &ahead_backup);
     assert!(lead > 0);
-    for file in [&second, &third, &second] {
+    for file in [&ahead_backup, &latest_backup, &ahead_backup] {
         let (cluster, revision, warnings) = restored(&[text(file)]).await;
         assert!(
-            revision > last && !warnings.contains("warning"),
+            revision > previous_revision && !warnings.contains("warning"),
             "{revision}: {warnings}"
         );
-        let _ = std::fs::remove_file(&third);
-        assert_eq!(save(&cluster, &third), lead);
-        last = revision;
+        let _ = std::fs::remove_file(&latest_backup);
+        assert_eq!(back_up_and_read_lead(&cluster, &latest_backup), lead);
+        previous_revision = revision;
     }
 }
 
@@ -395,8 +398,8 @@ async fn revision_lead_applies_only_to_clock_derived_revisions() {
         file
     };
     // A cluster backup that is far ahead of the clock, and a range backup that is not.
-    let ahead = save("ahead", "", LEAD);
-    let older = save("older", "high", 0);
+    let cluster_backup = save("ahead", "", LEAD);
+    let range_backup = save("older", "high", 0);
     let cluster = Cluster::start(1, &[]);
     cluster.leader_of(&[1]).await;
     let url = cluster.url(1);
@@ -405,9 +408,13 @@ async fn revision_lead_applies_only_to_clock_derived_revisions() {
         output["new_revision"].as_u64().unwrap()
     };
     // The lead has no effect if the revision continues from the backup's (50), or is given.
-    assert_eq!(restore(&[text(&ahead), "--continue-revisions"]), 51);
-    assert_eq!(restore(&[text(&older), "--revision", "5000"]), 5_000);
+    assert_eq!(
+        restore(&[text(&cluster_backup), "--continue-revisions"]),
+        51
+    );
+    assert_eq!(restore(&[text(&range_backup), "--revision", "5000"]), 5_000);
 
+    // An explicit revision is also exact when a single range is restored through the HTTP API.
     run_ok(&["range", "add", "high", "m..", "--endpoint", &url]);
     let client = cluster
         .client(1)
@@ -423,5 +430,5 @@ async fn revision_lead_applies_only_to_clock_derived_revisions() {
     assert_eq!(finished.headers["raftwerk-revision"], "9000");
 
     // Without a requested revision, the lead that the cluster inherited does apply.
-    assert!(restore(&[text(&older), "--range", "high"]) > LEAD);
+    assert!(restore(&[text(&range_backup), "--range", "high"]) > LEAD);
 }

@@ -42,8 +42,9 @@ async fn request_to_frozen_node_ends_early() {
     let (processes, _) = play.observe(1).await;
     let process = |node| processes.iter().find(|view| view.node == node).unwrap();
 
-    // Stop the leader without the supervisor's knowledge; it finds out when the next leader is
-    // elected. Retry if the election finished before the request was sent, or took too long.
+    // Stop the leader directly, so that the supervisor still forwards a put to it. The supervisor
+    // must give up on that put with 504 once another leader is elected. Repeat the experiment if the
+    // election finished before the put was sent, or took too long.
     // Until the first attempt, `leader` is 0, which is no node's ID.
     let mut leader = 0;
     let mut term = 0;
@@ -65,8 +66,8 @@ async fn request_to_frozen_node_ends_early() {
         assert!(attempts < 8, "the last response: {reply}");
     }
 
-    // Freeze the node through the supervisor while a request is waiting for it. The request is
-    // recognized by its size, since peers send far less.
+    // The old leader is still stopped. Send it a put, and freeze it through the supervisor once the
+    // put is waiting in its socket. The put is recognized by its size, since peers send far less.
     let path = format!("/v1/kv/a?node={leader}");
     let value = "3".repeat(30_000);
     let (put, ()) = tokio::join!(play.client().put(&path, &value), async {

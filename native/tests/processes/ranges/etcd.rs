@@ -62,8 +62,8 @@ async fn path_or_header_selects_range_at_non_replica_node() {
     }
 
     let compare = json!({"key": "Yg==", "target": "VALUE", "value": "dg=="});
-    let reads = json!({"compare": [compare], "success": [{"request_range": {"key": "Yw=="}}]});
-    let found = post("/ranges/low/v3/kv/txn", &[], reads.clone()).await;
+    let read_txn = json!({"compare": [compare], "success": [{"request_range": {"key": "Yw=="}}]});
+    let found = post("/ranges/low/v3/kv/txn", &[], read_txn.clone()).await;
     let range = &found["responses"][0]["response_range"];
     assert_eq!(range["kvs"][0]["mod_revision"], "5", "{found}");
 
@@ -91,7 +91,8 @@ async fn path_or_header_selects_range_at_non_replica_node() {
         json!({"name": "app", "password": "a"}),
     )
     .await;
-    let headers = [
+    // The first header selects the range `low`. Without the second one, a request is anonymous.
+    let as_app = [
         low,
         (
             "authorization",
@@ -99,15 +100,15 @@ async fn path_or_header_selects_range_at_non_replica_node() {
         ),
     ];
     assert_eq!(
-        post("/v3/kv/put", &headers, b.clone()).await["header"]["revision"],
+        post("/v3/kv/put", &as_app, b.clone()).await["header"]["revision"],
         "6"
     );
     assert_eq!(
-        post("/v3/kv/put", &headers, c).await["message"],
+        post("/v3/kv/put", &as_app, c).await["message"],
         "etcdserver: permission denied"
     );
     assert_eq!(
-        post("/v3/kv/put", &headers[..1], b).await["message"],
+        post("/v3/kv/put", &as_app[..1], b).await["message"],
         "etcdserver: user name is empty"
     );
     cluster.run(node, "put b w --user app:a").unwrap();
@@ -122,29 +123,30 @@ async fn path_or_header_selects_range_at_non_replica_node() {
         "low:7\tput\tb\tw\n"
     );
 
-    // Only a node with a replica knows that lease 7 has the key `c`, which the user may not access.
+    // Root attaches the key `c` to lease 7, so `app` may no longer use that lease. The node that
+    // receives these requests has no replica of `low`, and must still enforce that.
     let login = json!({"name": "root", "password": "r"});
     let token = post("/v3/auth/authenticate", &[], login).await["token"].clone();
     let token = ("authorization", token.as_str().unwrap().to_string());
-    let root = [headers[0].clone(), token];
-    let granted = post("/v3/lease/grant", &root, json!({"ID": 7, "TTL": 600})).await;
+    let as_root = [as_app[0].clone(), token];
+    let granted = post("/v3/lease/grant", &as_root, json!({"ID": 7, "TTL": 600})).await;
     assert_eq!(granted["ID"], "7", "{granted}");
-    let put = post("/v3/kv/put", &root, json!({"key": "Yw==", "lease": 7})).await;
+    let put = post("/v3/kv/put", &as_root, json!({"key": "Yw==", "lease": 7})).await;
     assert_eq!(put["header"]["revision"], "8", "{put}");
     for (path, body) in [
         ("lease/revoke", json!({"ID": 7})),
         ("kv/put", json!({"key": "Yg==", "lease": 7})),
         ("kv/range", json!({"key": "Yw=="})),
-        ("kv/txn", reads),
+        ("kv/txn", read_txn),
     ] {
-        let rejected = post(&format!("/v3/{path}"), &headers, body).await;
+        let rejected = post(&format!("/v3/{path}"), &as_app, body).await;
         assert_eq!(
             rejected["message"], "etcdserver: permission denied",
             "{path}"
         );
     }
     for method in [Method::GET, Method::POST, Method::DELETE] {
-        for (headers, succeeds) in [(&headers, false), (&root, true)] {
+        for (headers, succeeds) in [(&as_app, false), (&as_root, true)] {
             let response =
                 cluster
                     .client(node)

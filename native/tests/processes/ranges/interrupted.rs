@@ -10,7 +10,7 @@ use raftwerk_disk::recover::Survivor;
 use raftwerk_disk::wal::{DirFiles, Sizes, Wal};
 use raftwerk_kv::{Command, MigrationStep, Request};
 use raftwerk_node::settings::Settings;
-use raftwerk_wire::ranges::{MigrationEvent, RangesView};
+use raftwerk_wire::ranges::{MAIN_GROUP, MigrationEvent, RangesView};
 use raftwerk_wire::record::{self, FileIdentity};
 
 const SPLIT: &str = r#"{"do":"split","name":"low","at":"d","new":"top"}"#;
@@ -22,22 +22,28 @@ const BEFORE_SWITCH: bool = false;
 const AFTER_SWITCH: bool = true;
 
 impl Cluster {
-    /// Stops all nodes and edits their logs as if `change` had started and the source had sealed
-    /// its keys. With `switched`, the range map already points to the target, but the target's
-    /// replicas lack the copied keys. Returns the view with the new map.
-    fn stop_during(&mut self, mut view: RangesView, change: &str, switched: bool) -> RangesView {
+    /// Stops all nodes and edits their logs, as if power had failed during the migration for `change`.
+    /// The source range has sealed the migrating keys, so it no longer serves them. With `switched`,
+    /// the range map also points to the target already, although the target's replicas lack the
+    /// copied keys. Returns the view with the new map.
+    fn stop_during(
+        &mut self,
+        mut view: RangesView,
+        change: &str,
+        is_after_switch: bool,
+    ) -> RangesView {
         self.ids().into_iter().for_each(|id| self.kill(id));
         let dirs = self.ids().into_iter().map(|id| self.data(id));
         let dirs = dirs.map(|dir| Survivor::read(&dir).unwrap());
         let newest =
             dirs.max_by_key(|candidate| (candidate.main.last.term, candidate.main.last.index));
-        // Start the migration in the newest range map, and commit that map to `main` (group 0).
+        // Start the migration in the newest range map, and commit that map to the group `main`.
         let mut settings = Settings::of(&newest.unwrap().main.store);
         view.map = settings.ranges;
         let begin = view.request(&serde_json::from_str(change).unwrap());
         view.map.apply(&begin.unwrap().unwrap());
         let migration = view.map.migration.clone().unwrap();
-        if switched {
+        if is_after_switch {
             let keys = 1;
             let revision = SWITCHED_AT;
             let switch = view
@@ -48,11 +54,13 @@ impl Cluster {
         settings.ranges = view.map.clone();
         let expect = settings.revision;
         let value = serde_json::to_vec(&settings).unwrap().into();
-        self.commit(0, Command::SetSettings { expect, value });
+        self.commit(MAIN_GROUP, Command::SetSettings { expect, value });
         let id = migration.id;
-        // The source stops serving the migrating key intervals by sealing them.
+        // Commit the step by which the source stops serving the migrating key intervals.
         let parts = migration.intervals();
+        // The source is removed if the migration creates no new range, as in a merge.
         let retires_source = migration.unrouted_range.is_none();
+        // This is a key by which other Raft groups can find the source.
         let source_anchor = view.map.key_of(migration.source);
         let step = MigrationStep::Seal {
             parts,
@@ -129,10 +137,16 @@ impl Cluster {
         (cluster, view)
     }
 
-    /// Restarts all nodes except two replicas of the range `name`. Returns the third replica's node
-    /// once it has detected the loss of quorum.
-    async fn restart_without_quorum(&mut self, view: &RangesView, name: &str, source: &str) -> u64 {
-        let mut target_nodes = nodes(view, name);
+    /// Restarts all nodes except two of the three that have a replica of the migration's `target`.
+    /// Returns the third node once it has detected that `target` has lost quorum, and a majority of
+    /// the replicas of `source` are running.
+    async fn restart_without_quorum(
+        &mut self,
+        view: &RangesView,
+        target: &str,
+        source: &str,
+    ) -> u64 {
+        let mut target_nodes = nodes(view, target);
         let source_nodes = nodes(view, source);
         // Prefer to lose nodes without a replica of the source, so that the source keeps its
         // quorum.
@@ -143,17 +157,17 @@ impl Cluster {
             .filter(|id| !target_nodes[..2].contains(id));
         surviving.for_each(|id| self.restart(id));
         let has_lost_quorum = |view: &RangesView| {
-            let range = |name: &str| view.map.groups().find(|candidate| candidate.name == name);
-            let source = range(source).and_then(|candidate| view.report(candidate.group));
+            let range = |wanted: &str| view.map.groups().find(|range| range.name == wanted);
+            let source_report = range(source).and_then(|range| view.report(range.group));
+            let live_source_nodes = source_nodes
+                .iter()
+                .filter(|id| view.health(**id).is_alive());
             // A revision above those of the two writes shows that the source has applied the seal.
+            // `advice` returns a message once a range needs an operator.
             view.map.migration.is_some()
-                && source.is_some_and(|report| report.revision > 5)
-                && range(name).is_some_and(|candidate| view.advice(candidate).is_some())
-                && source_nodes
-                    .iter()
-                    .filter(|id| view.health(**id).is_alive())
-                    .count()
-                    > 1
+                && source_report.is_some_and(|report| report.revision > 5)
+                && range(target).is_some_and(|range| view.advice(range).is_some())
+                && live_source_nodes.count() > 1
         };
         self.wait_for_ranges(target_nodes[2], has_lost_quorum).await;
         target_nodes[2]
@@ -165,22 +179,27 @@ impl Cluster {
 #[tokio::test(flavor = "multi_thread")]
 async fn target_lost_after_switch_recovers_keys_from_source() {
     let (mut cluster, view) = Cluster::with_keys_in("low b..d,top d..f").await;
-    let whole = cluster.other_scratch_file();
-    let backup = format!("backup {}", whole.display());
+    let cluster_backup = cluster.other_scratch_file();
+    let backup = format!("backup {}", cluster_backup.display());
     cluster.run(1, &backup).unwrap();
     let merge = r#"{"do":"merge","name":"top","into":"low"}"#;
     let view = cluster.stop_during(view, merge, AFTER_SWITCH);
     let node = cluster.restart_without_quorum(&view, "low", "top").await;
 
-    // Interrupt the first recovery after the group is replaced. The source must keep its sealed
-    // keys.
+    // Simulate a recovery of `low` that is interrupted: save the surviving replica, and replace the
+    // range's Raft group with an empty one. The source, `top`, must keep the migrating key `e`.
     let file = cluster.scratch_file().display().to_string();
     let backup = format!("backup {file} --range low --read stale --uncommitted");
     cluster.run(node, &backup).unwrap();
     let saved = crate::common::backup::stores(&cluster.scratch_file());
-    assert!(saved[0].0.header.revision >= SWITCHED_AT);
+    let (survivor_preamble, _) = &saved[0];
+    assert!(survivor_preamble.header.revision >= SWITCHED_AT);
     cluster.replace_low(node).await;
-    let rejected = cluster.run(node, &format!("restore {} --range low", whole.display()));
+    // An ordinary restore is rejected now. Only `range recover` can complete the recovery.
+    let rejected = cluster.run(
+        node,
+        &format!("restore {} --range low", cluster_backup.display()),
+    );
     assert!(
         rejected
             .unwrap_err()

@@ -284,6 +284,8 @@ async fn generated_ids_do_not_prevent_a_merge() {
     );
 }
 
+/// Lease 7 is created after the backup, and a split then gives it a copy in `high`. Restoring `low`
+/// must keep that lease, so that a renewal in `low` still reaches the other copy.
 #[tokio::test(flavor = "multi_thread")]
 async fn restoring_one_range_keeps_the_leases_that_it_shares() {
     let cluster = Cluster::with_commands(&["range add low b..t"]).await;

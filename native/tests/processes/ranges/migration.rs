@@ -60,7 +60,8 @@ async fn migration_preserves_revisions_and_leases() {
     // `main` keeps the DNS record, `all` has the key `a`, and `all-2` has `m` and `n`.
     assert!(saved.iter().map(|(_, keys)| keys.len()).eq([1, 1, 2]));
     assert_eq!(cluster.all_keys(1).await, before);
-    // The session stays in `main`, and old owners redirect requests for the migrated keys.
+    // The session stays in `main`, although the key `n` has migrated. A retry of its first write is
+    // rejected, and its next write is redirected to the key's new range.
     assert_eq!(problem(&put_in_session().await).kind, "stale_sequence");
     let next = [session[0].clone(), (HEADER_SEQUENCE, "2".to_string())];
     let next = cluster
@@ -69,6 +70,7 @@ async fn migration_preserves_revisions_and_leases() {
         .put("/v1/kv/n", "2")
         .await;
     assert_eq!(problem(&next).range.unwrap(), "all-2");
+    // The former owners of `m` reject requests for it, and its history is gone. `bQ==` is `m`.
     assert!(run_failing("put m 2 --range all").contains("handed over"));
     assert!(run_failing("get m --range main").contains("are in range all-2"));
     assert!(run_failing("watch m --from 2").contains("compacted"));
@@ -88,17 +90,26 @@ async fn migration_preserves_revisions_and_leases() {
     assert!(run("range add all ..m --dry-run").contains("nothing changes"));
     assert!(!run("range split all-2 --dry-run").contains("snapshot save"));
 
-    // A key outside the range's bounds has no owner to migrate to, so it blocks a merge.
+    // A range rejects `b`, which another range owns, but accepts a DNS key outside its bounds. A
+    // merge migrates only the keys within the bounds, so that key blocks the merge until it is
+    // deleted.
     assert!(run_failing("put b outside --range all-2").contains("are in range all,"));
     run("put /skydns/b outside --range all-2");
     assert!(run_failing("range merge all-2 all").contains("/skydns/b"));
     run("del /skydns/b --range all-2");
     // Merging and removing the ranges brings the keys back unchanged, and deletes their files.
-    let snapshots = || std::fs::read_dir(cluster.data(1).join("ranges")).map_or(0, Iterator::count);
-    wait_for("both ranges have snapshots", async || snapshots() == 2).await;
+    let snapshot_dir_count =
+        || std::fs::read_dir(cluster.data(1).join("ranges")).map_or(0, Iterator::count);
+    wait_for("both ranges have snapshots", async || {
+        snapshot_dir_count() == 2
+    })
+    .await;
     run("range merge all all-2");
     run("range remove all-2");
-    wait_for("their snapshots are deleted", async || snapshots() == 0).await;
+    wait_for("their snapshots are deleted", async || {
+        snapshot_dir_count() == 0
+    })
+    .await;
     assert_eq!(cluster.all_keys(1).await, before);
     run(&format!("lease revoke {lease}"));
     assert_eq!(cluster.all_keys(1).await.len(), 2);
@@ -146,7 +157,7 @@ async fn etcd_requests_wait_while_source_is_sealed() {
     let cluster = Cluster::with_commands(&["range add all ..", leases[0], leases[1]]).await;
     // Starts a change, then writes and reads the key `m` until the migration ends. Returns the
     // error messages and the final range count.
-    let errors = async |change: &str| {
+    let errors_during = async |change: &str| {
         let send_request = async |method_name| {
             let path = format!("/v3/kv/{method_name}");
             let key = json!({"key": "bQ=="});
@@ -162,20 +173,24 @@ async fn etcd_requests_wait_while_source_is_sealed() {
                     .iter()
                     .filter_map(|reply| reply["message"].as_str().map(String::from)),
             );
-            assert!(replies[1]["count"] == "1" || replies[1]["message"].is_string());
+            let [_, read_reply] = &replies;
+            assert!(read_reply["count"] == "1" || read_reply["message"].is_string());
             if view.map.migration.is_none() {
                 return (errors, view.map.ranges.len());
             }
             view = cluster.wait_for_ranges(1, |_| true).await;
         }
     };
-    // Both groups have a lease with ID 7, which aborts the migration after the source is sealed.
-    let (rejected, ranges) = errors(r#"{"do":"remove","name":"all"}"#).await;
+    // A migration first seals its source, which then makes requests for the migrating keys wait.
+    // This one is aborted after that, because `all` and `main` have different leases with ID 7. The
+    // waiting requests must then succeed, and the range must remain.
+    let (rejected, range_count) = errors_during(r#"{"do":"remove","name":"all"}"#).await;
     assert!(rejected.is_empty(), "{rejected:?}");
-    assert_eq!(ranges, 1);
+    assert_eq!(range_count, 1);
     // This migration completes, so the old range then rejects both requests for `m`.
-    let (rejected, ranges) = errors(r#"{"do":"split","name":"all","at":"m","new":"top"}"#).await;
-    assert!(ranges == 2 && rejected.len() >= 2);
+    let (rejected, range_count) =
+        errors_during(r#"{"do":"split","name":"all","at":"m","new":"top"}"#).await;
+    assert!(range_count == 2 && rejected.len() >= 2);
     assert!(
         rejected.iter().all(|reason| reason.contains("handed over")),
         "{rejected:?}"

@@ -353,6 +353,9 @@ async fn outdated_backup_is_clipped_to_current_range_bounds() {
     assert!(rejected.contains("handed over"), "{rejected}");
 }
 
+/// The backup is older than the range `low`, so it has each lease only once, in `main`. A recovery of
+/// `low` from it must link the restored lease 7 to its copy in `main`. It must not link the restored
+/// lease 8, because `main` now uses that ID for an unrelated lease.
 #[tokio::test(flavor = "multi_thread")]
 async fn lease_from_pre_split_backup_is_relinked() {
     let cluster = &mut Cluster::start(5, &["--autopilot-stable-ms=500"]);
@@ -365,8 +368,9 @@ async fn lease_from_pre_split_backup_is_relinked() {
         "lease grant 3600 --id 8",
         "put d leased --lease 8",
         &format!("backup {file}"),
-        // An unrelated lease reuses ID 8. A migration records the key by which a lease's copy finds
-        // its other group. Here that key is under the DNS prefix, inside the bounds of `low`.
+        // An unrelated lease reuses ID 8. Migrating its key away and back makes it a shared lease,
+        // which records a DNS key as the address of its copy in `main`. That address lies within
+        // the bounds of `low`, but must not be mistaken for a copy in `low`.
         "lease revoke 8",
         "lease grant 3600 --id 8",
         "put z other --lease 8",
@@ -384,6 +388,7 @@ async fn lease_from_pre_split_backup_is_relinked() {
     let renewed = cluster.client(survivor).post("/v1/leases/7", "");
     assert_eq!(renewed.await.status, 200);
     assert_eq!(cluster.run(survivor, "get n").unwrap(), "leased");
+    // Revoking lease 7 in `low` also deletes its key in `main`. Revoking lease 8 there does not.
     cluster.run(survivor, "lease revoke 7 --range low").unwrap();
     assert!(cluster.run(survivor, "get n").is_err());
     cluster.run(survivor, "lease revoke 8 --range low").unwrap();
@@ -395,7 +400,11 @@ async fn a_recovered_range_renews_exactly_the_leases_in_its_backup() {
     let mut cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
     cluster.leader().await;
     let file = cluster.scratch_file().display().to_string();
-    // The backup has the shared lease 6 and the local lease 7, but not 8. Lease 9 never enters the range.
+    // The leases of the range `low`:
+    // - 6 has keys in both `main` and `low`, and is in the backup.
+    // - 7 exists only in `low`, and is in the backup.
+    // - 8 reaches `low` by a merge after the backup, so the recovery loses that copy.
+    // - 9 exists only in `main`.
     cluster.run_all(&[
         "lease grant 3600 --id 6",
         "put a6 v --lease 6",
@@ -421,7 +430,8 @@ async fn a_recovered_range_renews_exactly_the_leases_in_its_backup() {
         .recover(node, &format!("low --from {file}"))
         .unwrap();
     cluster.wait_for_leader_of_low(node).await;
-    // The expected HTTP status of a renewal in each group.
+    // The expected HTTP status of a renewal in each group. Lease 8 has lost a key, so it cannot be
+    // renewed even in `main`.
     for (lease, in_main, in_low) in [(6, 200, 200), (7, 404, 200), (8, 404, 404), (9, 200, 404)] {
         for (range, expected) in [("low", in_low), ("main", in_main)] {
             let status = cluster.renewal_status(node, range, lease).await;
@@ -464,6 +474,7 @@ async fn lease_missing_on_survivor_is_not_renewed() {
         .iter()
         .for_each(|node| cluster.kill(*node));
     cluster.restart(replica_nodes[0]);
+    // Wait until `main` has a live leader, and the survivor is the only live replica of `low`.
     let has_lost_quorum = |view: &RangesView| {
         view.leader
             .is_some_and(|node| !replica_nodes[1..].contains(&node))
@@ -498,6 +509,8 @@ async fn only_root_revokes_lease_shared_with_lost_range() {
             &format!("put n{id} v --lease {id}"),
         ]);
     }
+    // The keys `7` to `9` migrate to `low`, which shares their leases with it. Deleting two of them
+    // leaves leases 7 and 8 with only keys that `app` may access.
     cluster.run_all(&["range add low 0..f", "del 7", "del 8"]);
     let view = cluster.wait_until_settled(1, 5).await;
     let replica_nodes = nodes(&view, "low");
@@ -514,7 +527,8 @@ async fn only_root_revokes_lease_shared_with_lost_range() {
     ] {
         let run = |line: &str| cluster.run(node, &format!("{line} --user app:a"));
         run(&format!("get n{id}")).unwrap();
-        // The surviving replica may lack a key, so it cannot approve a renewal or a revocation.
+        // The surviving replica of `low` may lack a key of the lease, so it cannot confirm that
+        // `app` may access them all. Only root can renew or revoke the lease.
         let app = cluster
             .client(node)
             .with_headers(&[("authorization", "Basic YXBwOmE=")]);

@@ -130,7 +130,8 @@ async fn shared_leases_and_out_of_bounds_keys_survive_the_upgrade() {
     if accepts_any_key {
         cluster.run_all(&["put c hidden --range top"]);
     }
-    // The leader of `main` is old, then new with an old follower, and finally all nodes are new.
+    // Each round upgrades the node `id`, and makes `leader` the leader of `main`. That leader runs the
+    // old version in the first round, and the new one in the other two.
     for (id, leader) in [(1, 3), (2, 1), (3, 2)] {
         upgrade_node(&mut cluster, id).await;
         let transfer = format!("transfer {leader}");
@@ -139,13 +140,20 @@ async fn shared_leases_and_out_of_bounds_keys_survive_the_upgrade() {
         })
         .await;
         cluster.assert_renewal_reaches("main", "top").await;
-        for (lease, seconds) in [(10 + id, 3600), (20 + id, 6)] {
+        // Create two leases, each with one key, and migrate those keys to the range `last`. One lease
+        // is revoked and the other expires. Both must then disappear from every Raft group.
+        let revoked_lease = 10 + id;
+        let expiring_lease = 20 + id;
+        for (lease, seconds) in [(revoked_lease, 3600), (expiring_lease, 6)] {
             cluster.run_all(&[
                 &format!("lease grant {seconds} --id {lease}"),
                 &format!("put x{lease} leased --lease {lease}"),
             ]);
         }
-        cluster.run_all(&["range add last x..", &format!("lease revoke {}", 10 + id)]);
+        cluster.run_all(&[
+            "range add last x..",
+            &format!("lease revoke {revoked_lease}"),
+        ]);
         let is_empty = async || cluster.run(1, "list x").is_ok_and(|keys| keys.is_empty());
         wait_for("the other lease expires", is_empty).await;
         let is_only_lease = async || {
@@ -156,6 +164,7 @@ async fn shared_leases_and_out_of_bounds_keys_survive_the_upgrade() {
         wait_for("its copy in main expires", is_only_lease).await;
         cluster.run_all(&["range remove last"]);
     }
+    // After the upgrade, a new key outside a range's bounds is rejected, but an old one is readable.
     assert!(cluster.run(1, "put c again --range top").is_err());
     if accepts_any_key {
         assert_eq!(cluster.run(1, "get c --range top").unwrap(), "hidden");

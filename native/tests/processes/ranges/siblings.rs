@@ -52,6 +52,8 @@ async fn split_siblings_reject_each_others_keys() {
     }
 }
 
+/// The range `b` gives the keys from `t` on to `c`, and is then merged into `a`. The range `a` must
+/// reject those keys, as `b` did.
 #[tokio::test(flavor = "multi_thread")]
 async fn merged_range_rejects_keys_its_source_migrated() {
     let cluster = Cluster::with_commands(&[
@@ -72,19 +74,22 @@ async fn rejected_session_write_is_not_applied_later() {
         .json_in("main", Method::POST, "/v1/sessions", json!({}))
         .await;
     let put = async |sequence: u64| {
-        let tag = [
+        let session_headers = [
             (HEADER_SESSION, opened["session"].to_string()),
             (HEADER_SEQUENCE, sequence.to_string()),
         ];
         cluster
             .client(1)
-            .with_headers(&tag)
+            .with_headers(&session_headers)
             .put("/v1/kv/n", "late")
             .await
             .status
     };
+    // The session is in `main`, so its write is rejected while the range `top` owns the key `n`.
     cluster.run_all(&["range add top m.."]);
     assert_eq!(put(1).await, 409);
+    // A delayed duplicate of that write must still fail after `n` has returned to `main`. The
+    // session's next write succeeds.
     cluster.run_all(&["put n newer", "range remove top"]);
     assert_eq!(put(1).await, 409);
     assert_eq!(cluster.run(1, "get n").unwrap(), "newer");
