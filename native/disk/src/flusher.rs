@@ -322,7 +322,8 @@ impl<F: Files> Worker<F> {
         receiver.recv().ok()
     }
 
-    /// Asks a group that pins old segments for a snapshot, at most once per [`SNAPSHOT_REMINDER`].
+    /// Requests a snapshot from a group whose entries keep old segments from being deleted. The
+    /// same group is reminded only once per [`SNAPSHOT_REMINDER`].
     fn ask_for_snapshot(&mut self) {
         if self.last_reminder.elapsed() >= SNAPSHOT_REMINDER {
             self.asked_for_snapshot = None;

@@ -168,12 +168,12 @@ pub fn inspect(
     check_layout(path).map_err(InspectError::Newer)?;
     let mut report = Inspection::default();
     let lock = lock(path).map_err(|err| InspectError::Lock(path.into(), err))?;
-    report.in_use = matches!(lock, Lock::Taken);
+    report.in_use = matches!(lock, Lock::InUse);
     report.read_small_files(path);
     let recorded: Option<Membership> = report.read(path, "members.json");
     let log = report.read_log(path)?;
     report.summarize_log(&log);
-    report.check_owner(path, &log);
+    report.check_identity_matches_log(path, &log);
     let snapshot = report.verify_snapshots(path, &log)?;
     report.name_ranges_from(log.main());
     let covered = snapshot.as_ref().map_or(Index(0), |meta| meta.last.index);
@@ -189,24 +189,25 @@ pub fn inspect(
 
 /// The state of the directory's lock.
 enum Lock {
-    /// Held by another process.
-    Taken,
-    /// Held by this process during the inspection, or there is no lock file.
-    Held { _file: Option<DirLock> },
+    /// Another process holds the lock.
+    InUse,
+    /// No other process holds the lock. If there is a lock file, this process keeps it locked, so
+    /// that no node starts during the inspection.
+    Available { _guard: Option<DirLock> },
 }
 
 fn lock(path: &Path) -> io::Result<Lock> {
     let file = match File::open(path.join("lock")) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            return Ok(Lock::Held { _file: None });
+            return Ok(Lock::Available { _guard: None });
         }
         opened => opened?,
     };
     match file.try_lock() {
-        Ok(()) => Ok(Lock::Held {
-            _file: Some(DirLock(file)),
+        Ok(()) => Ok(Lock::Available {
+            _guard: Some(DirLock(file)),
         }),
-        Err(TryLockError::WouldBlock) => Ok(Lock::Taken),
+        Err(TryLockError::WouldBlock) => Ok(Lock::InUse),
         Err(TryLockError::Error(error)) => Err(error),
     }
 }
@@ -239,17 +240,20 @@ impl Inspection {
                 );
             }
         }
-        // These files are read only to report corruption.
+        // The report does not show the peers' disk IDs, or which peers say that this node lost its
+        // data. Their files are read only to detect corruption.
         let _disk_ids: Option<BTreeMap<u64, String>> = self.read(path, "peers.json");
         let _data_loss_reports: Option<Vec<u64>> = self.read(path, "forgot.json");
     }
 
     /// Checks that the identity and the WAL belong together, as a starting node does.
-    fn check_owner(&mut self, path: &Path, log: &LogContent) {
+    fn check_identity_matches_log(&mut self, path: &Path, log: &LogContent) {
         let state = log.main();
         let hard_state = log.main().hard_state;
         let Some(found) = &self.identity else {
-            // A bootstrap that crashed between writing the first entry and the identity is resumed.
+            // A new node writes its first log entry before its identity, and resumes after a crash
+            // in between. So a missing identity is an error only if the log has more than that
+            // entry.
             let has_run =
                 state.last_index().0 > 1 || hard_state.term.0 > 1 || hard_state.vote.is_some();
             if has_run && !path.join("identity.json").exists() {
@@ -375,6 +379,7 @@ impl Inspection {
         for part in ["log", "snapshots", older_versions::ranges::NESTED] {
             let names = ReadOnly(path.join(part)).names().map_err(failed)?;
             let kept = names.iter().filter(|name| name.starts_with("damaged-"));
+            // Also list the corrupt files that earlier repairs have saved.
             self.kept.extend(kept.map(|name| format!("{part}/{name}")));
         }
         let cluster = log.owner.map(|owner| owner.cluster);
@@ -453,11 +458,12 @@ fn newest_membership(
             EntryBody::Membership(members) => Some(("log", entry.id.index.0, &**members)),
             EntryBody::Noop | EntryBody::Command(_) => None,
         });
-    let covered = snapshot.map(|meta| &meta.membership);
-    let covered = covered.map(|membership| ("snapshot", membership.index().0, &membership.members));
+    let from_snapshot = snapshot.map(|meta| &meta.membership);
+    let from_snapshot =
+        from_snapshot.map(|membership| ("snapshot", membership.index().0, &membership.members));
     let recorded =
         recorded.map(|membership| ("members.json", membership.index().0, &membership.members));
-    let all = [recorded, covered, from_log].into_iter().flatten();
+    let all = [recorded, from_snapshot, from_log].into_iter().flatten();
     let (from, index, members) = all.max_by_key(|(_, index, _)| *index)?;
     let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
     Some(MembersRecord {

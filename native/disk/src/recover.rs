@@ -165,6 +165,7 @@ impl Survivor {
             }
         }
         let recorded = dir.members().unwrap_or_default();
+        // `members.json` and snapshots hold only committed state.
         let committed = recorded.index().max(main.covered);
         let members = match recorded.index() > main.membership.index() {
             true => recorded.members,
@@ -216,8 +217,8 @@ impl Survivor {
         // Even a range that owns no keys may have the only complete copy of a migration's keys.
         for range in self.map().groups() {
             let best = self.replicas.get(&range.group).map(GroupState::rank);
-            // Skip replicas that an earlier range recovery abandoned, empty ones, and those in the
-            // middle of a restore.
+            // Skip a replica that an earlier range recovery abandoned (its ID is at most
+            // `last_lost_replica`), an empty one, and one in the middle of a restore.
             if let Some(state) = replicas.remove(&range.group)
                 && state.replica > range.last_lost_replica
                 && state.last.index > Index(0)
@@ -271,6 +272,7 @@ impl Survivor {
         // Finish any interrupted key migration, then assign every range to this node.
         let mut stores = self.stores();
         reconcile(&mut settings.ranges, &mut stores);
+        // Put the reconciled stores back. The one group that is not in `replicas` is `main`.
         for (group, store) in stores {
             self.replicas
                 .get_mut(&group)

@@ -13,7 +13,7 @@
 //!  up to 16 MiB ------->  24 MiB --------> | large pool,  48 MiB |
 //!  more --------------->  24 MiB --+-----> |   (counts as 16)    |
 //!                                  |       +---------------------+
-//!                          `excess`: one such message at a time
+//!                          `oversized`: one such message at a time
 //!
 //!  a holder that must grow while its pool is full --> `overdraft`: one at a time
 //! ```
@@ -66,8 +66,9 @@ use tokio::time::{Instant, timeout_at};
 /// The number of bytes per semaphore permit. Permit counts are limited to 32 bits.
 const UNIT: usize = 1 << 10;
 
-/// The size of the `excess` and `overdraft` semaphores. The holder takes [`EXCLUSIVE_PERMITS`] and
-/// a waiter is assigned the remaining permit, so zero available permits means contention.
+/// The size of the `oversized` and `overdraft` semaphores, each of which acts as a lock. The holder
+/// takes [`EXCLUSIVE_PERMITS`], and a waiter is assigned the remaining permit. Zero available
+/// permits therefore shows that someone is waiting.
 const SEMAPHORE_PERMITS: usize = 3;
 
 /// More than half of [`SEMAPHORE_PERMITS`], so that there is only one holder at a time.
@@ -89,14 +90,17 @@ pub struct Budget {
     /// limit.
     connection_pools: Option<fn(&Share) -> &OnceLock<Pools>>,
     /// Admits one message larger than a quarter of the budget at a time.
-    excess: Arc<Semaphore>,
-    /// Works like `excess`, for one holder that needs more memory than is free.
+    oversized: Arc<Semaphore>,
+    /// Lets one caller at a time exceed the budget, if it already holds memory and needs more than
+    /// is free. Otherwise such callers could wait for each other forever.
     overdraft: Arc<Semaphore>,
     /// A quarter of the budget, in units.
-    quarter: usize,
+    quarter_units: usize,
 }
 
-/// The free units of a budget, or of a connection's share of it.
+/// The free memory of a budget, or of a connection's share of it, with one permit per [`UNIT`].
+/// Messages up to [`BUDGET_MEDIUM`] have their own pool, so that they never wait behind larger
+/// ones.
 #[derive(Debug)]
 struct Pools {
     medium: Arc<Semaphore>,
@@ -104,10 +108,10 @@ struct Pools {
 }
 
 impl Pools {
-    fn new(quarter: usize) -> Pools {
+    fn new(quarter_units: usize) -> Pools {
         Pools {
-            medium: Arc::new(Semaphore::new(quarter)),
-            large: Arc::new(Semaphore::new(3 * quarter)),
+            medium: Arc::new(Semaphore::new(quarter_units)),
+            large: Arc::new(Semaphore::new(3 * quarter_units)),
         }
     }
 
@@ -127,13 +131,16 @@ pub struct Reservation {
     is_write: bool,
 }
 
+/// The semaphore permits that a [`Reservation`] holds.
 #[derive(Debug)]
 struct Permits {
+    /// Memory from the budget's pool, with one permit per [`UNIT`] bytes.
     units: OwnedSemaphorePermit,
     /// The same number of units from the connection's share.
     connection_units: Option<OwnedSemaphorePermit>,
-    /// The `excess` or `overdraft` permit, with which the reservation covers any size.
-    excess: Option<OwnedSemaphorePermit>,
+    /// The permit of [`Budget::oversized`] or [`Budget::overdraft`]. Only one reservation at a time
+    /// holds each, and it then covers any size.
+    exclusive: Option<OwnedSemaphorePermit>,
     /// The reservation that this one has grown from.
     base: Reservation,
 }
@@ -142,16 +149,17 @@ impl Budget {
     /// Creates a budget of this size, without per-connection limits.
     #[must_use]
     pub fn new(bytes: usize) -> Budget {
-        let quarter = bytes / UNIT / 4;
+        let quarter_units = bytes / UNIT / 4;
         Budget {
-            pools: Pools::new(quarter),
+            pools: Pools::new(quarter_units),
             connection_pools: None,
-            excess: Arc::new(Semaphore::new(SEMAPHORE_PERMITS)),
+            oversized: Arc::new(Semaphore::new(SEMAPHORE_PERMITS)),
             overdraft: Arc::new(Semaphore::new(SEMAPHORE_PERMITS)),
-            quarter,
+            quarter_units,
         }
     }
 
+    /// Creates a budget of which one connection may use at most half.
     fn with_shares(bytes: usize, connection_pools: fn(&Share) -> &OnceLock<Pools>) -> Budget {
         Budget {
             connection_pools: Some(connection_pools),
@@ -164,9 +172,9 @@ impl Budget {
         if bytes <= BUDGET_SMALL {
             return Reservation::default();
         }
-        let is_capped = true;
+        let limits_connection = true;
         // Boxed, so that the future of a small request stays small.
-        Box::pin(self.permits(bytes, is_capped))
+        Box::pin(self.permits(bytes, limits_connection))
             .await
             .into_reservation(bytes)
     }
@@ -174,11 +182,12 @@ impl Budget {
     /// Reserves memory for data that many connections share, so no per-connection limit applies.
     /// `held` is the caller's existing reservation from this budget.
     pub async fn wait_shared(&self, bytes: usize, held: &Reservation) -> Reservation {
-        let is_capped = false;
+        let limits_connection = false;
         match bytes {
             ..=BUDGET_SMALL => Reservation::default(),
+            // The overdraft covers any size, and waiting for it a second time could deadlock.
             _ if held.is_overdraft() => held.clone(),
-            _ => Box::pin(self.additional(bytes, held, is_capped))
+            _ => Box::pin(self.additional(bytes, held, limits_connection))
                 .await
                 .into_reservation(bytes),
         }
@@ -186,67 +195,77 @@ impl Budget {
 
     /// Extends a reservation to cover this many bytes, without releasing it meanwhile.
     pub async fn grow(&self, base: Reservation, bytes: usize) -> Reservation {
-        let missing = bytes.saturating_sub(base.bytes());
+        let missing_bytes = bytes.saturating_sub(base.bytes());
         let is_write = base.is_write;
-        if missing <= BUDGET_SMALL {
+        if missing_bytes <= BUDGET_SMALL {
             return base;
         }
-        let is_capped = true;
-        let mut permits = Box::pin(self.additional(missing, &base, is_capped)).await;
+        let limits_connection = true;
+        let mut permits = Box::pin(self.additional(missing_bytes, &base, limits_connection)).await;
         permits.base = base;
         permits.into_reservation(bytes).for_write(is_write)
     }
 
-    /// Waits for more memory. A caller that already holds some may take the overdraft instead.
-    /// `is_capped` says whether the per-connection limit applies.
-    async fn additional(&self, bytes: usize, held: &Reservation, is_capped: bool) -> Permits {
+    /// Waits for more memory, for a caller that has the reservation `held`.
+    ///
+    /// Callers that wait while they hold memory could wait for each other forever. So such a caller
+    /// also queues for the overdraft, the right to exceed the budget, and takes whichever comes
+    /// first.
+    async fn additional(
+        &self,
+        bytes: usize,
+        held: &Reservation,
+        limits_connection: bool,
+    ) -> Permits {
         tokio::select! {
             biased;
-            permits = self.permits(bytes, is_capped) => permits,
-            // The overdraft lets one caller at a time exceed the budget, so it takes no pool units.
+            permits = self.permits(bytes, limits_connection) => permits,
+            // The overdraft is outside the budget, so it takes zero units from the pool.
             overdraft = acquire(Arc::clone(&self.overdraft), EXCLUSIVE_PERMITS),
                 if held.is_counted() => Permits {
                 units: acquire(self.pools.for_size(bytes), 0).await,
                 connection_units: None,
-                excess: Some(overdraft),
+                exclusive: Some(overdraft),
                 base: Reservation::default(),
             },
         }
     }
 
-    /// Acquires the connection's share, the `excess` permit if needed, and then the pool's units.
-    /// In this order, a connection at its limit does not block the shared queue.
-    async fn permits(&self, bytes: usize, is_capped: bool) -> Permits {
-        let units = bytes.div_ceil(UNIT);
-        let counted = u32::try_from(units.min(self.quarter)).unwrap_or(u32::MAX);
+    /// Acquires the connection's share, the `oversized` permit if needed, and then the pool's
+    /// units. In this order, a connection at its limit does not block the shared queue.
+    async fn permits(&self, bytes: usize, limits_connection: bool) -> Permits {
+        let needed_units = bytes.div_ceil(UNIT);
+        // A message is charged at most a quarter of the budget, so that any size can be admitted.
+        let charged_units = u32::try_from(needed_units.min(self.quarter_units)).unwrap_or(u32::MAX);
         // A connection may use half of the budget.
-        let half = || Pools::new(self.quarter / 2);
-        let share_pool = |find: fn(&Share) -> &OnceLock<Pools>| {
-            share::with(|share| find(share).get_or_init(half).for_size(bytes))
+        let new_share = || Pools::new(self.quarter_units / 2);
+        let share_pool = |pools_of: fn(&Share) -> &OnceLock<Pools>| {
+            share::with(|share| pools_of(share).get_or_init(new_share).for_size(bytes))
         };
         let mut connection_units = None;
-        let mut excess = None;
+        let mut exclusive = None;
         if let Some(semaphore) = self
             .connection_pools
-            .filter(|_| is_capped)
+            .filter(|_| limits_connection)
             .and_then(share_pool)
         {
-            connection_units = Some(acquire(semaphore, counted).await);
+            connection_units = Some(acquire(semaphore, charged_units).await);
         }
-        // Only one oversized message is admitted at a time.
-        if units > self.quarter {
-            excess = Some(acquire(Arc::clone(&self.excess), EXCLUSIVE_PERMITS).await);
+        // A message that is larger than its charge is admitted only if no other such message is.
+        if needed_units > self.quarter_units {
+            exclusive = Some(acquire(Arc::clone(&self.oversized), EXCLUSIVE_PERMITS).await);
         }
-        let units = acquire(self.pools.for_size(bytes), counted).await;
+        let units = acquire(self.pools.for_size(bytes), charged_units).await;
         Permits {
             units,
             connection_units,
-            excess,
+            exclusive,
             base: Reservation::default(),
         }
     }
 
-    /// Like [`Budget::wait`], but returns `None` at [`deadline::for_queue`].
+    /// Like [`Budget::wait`], but returns `None` if the request's queue timeout
+    /// ([`deadline::for_queue`]) expires first.
     pub async fn wait_with_timeout(&self, bytes: usize) -> Option<Reservation> {
         if bytes <= BUDGET_SMALL {
             return Some(Reservation::default());
@@ -261,7 +280,7 @@ impl Budget {
         let semaphores = [
             &self.pools.medium,
             &self.pools.large,
-            &self.excess,
+            &self.oversized,
             &self.overdraft,
         ];
         semaphores
@@ -290,31 +309,35 @@ impl Reservation {
     fn bytes(&self) -> usize {
         match &self.permits {
             None => 0,
-            Some(permits) if permits.excess.is_some() => usize::MAX,
+            Some(permits) if permits.exclusive.is_some() => usize::MAX,
             Some(permits) => permits.units.num_permits() * UNIT + permits.base.bytes(),
         }
     }
 
-    /// Whether this reservation holds the overdraft, which is granted beyond a full pool. Other
-    /// requests wait for its release, so data that it covers must not be cached.
+    /// Whether this reservation holds the overdraft, which lets one caller at a time exceed the
+    /// budget. Other requests wait for its release, so data that it covers must not be cached.
     #[must_use]
     pub fn is_overdraft(&self) -> bool {
+        // An oversized message holds an exclusive permit too, but also units from the pool.
         self.permits
             .as_ref()
-            .is_some_and(|permits| permits.excess.is_some() && permits.units.num_permits() == 0)
+            .is_some_and(|permits| permits.exclusive.is_some() && permits.units.num_permits() == 0)
     }
 
-    /// Whether it holds any memory from a budget.
+    /// Whether this reservation is charged to a budget. That of a small message is not.
     #[must_use]
     pub fn is_counted(&self) -> bool {
         self.permits.is_some()
     }
 
-    /// Whether other connections may be waiting for this memory. Requests of the same connection do
-    /// not count, because on a slow link they would gain nothing.
+    /// Whether other connections may be waiting for this memory. Requests of the same connection
+    /// are not considered: they share its slow link, so canceling this response would not help
+    /// them.
     pub(crate) fn is_contended(&self) -> bool {
         self.permits.as_ref().is_some_and(|permits| {
-            let mut held = permits.excess.iter().chain([&permits.units]);
+            // A semaphore assigns its free permits to the first waiter, so it has none while one
+            // waits.
+            let mut held = permits.exclusive.iter().chain([&permits.units]);
             permits.base.is_contended()
                 || held.any(|permit| permit.semaphore().available_permits() == 0)
         })
@@ -333,22 +356,24 @@ impl Reservation {
         self
     }
 
-    /// Releases memory beyond `bytes`. Does nothing if the reservation has been cloned.
+    /// Releases memory beyond `bytes`. Does nothing if the reservation has been cloned. The part
+    /// that it had before it last grew (`base`) is always kept.
     pub fn shrink(&mut self, bytes: usize) {
         if let Some(permits) = self.permits.as_mut().and_then(Arc::get_mut)
-            && let Some(excess_units) = permits
+            && let Some(surplus_units) = permits
                 .units
                 .num_permits()
                 .checked_sub(bytes.saturating_sub(permits.base.bytes()).div_ceil(UNIT))
         {
-            drop(permits.units.split(excess_units));
+            drop(permits.units.split(surplus_units));
             drop(
                 permits
                     .connection_units
                     .as_mut()
-                    .and_then(|connection_units| connection_units.split(excess_units)),
+                    .and_then(|connection_units| connection_units.split(surplus_units)),
             );
-            permits.excess = None;
+            // The pool's units now cover the whole size, so let the next oversized message in.
+            permits.exclusive = None;
         }
     }
 

@@ -119,8 +119,9 @@ fn is_address(host: &str) -> bool {
 pub fn from_browser(headers: &HeaderMap) -> bool {
     let has = |name: HeaderName| headers.contains_key(name);
     let site = has(HeaderName::from_static("sec-fetch-site"));
-    // Node.js sends `Accept-Language` and `Sec-Fetch-Mode`, but not `Sec-Fetch-Site`. Browser
-    // scripts can set neither of the last two.
+    // Node.js sends `Accept-Language` too, but is not a browser. It is recognized by
+    // `Sec-Fetch-Mode` without `Sec-Fetch-Site`. A script in a browser cannot fake that, because it
+    // can set neither.
     let node_js = has(HeaderName::from_static("sec-fetch-mode")) && !site;
     has(header::ORIGIN) || site || (has(header::ACCEPT_LANGUAGE) && !node_js)
 }

@@ -157,6 +157,7 @@ pub async fn serve(
             service.set_busy(busy);
         }
         ready!(flush(&mut socket, &streams, context))?;
+        // `closing` is empty once its future has completed, so GOAWAY has been sent.
         if closing.is_empty() && is_idle {
             return Poll::Ready(Ok(()));
         }
@@ -176,16 +177,19 @@ pub async fn serve(
 /// Reads ahead into `input`, and returns whether the first request arrives promptly and is not
 /// gRPC.
 ///
-/// This is for connections that cannot serve gRPC. A gRPC client waits for the server's first
-/// frame, and tries another endpoint if none arrives.
+/// This is for connections that cannot serve gRPC. They send nothing until this check has passed,
+/// because a gRPC client tries another endpoint if the server's first frame never arrives.
 pub async fn starts_with_plain_request(
     socket: &mut (impl AsyncRead + Unpin),
     input: &mut BytesMut,
 ) -> bool {
     let streams = SharedStreams::new(1);
     let mut reader = Reader::default();
+    // Parsing consumes its input, so it works on a copy. `input` keeps every byte for `serve`.
     let mut copy = input.clone();
-    let first = async {
+    // Returns `Some(None)` for a plain request, `Some(Some(_))` for a gRPC call, and `None` if the
+    // input is invalid, too long or ends first.
+    let first_request = async {
         loop {
             let opened = reader.next_request(&mut copy, &mut streams.lock());
             if opened.ok()?.is_some() {
@@ -198,7 +202,8 @@ pub async fn starts_with_plain_request(
             copy.extend_from_slice(&input[buffered..]);
         }
     };
-    matches!(timeout(FIRST_REQUEST_TIMEOUT, first).await, Ok(Some(None)))
+    let first_request = timeout(FIRST_REQUEST_TIMEOUT, first_request).await;
+    matches!(first_request, Ok(Some(None)))
 }
 
 /// Writes all queued frames to the socket.

@@ -143,7 +143,9 @@ impl ProxyRequest {
             let body = self.body.clone();
             client.request(method, &url, headers, body, limits).await?
         };
-        // The client has charged the body to the budget. A slow reader must yield that memory to others.
+        // `client` has charged the buffered body to the memory budget. Apply the slow-reader
+        // timeout, so that a caller who does not read it cannot keep that memory from other
+        // requests.
         let is_write = self.method != Method::GET;
         let body = delivery::track_buffered(buffered.body, is_write);
         let mut response = Response::new(Body::from(body));
@@ -164,7 +166,8 @@ impl ProxyRequest {
             ClientError::TooLarge { .. } if self.method == Method::GET => {
                 ApiError::new(ErrorKind::AnswerTooLarge, error.to_string())
             }
-            // Status 502 would tell the client that its write was not applied.
+            // `AnswerTooLarge` would tell the client that its write was not applied, but it may
+            // have been.
             ClientError::TooLarge { .. } => self.error(ClientError::Unknown(error.to_string())),
             ClientError::Unknown(_) if self.method == Method::GET => ApiError::read_timeout(),
             ClientError::Unknown(reason) if self.path.starts_with("/v1/cluster/") => {

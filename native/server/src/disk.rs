@@ -77,8 +77,9 @@ impl Disk {
         let log = wal.group(MAIN).clone();
         let repair = |how| wal.repair(MAIN, how);
         let main = GroupDisk::load(options, MAIN, log, torn, &others, repair);
-        // The layout number only affects the error that the first release prints for this
-        // directory, so a full disk must not prevent startup here.
+        // Record that the directory now has the current layout. That only improves the error that
+        // the first release prints for it, so a failure, such as on a full disk, must not prevent
+        // startup.
         if let Err(error) = dir.raise_layout(&mut identity, identity::FORMAT) {
             warn!("cannot record the log format in identity.json: {error}");
         }

@@ -105,8 +105,9 @@ fn other_join_urls(options: &NodeOptions) -> Vec<String> {
 #[error("no leader confirms whether {} still belongs to member {}", .0.url, .0.owner)]
 struct UnconfirmedOwner(UrlTaken);
 
-/// Returns `status`, or the leader's if this node's URL seems taken. A lagging node may still list a member
-/// that was removed.
+/// Returns the status by which to decide whether this node may join. That is `status`, unless it
+/// lists another member with this node's URL. A lagging follower may still list a member that was
+/// removed, so in that case the leader's status is fetched instead.
 async fn deciding_status(
     options: &NodeOptions,
     client: &Client,
@@ -116,6 +117,7 @@ async fn deciding_status(
     let Err(taken) = check_own_url(options, &status) else {
         return Ok(status);
     };
+    // The leader's status is authoritative, and the caller rejects one from another cluster anyway.
     if is_leader(&status) || status.cluster != options.cluster.to_string() {
         return Ok(status);
     }
@@ -123,8 +125,9 @@ async fn deciding_status(
         .members
         .iter()
         .filter(|member| Some(member.id) == status.leader);
-    let leader = Vec::from_iter(leader.map(|member| member.url.clone()));
-    for seed in seeds::resolve(&leader, options.listen_tls).await.0 {
+    let leader_urls = Vec::from_iter(leader.map(|member| member.url.clone()));
+    let (leader_addresses, _failures) = seeds::resolve(&leader_urls, options.listen_tls).await;
+    for seed in leader_addresses {
         if let Ok(status) = seed.status(client).await
             && is_leader(&status)
         {
@@ -189,7 +192,8 @@ pub async fn join_cluster(
     };
     let body = serde_json::to_vec(&change).unwrap_or_default();
     loop {
-        // `Unconfirmed` means a restarted node that may already be a member.
+        // `Unconfirmed` means that this node has restarted, and its log lists it as a learner in an
+        // entry that may not be committed. It may therefore turn out to be a member already.
         if joining == JoinRequest::Unconfirmed && peers.roster.is_member() {
             return Ok(());
         }
@@ -224,7 +228,9 @@ pub async fn join_cluster(
                     info!("joined the cluster");
                     return wait_for_leader(&options, peers).await;
                 }
-                // This node has moved or was removed since it joined. A leader will contact it.
+                // The cluster rejects this node's ID as used, so the node was added after all. It
+                // has since moved to another URL or was removed, and repeating the request would
+                // not help.
                 Ok((Err(AddError::Permanent(_)), _)) if joining == JoinRequest::Unconfirmed => {
                     return Ok(());
                 }
@@ -236,8 +242,10 @@ pub async fn join_cluster(
                 Ok((Err(AddError::Permanent(reason)), _)) if !options.names.cluster_assigns_id => {
                     return Err(NodeError::Data(format!("cannot join: {reason}")));
                 }
-                // An assigned ID cannot belong to another node. Either the cluster does not know the
-                // new address yet, or it has removed this node, which `removal` detects.
+                // Log the reason once per URL, and retry. `Permanent` gets here only if the cluster
+                // assigned this node's ID, which therefore cannot belong to another node. Either
+                // the cluster does not know the node's new address yet, or it has removed the node,
+                // which the `removal` module detects.
                 Ok((
                     Err(
                         AddError::Temporary(reason)
@@ -302,7 +310,8 @@ async fn add(client: &Client, seed: &Seed, id: u64, body: Vec<u8>) -> Result<(),
         Ok(problem) if problem.error_kind() == ErrorKind::UrlInUse => {
             AddError::UrlInUse(problem.detail)
         }
-        // Without TLS, a node cannot authenticate as a peer.
+        // Without TLS, a node cannot authenticate as a peer, and so cannot add itself once
+        // authentication is enabled. An operator has to add it, and may have done so already.
         Ok(problem) if problem.error_kind() == ErrorKind::Unauthenticated => {
             let status = seed
                 .status(client)

@@ -36,11 +36,11 @@ pub struct Publisher {
     is_observed: bool,
     sampler: Sampler,
     /// The boot event and its ID, until the first subscriber gets it.
-    start: Option<(u64, Event)>,
+    boot_event: Option<(u64, Event)>,
     /// The serial number of the last message sent.
     serial: u64,
-    /// ID of the last event, published or not.
-    event: u64,
+    /// Counts all events, including those that sampling omits. The first event has ID 1.
+    last_event_id: u64,
     /// Cause of the last published event, so that events of one input are chained.
     last_cause: Option<Cause>,
     /// Writes that are not yet durable, each with the ID of the event that caused it.
@@ -48,7 +48,7 @@ pub struct Publisher {
     /// The same for entries that are being applied.
     applies: VecDeque<(Index, u64)>,
     /// Whether the state may have changed since the last published view.
-    changed: bool,
+    has_state_changed: bool,
     last_view: Time,
     /// Why this node is not admitted to the cluster, if it is not.
     admission_error: Option<String>,
@@ -62,13 +62,13 @@ impl Publisher {
             observer,
             is_observed: false,
             sampler: Sampler::default(),
-            start: None,
+            boot_event: None,
             serial: 0,
-            event: 0,
+            last_event_id: 0,
             last_cause: None,
             writes: VecDeque::new(),
             applies: VecDeque::new(),
-            changed: false,
+            has_state_changed: false,
             last_view: Time(0),
             admission_error: None,
         }
@@ -78,8 +78,8 @@ impl Publisher {
     pub fn booted(&mut self, raft: &mut Raft) {
         raft.listen(true);
         while let Some(event) = raft.poll_event() {
-            self.start
-                .get_or_insert_with(|| (self.event + 1, event.clone()));
+            self.boot_event
+                .get_or_insert_with(|| (self.last_event_id + 1, event.clone()));
             self.publish(event);
         }
     }
@@ -92,13 +92,14 @@ impl Publisher {
             self.is_observed = is_observed;
             self.writes.clear();
             self.applies.clear();
-            if is_observed && let Some((id, start)) = self.start.take() {
-                self.observer.push(event_report(id, None, start));
+            if is_observed && let Some((id, boot_event)) = self.boot_event.take() {
+                self.observer.push(event_report(id, None, boot_event));
             }
         }
     }
 
-    /// Records and publishes a view if one is due, and wakes subscribers.
+    /// Captures the node's state (a view) for the event history if that needs one, and for
+    /// subscribers if one is due. Then wakes the subscribers.
     pub fn end_iteration(&mut self, raft: &Raft, store: &Store, now: Time) {
         if self.observer.wants_state(now) {
             let view = Box::new(self.view(raft, store, now));
@@ -107,9 +108,11 @@ impl Publisher {
         if !self.is_observed {
             return;
         }
-        self.changed = true;
+        // Any iteration may have changed the state. If it is too early for another view, the flag
+        // stays set, and `view_due` makes the event loop come back for it.
+        self.has_state_changed = true;
         if now >= self.view_due() {
-            self.changed = false;
+            self.has_state_changed = false;
             self.last_view = now;
             self.observer
                 .publish_view(ReportKind::View(Box::new(self.view(raft, store, now))));
@@ -120,7 +123,7 @@ impl Publisher {
     /// When the next view is to be published.
     #[must_use]
     pub fn view_due(&self) -> Time {
-        if !self.is_observed || !self.changed {
+        if !self.is_observed || !self.has_state_changed {
             return Time::NEVER;
         }
         let interval = u64::try_from(OBSERVE_VIEW_INTERVAL.as_micros()).unwrap_or(u64::MAX);
@@ -143,38 +146,43 @@ impl Publisher {
         self.admission_error = reason;
     }
 
-    /// Call this before each input: its events are not caused by those of the previous one.
+    /// Must be called before each input to the core, so that the input's first event is not
+    /// reported as caused by the previous input's last event.
     pub fn begin_input(&mut self) {
         self.last_cause = None;
     }
 
-    /// Suspends sampling, because a peer has probably stopped. If that peer was the leader, a
-    /// replay of the election needs this node's next probe message to show how long detection took.
+    /// Records everything for a while, as around an election, because a peer has probably stopped.
+    /// If that peer was the leader, a replay of the election can then show how long detection took.
     pub fn on_peer_stopped(&mut self) {
         self.sampler.on_election();
     }
 
-    /// Publishes a trace event.
+    /// Publishes a trace event, with the ID of the event that caused it. A routine event may be
+    /// omitted by sampling.
     pub fn publish(&mut self, event: Event) {
         if is_election(&event.kind) {
             self.sampler.on_election();
         }
-        self.event += 1;
-        if priority(&event.kind) == EventPriority::Routine && !self.sampler.take(self.is_observed) {
+        self.last_event_id += 1;
+        if priority(&event.kind) == EventPriority::Routine
+            && !self.sampler.should_record(self.is_observed)
+        {
             self.last_cause = None;
             return;
         }
         // Events with the same cause come from one input, so each is linked to its predecessor.
-        let cause = if self.last_cause == Some(event.cause) {
-            Some(self.event - 1)
+        let causing_event_id = if self.last_cause == Some(event.cause) {
+            Some(self.last_event_id - 1)
         } else {
             self.causing_event(event.cause)
         };
         self.last_cause = Some(event.cause);
-        self.record(event_report(self.event, cause, event));
+        self.record(event_report(self.last_event_id, causing_event_id, event));
     }
 
-    /// Adds a report to the event history, and publishes it if there are subscribers.
+    /// Adds a report to the event history, and publishes it if there are subscribers. `report`
+    /// receives the report's number in the subscribers' stream, or 0 if there are none.
     fn record(&self, report: impl FnOnce(u64) -> ReportKind) {
         if self.is_observed {
             self.observer.push_and_record(report);
@@ -189,36 +197,40 @@ impl Publisher {
             Cause::Disk(seq) => self
                 .writes
                 .iter()
-                .find(|(at, _)| *at == seq)
-                .map(|(_, event)| *event),
+                .find(|(write_seq, _)| *write_seq == seq)
+                .map(|(_, event_id)| *event_id),
             Cause::Applied(index) => self
                 .applies
                 .iter()
-                .find(|(at, _)| *at == index)
-                .map(|(_, event)| *event),
+                .find(|(applied_to, _)| *applied_to == index)
+                .map(|(_, event_id)| *event_id),
             _ => None,
         }
     }
 
-    /// A write was passed to the disk.
+    /// Remembers the latest event as the cause of a write that was just passed to the disk.
     pub fn on_write(&mut self, seq: WriteSeq) {
-        if self.is_observed && self.sampler.is_open() && self.event > 0 {
-            push_bounded(&mut self.writes, (seq, self.event));
+        if self.is_observed && self.sampler.is_open() && self.last_event_id > 0 {
+            push_bounded(&mut self.writes, (seq, self.last_event_id));
         }
     }
 
-    /// Entries were passed to the state machine.
+    /// Remembers the latest event as the cause of applying the entries up to index `to`.
     pub fn on_apply(&mut self, to: Index) {
-        if self.is_observed && self.sampler.is_open() && self.event > 0 {
-            push_bounded(&mut self.applies, (to, self.event));
+        if self.is_observed && self.sampler.is_open() && self.last_event_id > 0 {
+            push_bounded(&mut self.applies, (to, self.last_event_id));
         }
     }
 
-    /// Records an outgoing message. Returns its serial number, or 0 if sampling omits it.
+    /// Records an outgoing message, unless sampling omits it. Returns the serial number to send
+    /// with it, by which the receiver's report is matched to this one. 0 tells the receiver to omit
+    /// it too.
     pub fn sent(&mut self, message: &Message) -> u64 {
-        // With subscribers, only messages whose number grows with the load are sampled.
-        let is_recorded =
-            self.sampler.take(self.is_observed) || self.is_observed && !is_routine(&message.body);
+        // Subscribers see every message that is not routine, and a sample of the routine ones.
+        let is_recorded = self.sampler.should_record(self.is_observed)
+            || self.is_observed && !is_routine(&message.body);
+        // Without subscribers, even an unrecorded message gets a serial number, so that its
+        // receiver can still record it.
         if self.is_observed && !is_recorded {
             return 0;
         }
@@ -242,11 +254,12 @@ impl Publisher {
 
     /// Records an incoming message, unless its sender's sampling omitted it and gave it serial 0.
     pub fn received(&mut self, frame: &Frame) {
-        // This node's election events come after the first vote request, so start recording now.
+        // Elections are recorded in full. A vote request arrives before any of this node's own
+        // election events, so the request itself must suspend sampling.
         if matches!(frame.message.body, Body::PreVote { .. } | Body::Vote { .. }) {
             self.sampler.on_election();
         }
-        if frame.serial > 0 && (self.is_observed || self.sampler.take(self.is_observed)) {
+        if frame.serial > 0 && (self.is_observed || self.sampler.should_record(self.is_observed)) {
             let serial = frame.serial;
             let from = frame.message.from.0;
             let boot = frame.boot;
@@ -255,7 +268,8 @@ impl Publisher {
     }
 }
 
-/// Builds an event's report from its number in the stream.
+/// Returns a function that builds an event's report, given the report's number in the subscribers'
+/// stream (`step`). `cause` is the ID of the event that caused this one.
 fn event_report(id: u64, cause: Option<u64>, event: Event) -> impl FnOnce(u64) -> ReportKind {
     move |step| {
         ReportKind::Event(Box::new(EventView {

@@ -114,7 +114,9 @@ impl RunningNode {
         admission.start(clock::now(), &disk.start);
         records.publish(&admission);
         let peers = state.peers(&checked, hello, urls, disk.moved, records);
-        // The previous process may have crashed after syncing these entries, before acting on them.
+        // Written entries can enable authentication or raise the directory's layout version. The
+        // previous process may have crashed after syncing an entry but before acting on it, so
+        // examine them again.
         let entries = &disk.main.loaded.durable.entries;
         state.settings.on_entries_written(entries);
         let recorded = peers.levels.on_entries_written(entries);

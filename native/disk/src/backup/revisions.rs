@@ -51,8 +51,9 @@ impl RevisionClock {
         }
     }
 
-    /// The next revision of a store that may have lost everything after `revision`. `lead` is how
-    /// far the cluster's revision was ahead of this clock.
+    /// The revision at which a store continues if it may have lost everything after `revision`. It
+    /// is taken from this clock, so that it exceeds the lost revisions too. `lead` is how far the
+    /// cluster's revision was ahead of the clock.
     #[must_use]
     pub fn after_loss(self, revision: u64, lead: u64) -> u64 {
         above(revision, self.now().saturating_add(lead))
@@ -74,23 +75,26 @@ impl RevisionClock {
         )
     }
 
-    /// How far the backed-up cluster's revision was ahead of this clock: the recorded lead, or an
-    /// estimate if the backup's revision shows that it was larger.
+    /// How far the backed-up cluster's revision was ahead of this clock (its *lead*). That is the
+    /// lead in the header, or an estimate if the backup's own revision shows that it was larger.
     #[must_use]
     pub fn lead_of(self, backup: &BackupHeader) -> u64 {
+        // The lead that the cluster had, if the backup was created at this Unix time.
         let lead_at = |time| {
             backup
                 .highest_revision()
                 .saturating_sub(self.reading(Duration::from_secs(time)))
         };
         match backup.created {
-            // No creation time and no version: this is an etcd snapshot.
+            // No creation time and no version: this is an etcd snapshot. Assume a fixed creation
+            // time, and round the lead up, so that different snapshots of one cluster get the same
+            // lead.
             0 if backup.version.is_empty() => lead_at(ETCD_CREATED)
                 .div_ceil(ETCD_LEAD_STEP)
                 .saturating_mul(ETCD_LEAD_STEP)
                 .max(backup.lead),
-            // `created` is rounded down to a second, so the recorded lead is known to be too small
-            // only if the revision still exceeds it one second later.
+            // The backup's revision is further ahead than the header says. `created` is rounded
+            // down to a second, so that is certain only if it would still hold one second later.
             time @ 1.. if lead_at(time.saturating_add(1)) > backup.lead => lead_at(time),
             _ => backup.lead,
         }

@@ -16,7 +16,8 @@ pub struct BackupSource {
     pub store: Store,
     /// Empty after a linearizable read.
     pub unapplied: Unapplied,
-    /// For the source of a key migration: whether it has sealed the keys (made them read-only).
+    /// `None` for an ordinary backup. If the replica is saved as the source of a key migration:
+    /// whether it has sealed the migrating keys (made them read-only).
     is_sealed: Option<bool>,
 }
 
@@ -49,6 +50,7 @@ impl BackupSource {
     /// An entry cannot be read.
     pub fn apply_log(&mut self, is_main: bool) -> Result<(), ApplyLogError> {
         match self.is_sealed {
+            // The store is a migration's source, and already has the final values of its keys.
             Some(true) => Ok(()),
             _ => self
                 .unapplied
@@ -65,23 +67,30 @@ impl BackupSource {
         group: u32,
         header: BackupHeader,
     ) -> (BackupHeader, Store) {
-        // The intervals in which this store is known to have every migrated key.
-        let complete = match (self.is_sealed, map.group(group)) {
+        // The key bounds within which this store lacks no keys because of a migration.
+        let complete_bounds = match (self.is_sealed, map.group(group)) {
+            // The store is saved as a migration's source. It vouches for the migrating keys only if
+            // it has sealed them (made them read-only), because it may otherwise have missed
+            // writes.
             (Some(is_sealed), _) => {
                 let migration = map.migration.as_ref().filter(|_| is_sealed);
                 migration.map(|migration| (migration.from.clone(), migration.to.clone()))
             }
+            // An ordinary backup of a range.
             (None, Some(range)) => {
                 map.complete_bounds(range, self.store.last_finished_migration_id())
             }
+            // An ordinary backup of `main`, which has no bounds.
             (None, None) => None,
         };
         // The source of a migration also keeps the keys that are moving out.
-        let owns = |key: &[u8]| self.is_sealed.is_some() || map.group_of(key) == group;
+        let is_migration_source = self.is_sealed.is_some();
+        let owns = |key: &[u8]| is_migration_source || map.group_of(key) == group;
         keep_owned_keys(&mut self.store, owns, min_revision(map, group));
         let last = self.unapplied.last();
         let header = BackupHeader {
-            complete_intervals: map.groups().next().map(|_| Vec::from_iter(complete)),
+            // A cluster without ranges omits this field.
+            complete_intervals: map.groups().next().map(|_| Vec::from_iter(complete_bounds)),
             omitted_entries: self.unapplied.count(),
             last_term: last.map(|last| last.term.0),
             last_index: last.map(|last| last.index.0),
@@ -91,7 +100,8 @@ impl BackupSource {
     }
 }
 
-/// Keeps migrating keys only if the group `owns` them, and raises the revision to at least `least_revision`.
+/// Ends any unfinished migration in a store that is about to be saved, and keeps the migrating keys
+/// only if the group `owns` them. Also raises the revision to at least `least_revision`.
 pub fn keep_owned_keys(store: &mut Store, owns: impl FnOnce(&[u8]) -> bool, least_revision: u64) {
     store.clear_migrations(owns);
     if store.revision() < least_revision {

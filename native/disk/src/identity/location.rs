@@ -112,7 +112,9 @@ pub fn check_expanded(path: &Path) -> Result<(), LocationError> {
         let variable = name
             .match_indices('$')
             .find(|(position, _)| name[position + 1..].starts_with(begins_variable));
-        // Some systems have homes such as DOMAIN$user.
+        // A `$` in the middle of an existing directory's name is not a variable, because some
+        // systems have home directories such as `DOMAIN$user`. The other patterns are `~`, `{{
+        // template }}`, Windows' `%NAME%`, and a name of only spaces.
         variable.is_some_and(|(start, _)| start == 0 || !ancestor.exists())
             || name.starts_with('~')
             || name.contains("{{")
@@ -174,7 +176,8 @@ fn unexpected_content(path: &Path, owner: Owner, flag_files: &[PathBuf]) -> Opti
     let mut entries: Vec<DirEntry> = fs::read_dir(path).ok()?.flatten().collect();
     entries.sort_by_key(DirEntry::file_name);
     entries.retain(|entry| !is_leftover(&entry.file_name().to_string_lossy(), owner));
-    let inner = entries.iter().find_map(|entry| {
+    // Another data directory inside this one is the most specific thing to report.
+    let nested_data_dir = entries.iter().find_map(|entry| {
         let name = entry.file_name();
         let description = describe_data_dir(&entry.path())?;
         Some(format!(
@@ -182,7 +185,7 @@ fn unexpected_content(path: &Path, owner: Owner, flag_files: &[PathBuf]) -> Opti
             name.display()
         ))
     });
-    inner.or_else(|| {
+    nested_data_dir.or_else(|| {
         entries.retain(|entry| !is_harmless(entry, flag_files, MAX_DEPTH));
         let names = entries.iter().map(DirEntry::file_name);
         let mut node_files = names.filter(|name| AFTER_IDENTITY.iter().any(|known| name == known));
@@ -213,11 +216,13 @@ fn is_leftover(name: &str, owner: Owner) -> bool {
         }
 }
 
-/// Whether this file is not any program's data. A directory is harmless if all its content is.
+/// Whether a new data directory may contain this file, because it is not another program's data. A
+/// subdirectory is harmless if everything in it is, down to `depth` more levels.
 fn is_harmless(entry: &DirEntry, flag_files: &[PathBuf], depth: u8) -> bool {
     let path = entry.path();
     let name = entry.file_name();
     let name = name.to_string_lossy();
+    // A file that a flag refers to is allowed, and so is a directory that contains one.
     let real = path.canonicalize();
     if real.is_ok_and(|real| flag_files.iter().any(|file| file.starts_with(&real))) {
         return true;

@@ -118,7 +118,9 @@ pub fn convert(data: &Path, identity: FileIdentity) -> Result<bool, WalError> {
     }
 }
 
-/// Writes all groups from the nested log in `nested_dir` to `log`. `root` is the data directory.
+/// Writes the groups from the nested log, version 0.1.0's separate WAL for ranges in `nested_dir`,
+/// to the ordinary WAL in `log`. `root` is the data directory. It is safe to run again after a
+/// crash.
 fn merge<F: Files + Clone>(
     root: &F,
     log: &F,
@@ -142,6 +144,7 @@ fn merge<F: Files + Clone>(
     }
     let mut groups = nested.log.groups;
     if nested.holds_main {
+        // The nested log has every group, so any segments in `log` are obsolete.
         remove_all_but_marker(log)?;
         rewrite(log, identity, Sizes::default(), &groups)?;
     } else {
@@ -156,11 +159,13 @@ fn merge<F: Files + Clone>(
             let reason = "the log of main is empty: its files were deleted";
             return Err(WalError::Unconvertible(reason));
         }
+        // There is nothing to write if the ordinary log already has every group.
         if groups.len() > current.groups().count() {
             rewrite(log, identity, Sizes::default(), &groups)?;
         }
     }
     applied::add(root, &nested.applied).map_err(io_error("writing the applied index"))?;
+    // Finally, remove the two files that show that a nested log exists.
     for (files, name) in [
         (log, segment_name(MARKER)),
         (root, NESTED_LOG_FLAG.to_string()),
@@ -174,7 +179,8 @@ fn merge<F: Files + Clone>(
     Ok(())
 }
 
-/// Frees disk space. While the marker exists, the other segments in that directory are obsolete.
+/// Deletes the segments in `log`, to free disk space. It keeps the marker file, which says that
+/// `main` is in the nested log and that those segments are therefore obsolete.
 fn remove_all_but_marker<F: Files>(log: &F) -> Result<(), WalError> {
     for name in log.names().map_err(io_error("reading a directory"))? {
         if segment_number(&name).is_some_and(|first| first != MARKER) {
@@ -200,10 +206,12 @@ fn read<F: Files>(root: &F, log: &F, nested_dir: &F) -> Result<Nested, WalError>
     let (mut groups, mut applied) = replay(&outer).ok_or(unknown)?;
     // Every nested log starts with an empty sentinel group, so its absence means lost segments.
     let has_sentinel = groups.remove(&SENTINEL).is_some();
+    // A copy of `main` in the nested log is outdated unless `main` has moved there.
     let main = groups.remove(&NESTED_MAIN).filter(|_| holds_main);
     applied.retain(|group, _| groups.contains_key(group));
     let was_created = holds_main || has(root, NESTED_LOG_FLAG)?;
     let lost = if matches!(found.end, Ending::Corruption { .. }) {
+        // The caller sees a corrupt record in `found.end`, so it is not reported a second time.
         None
     } else if outer.suspicion.is_some() {
         Some("an earlier start found that the log is damaged")
@@ -232,7 +240,8 @@ fn replay(outer: &State) -> Option<(Groups, BTreeMap<u32, LogId>)> {
         };
         let item = record::read_body::<Item>(bytes).filter(|item| item.format == 1)?;
         match item.body {
-            // A crash interrupted this copy, so it and its parts are ignored.
+            // A `Copy` replaces a group's state, and the next `parts` items hold its entries. If
+            // the log ends before all of them, a crash interrupted the copy, so it is ignored.
             Body::Copy { parts, .. } if parts > outer.last_index().0 - entry.id.index.0 => break,
             Body::Copy {
                 replica,
@@ -250,7 +259,8 @@ fn replay(outer: &State) -> Option<(Groups, BTreeMap<u32, LogId>)> {
                 };
                 groups.insert(item.group, state);
             }
-            // If the group is unknown, its copy was compacted away and a newer copy follows.
+            // If the group is unknown, the `Copy` that this change builds on was in a deleted
+            // segment. A newer `Copy` follows, so the change can be skipped.
             Body::Change(change) => {
                 if let Some(state) = groups.get_mut(&item.group) {
                     let is_consistent = state.replay(change);

@@ -54,18 +54,20 @@ impl SuspectFile {
         ))
     }
 
-    /// Whether a crash interrupted the repair. In that case the file has the latest term and vote.
+    /// Whether this file, rather than the log, has the latest term and vote. That is so if version
+    /// 0.1.0 crashed after writing the file, but before it had finished truncating the corrupt log.
     pub fn has_latest_vote(self) -> bool {
         matches!(self, SuspectFile::Valid(contents) if !contents.is_truncated)
     }
 
-    /// Merges the file into the state of `main`.
+    /// Marks `main` as having lost the entries that this file lists. If the repair was interrupted,
+    /// also restores the term and vote from the file.
     ///
     /// # Errors
-    /// The file is behind the log, so it belongs to another one.
+    /// The file has an older term or another vote than the log, so it belongs to a different log.
     pub fn apply(self, main: &mut State) -> Result<(), WalError> {
         let SuspectFile::Valid(contents) = self else {
-            // The log's former length is unknown.
+            // The file is unreadable, so assume that any number of entries after the log was lost.
             main.suspicion = Some(main.suspicion_of(main.last_index().next(), None));
             return Ok(());
         };
@@ -82,6 +84,7 @@ impl SuspectFile {
             main.hard_state = saved;
         }
         let Suspicion { from, to, .. } = contents.suspicion;
+        // If the log has recorded a loss of its own, widen that range to include the file's.
         main.suspicion = Some(match main.suspicion {
             Some(_) => main.suspicion_of(from, to),
             None => contents.suspicion,
@@ -97,11 +100,12 @@ impl SuspectRecord {
         let SuspectRecord {
             suspicion: Suspicion { from, to, since },
             hard_state: HardState { term, vote },
-            is_truncated: cut,
+            is_truncated,
         } = *self;
         // Layout: magic, flags, five 64-bit words, checksum. Flag bits: 0 truncated, 1 the end of
         // the lost range is known, 2 there is a vote.
-        let flags = u32::from(cut) | u32::from(to.is_some()) << 1 | u32::from(vote.is_some()) << 2;
+        let flags =
+            u32::from(is_truncated) | u32::from(to.is_some()) << 1 | u32::from(vote.is_some()) << 2;
         let mut bytes = [0; BYTES];
         bytes[..4].copy_from_slice(&MAGIC);
         bytes[4..8].copy_from_slice(&flags.to_le_bytes());

@@ -20,7 +20,7 @@ pub type Stores = BTreeMap<u32, Store>;
 /// A migration continues only if its target has no store. The source then keeps the sealed keys for the
 /// recovery of that range.
 pub fn reconcile(map: &mut RangeMap, stores: &mut Stores) -> Vec<String> {
-    let mut lost = advance_map(map, stores);
+    let mut losses = advance_map(map, stores);
     relink(map, stores);
     // Once the map has switched, the source's keys belong to the target. If the source has not
     // dropped them yet, it is the donor: the store from which the target's missing keys are taken.
@@ -29,7 +29,8 @@ pub fn reconcile(map: &mut RangeMap, stores: &mut Stores) -> Vec<String> {
         .clone()
         .filter(|migration| migration.phase == MigrationPhase::Switched);
     let mut donor = None;
-    let mut stays_sealed = None;
+    // The source's group ID, if the source must keep the migrating keys.
+    let mut waiting_source = None;
     if let Some(migration) = &migration
         && let Some(source) = stores.get_mut(&migration.source)
         && source.last_finished_migration_id() < migration.id
@@ -49,38 +50,40 @@ pub fn reconcile(map: &mut RangeMap, stores: &mut Stores) -> Vec<String> {
         donor = Some((role, with_staged_keys(source)));
         // If the target has no store, the source keeps the keys until the target is recovered.
         if !stores.contains_key(&migration.target) {
-            stays_sealed = Some(migration.source);
+            waiting_source = Some(migration.source);
         }
     }
-    // Rebuild every range, then `main`.
+    // Rebuild every range, then `main`, which holds all keys that belong to no range.
     for group in map.ranges.iter().map(|range| range.group).chain([MAIN]) {
         let own_store = stores.get_mut(&group);
-        let missing = rebuild(
-            map,
-            group,
-            own_store,
-            donor.as_ref(),
-            stays_sealed == Some(group),
-        );
+        let keeps_outgoing_keys = waiting_source == Some(group);
+        let missing = rebuild(map, group, own_store, donor.as_ref(), keeps_outgoing_keys);
         let name = map.name_of(group);
-        lost.extend(missing.iter().map(|keys| {
+        losses.extend(missing.iter().map(|keys| {
             format!("{name} missed part of a key migration, so keys in {keys} may be missing")
         }));
     }
-    if stays_sealed.is_none() {
+    if waiting_source.is_none() {
         record(map, MigrationEvent::End);
     }
-    lost
+    losses
 }
 
-/// Rebuilds one group's store from its own keys and the donor's. Returns the intervals in which
-/// keys may be missing. `stays_sealed` keeps a migration's outgoing keys in this store.
+/// Makes one group's store match the range map, and returns the key intervals in which keys may be
+/// missing.
+///
+/// A migration moves keys from a source group to a target group. While it runs, both stores hold
+/// those keys *staged*, apart from their other keys. If this group is the target and had not
+/// finished the migration, it gets the keys from `donor`, a copy of the source's store.
+///
+/// `store` is `None` if no replica of the group survived. With `keeps_outgoing_keys`, the keys that
+/// are migrating out of this store stay staged in it.
 fn rebuild(
     map: &RangeMap,
     group: u32,
     store: Option<&mut Store>,
     donor: Option<&(Role, Store)>,
-    stays_sealed: bool,
+    keeps_outgoing_keys: bool,
 ) -> Vec<Keys> {
     let mut own_store = store.as_deref().cloned().unwrap_or_default();
     let mut planner = Planner::new(map, group);
@@ -89,10 +92,10 @@ fn rebuild(
     let incoming = map
         .incoming_migration(group)
         .filter(|migration| migration.id > last_finished_id);
-    // Whether the store has staged every key of the incoming migration.
-    let mut is_copied = false;
+    let mut has_staged_all_keys = false;
     if let Some(migration) = incoming {
-        is_copied = staged_key_count(&own_store, migration.id).unwrap_or(0) >= migration.keys;
+        has_staged_all_keys =
+            staged_key_count(&own_store, migration.id).unwrap_or(0) >= migration.keys;
         if let Some((role, source)) = donor {
             planner.add(*role, migration.intervals(), source);
         }
@@ -103,14 +106,15 @@ fn rebuild(
         last_finished_id = map.group(group).map_or(0, |range| range.received);
     }
     // The intervals in which this store has every key, and so needs no donor.
-    let mut complete = complete_keys(map, group, last_finished_id);
-    if is_copied && let Some(migration) = incoming {
-        complete.extend(migration.intervals());
+    let mut complete_intervals = complete_keys(map, group, last_finished_id);
+    if has_staged_all_keys && let Some(migration) = incoming {
+        complete_intervals.extend(migration.intervals());
     }
-    if !stays_sealed {
+    if !keeps_outgoing_keys {
+        // End the store's migration. Its staged keys are kept only if the map assigns them here.
         own_store.clear_migrations(|key| map.group_of(key) == group);
     }
-    planner.add(Role::Own, complete, &own_store);
+    planner.add(Role::Own, complete_intervals, &own_store);
     let plan = planner.plan();
     let Some(store) = store else {
         return plan.missing;
@@ -118,29 +122,37 @@ fn rebuild(
     store.clone_from(&own_store);
     if let Some(migration) = incoming {
         // Replace the migrating intervals with the keys that the plan selects.
-        let parts = migration.intervals();
+        let migrating_intervals = migration.intervals();
         let mut items = Vec::<KeyValue>::new();
         let scanned = plan.scan(&mut |item| {
-            if parts.iter().any(|part| part.contains(&item.key)) {
+            if migrating_intervals
+                .iter()
+                .any(|part| part.contains(&item.key))
+            {
                 items.push(item.clone());
             }
             Ok(())
         });
-        // If the store has not started this migration, its own keys are older than the migration
-        // and do not show how far the copy got. So add every donor key that the plan did not
-        // select.
+        // After the own store's last key in a migrating interval, the plan continues with the
+        // donor's keys, because a migration copies in ascending order. That is wrong if this store
+        // never started the migration: its keys there are left from earlier, and the donor's keys
+        // before them were never copied. So add every donor key that the plan did not select.
         if let Some((Role::Partial, source)) = donor
-            && !is_copied
+            && !has_staged_all_keys
             && staged_key_count(store, migration.id).is_none()
         {
-            let planned = BTreeSet::from_iter(items.iter().map(|item| item.key.clone()));
-            let all = source.range(b"", None, usize::MAX).items.into_iter();
-            items.extend(all.filter(|item| {
-                parts.iter().any(|part| part.contains(&item.key)) && !planned.contains(&item.key)
+            let planned_keys = BTreeSet::from_iter(items.iter().map(|item| item.key.clone()));
+            let donor_items = source.range(b"", None, usize::MAX).items.into_iter();
+            items.extend(donor_items.filter(|item| {
+                migrating_intervals
+                    .iter()
+                    .any(|part| part.contains(&item.key))
+                    && !planned_keys.contains(&item.key)
             }));
         }
         let leases = scanned.and_then(|()| plan.leases(&LeaseCopies::default()));
-        store.discard(&parts);
+        store.discard(&migrating_intervals);
+        // Clients have seen these keys at the source's revisions, so continue above those.
         store.skip_to(plan.revision().max(migration.revision) + 1);
         store.adopt(leases.expect("the stores are in memory"), items);
     }
@@ -152,14 +164,16 @@ fn rebuild(
     plan.missing
 }
 
-/// Advances the map if a store shows that a migration has already switched. Returns a message for
-/// each store that is ahead of the map.
+/// Handles a surviving range map that is older than the surviving stores. If the map says that a
+/// migration is still copying, but a store shows that the keys already belong to the target, this
+/// records that change of owner (the *switch*) in the map. Returns a warning for each store that is
+/// ahead of the map.
 fn advance_map(map: &mut RangeMap, stores: &Stores) -> Vec<String> {
     let copying = map
         .migration
         .as_ref()
         .filter(|migration| migration.phase == MigrationPhase::Copying);
-    let mut lost = Vec::new();
+    let mut losses = Vec::new();
     let mut has_switched = false;
     for (group, store) in stores {
         let finished =
@@ -172,7 +186,7 @@ fn advance_map(map: &mut RangeMap, stores: &Stores) -> Vec<String> {
                 || (*group == migration.source && migration.intervals().iter().any(is_gone));
         }
         if finished.is_some() || store.last_migration_id() > map.migration_count {
-            lost.push(format!(
+            losses.push(format!(
                 "{} is further along in a key migration than this directory's range map, so \
                  migrated keys may be missing",
                 map.name_of(*group)
@@ -185,41 +199,45 @@ fn advance_map(map: &mut RangeMap, stores: &Stores) -> Vec<String> {
         let revision = 0;
         record(map, MigrationEvent::Switch { keys, revision });
     }
-    lost
+    losses
 }
 
-/// Links each store's leases with the copies made by migrations that it missed.
+/// Reconnects leases that a migration copied to another group, if the original's store missed that
+/// migration. A lease with keys in several groups has a copy in each, and the copies must refer to
+/// each other to stay renewable.
 fn relink(map: &RangeMap, stores: &mut Stores) {
     // Each store, with the ID of the last migration that it took part in.
-    let all = Vec::from_iter(
+    let all_stores = Vec::from_iter(
         stores
             .values()
             .map(|store| (store.last_migration_id(), with_staged_keys(store))),
     );
     for (group, store) in stores.iter_mut().filter(|(_, store)| !store.is_importing()) {
-        let later = all.iter().filter(|(id, _)| *id > store.last_migration_id());
+        let newer_stores = all_stores
+            .iter()
+            .filter(|(migration_id, _)| *migration_id > store.last_migration_id());
         let copies = LeaseCopies {
-            leases: later.flat_map(|(_, other)| other.leases()).collect(),
+            leases: newer_stores.flat_map(|(_, other)| other.leases()).collect(),
             unavailable: Vec::new(),
         };
-        store.adopt(
-            copies.relink(map, *group, store.leases().collect()),
-            Vec::new(),
-        );
+        let linked_leases = copies.relink(map, *group, store.leases().collect());
+        let new_keys = Vec::new();
+        store.adopt(linked_leases, new_keys);
     }
 }
 
-/// A copy of the store that includes the keys of an unfinished migration.
+/// A copy of the store in which the keys that an unfinished migration has set aside (staged) are
+/// ordinary keys.
 fn with_staged_keys(store: &Store) -> Store {
     let mut store = store.clone();
-    // The closure says whether to keep the staged keys.
-    store.clear_migrations(|_| true);
+    let keep_staged_keys = |_: &[u8]| true;
+    store.clear_migrations(keep_staged_keys);
     store
 }
 
 /// Advances the map's migration by this event, if it applies to the current phase.
-fn record(map: &mut RangeMap, progress: MigrationEvent) {
-    if let Some(decision) = map.migration_decision(progress) {
+fn record(map: &mut RangeMap, event: MigrationEvent) {
+    if let Some(decision) = map.migration_decision(event) {
         map.apply(&decision);
     }
 }

@@ -52,7 +52,10 @@ impl LeaseCopies {
         copies
     }
 
-    /// Links the saved leases of a group with their copies.
+    /// Returns the `saved` leases of `group`, each linked with its copies in other groups.
+    ///
+    /// A lease with keys in several groups has a copy in each. Linked copies have the same ID (the
+    /// *mark*), and each lists one key (an *anchor*) that routes to every group with a copy.
     #[must_use]
     pub fn relink(&self, map: &RangeMap, group: u32, saved: Vec<Lease>) -> Vec<Lease> {
         let mut leases = NewLeases::new(map, group, self);
@@ -72,11 +75,11 @@ pub(super) struct NewLeases<'a> {
 /// All known leases with the same ID.
 #[derive(Default)]
 struct Candidates {
-    /// From the saved stores.
+    /// The leases in the backups or surviving replicas from which the group is recovered.
     saved: Vec<Lease>,
-    /// From other running groups, with an anchor in the recovered group.
-    current: Vec<Lease>,
-    /// Links to unavailable groups, inferred from the saved keys.
+    /// The leases in other groups that list the recovered group as having a copy.
+    running_copies: Vec<Lease>,
+    /// Links to groups that are down too, and will get a copy if recovered from the same backup.
     inferred: Vec<Copies>,
 }
 
@@ -88,7 +91,7 @@ impl<'a> NewLeases<'a> {
                 by_id
                     .entry(lease.id)
                     .or_default()
-                    .current
+                    .running_copies
                     .push(lease.clone());
             }
         }
@@ -104,15 +107,17 @@ impl<'a> NewLeases<'a> {
         self.by_id.entry(lease.id).or_default().saved.push(lease);
     }
 
-    /// Keeps the leases that a migration of the intervals `taken` would have copied from `store`.
-    /// That store holds the intervals `owned`, and `renewal_key` routes to the group in which its
-    /// clients renew leases.
+    /// Adds the leases that belong with the keys that the recovered group takes from a saved
+    /// `store`, just as a migration of those keys would have copied them.
+    ///
+    /// The store holds `store_intervals`, of which the group takes `taken_intervals`. `renewal_key`
+    /// routes to the group in which the store's clients now renew their leases.
     pub fn add_migrated(
         &mut self,
         store: &dyn SavedStore,
-        owned: &[Keys],
+        store_intervals: &[Keys],
         renewal_key: Option<Payload>,
-        taken: &[Keys],
+        taken_intervals: &[Keys],
     ) -> Result<(), BackupError> {
         let map = self.map;
         let leases = store.leases();
@@ -121,31 +126,33 @@ impl<'a> NewLeases<'a> {
         }
         let contains = |parts: &[Keys], key: &[u8]| parts.iter().any(|part| part.contains(key));
         // Find the leases of the taken keys, and the groups that own each lease's other keys.
-        let mut needed = BTreeSet::new();
+        let mut leases_of_taken_keys = BTreeSet::new();
         let mut lease_groups = BTreeSet::new();
         store.scan(&mut |item| {
-            if contains(taken, &item.key) {
-                needed.insert(item.lease);
-            } else if contains(owned, &item.key) {
+            if contains(taken_intervals, &item.key) {
+                leases_of_taken_keys.insert(item.lease);
+            } else if contains(store_intervals, &item.key) {
                 lease_groups.insert((item.lease, map.group_of(&item.key)));
             }
             Ok(())
         })?;
         let renewal_group = renewal_key.as_ref().map(|key| map.group_of(key));
-        // The mark is the ID that all copies of a shared lease have in common. Every group that is
-        // recovered from this store derives the same one.
+        // A lease with keys in several groups has a copy in each, and all copies need the same ID
+        // (the mark). It is derived from the store, so that separately recovered groups agree on
+        // it.
         let hash = Sha256::digest(&renewal_key.unwrap_or_default()[..]);
         let mark = u64::from_le_bytes(std::array::from_fn(|index| hash[index])) ^ store.revision();
         for lease in leases {
-            // Skip a lease that has no key or anchor in the taken intervals, unless its clients now
-            // renew it in this group.
-            if !needed.contains(&lease.id)
-                && !lease.is_anchored_in(taken)
+            // This group needs a lease if a taken key is attached to it, if the lease lists a copy
+            // in the taken intervals, or if its clients now renew it here.
+            if !leases_of_taken_keys.contains(&lease.id)
+                && !lease.is_anchored_in(taken_intervals)
                 && renewal_group != Some(self.group)
             {
                 continue;
             }
-            // An unavailable group that is recovered from the same backup will have a copy too.
+            // Another group that is down will get a copy too, if it is recovered from the same
+            // backup and either owns one of the lease's keys or receives its renewals.
             let has_copy = |group: &&u32| {
                 renewal_group == Some(**group) || lease_groups.contains(&(lease.id, **group))
             };
@@ -155,7 +162,8 @@ impl<'a> NewLeases<'a> {
                 .iter()
                 .filter(has_copy)
                 .chain([&self.group]);
-            // An anchor is a key that routes to a group with a copy.
+            // The copies find each other through anchors: one key that routes to each of the
+            // groups.
             let anchors = Vec::from_iter(groups.map(|group| map.key_of(*group)));
             let candidates = self.by_id.entry(lease.id).or_default();
             // A lease is shared only if more than one group has a copy of it.
@@ -177,31 +185,40 @@ impl<'a> NewLeases<'a> {
 }
 
 impl Candidates {
-    /// Merges the candidates into one lease. If they are unrelated, at most one survived the
-    /// migration that brought their keys together. A backup does not show which, so the result gets
-    /// the longest TTL.
+    /// Merges all known leases with this ID into one.
+    ///
+    /// They are usually copies of one lease, but the same ID may also have been granted more than
+    /// once. At most one of those survived the migration that brought their keys together.
+    /// A backup does not show which, so the result gets the longest TTL.
     fn merge(self, id: i64) -> Lease {
         let saved = &self.saved;
-        let current = &self.current;
-        let seconds = saved.iter().chain(current).map(|lease| lease.seconds);
+        let running_copies = &self.running_copies;
+        let seconds = saved
+            .iter()
+            .chain(running_copies)
+            .map(|lease| lease.seconds);
         let mut lease = Lease::new(id, seconds.fold(0, u64::max));
-        // The first link determines the mark (the ID shared by all copies), so start with the
-        // running groups' copies that match a saved lease.
-        let known = current.iter().filter(|copy| {
+        // Copies of one lease have the same mark (a shared ID). `link` adopts the first mark that
+        // it sees, and ignores copies with any other. So start with the running groups' copies
+        // whose mark is also in the saved data.
+        let matching_copies = running_copies.iter().filter(|copy| {
             saved
                 .iter()
                 .any(|candidate| candidate.mark() == copy.mark())
         });
-        known.chain(current).for_each(|copy| lease.link(copy));
-        // Saved leases with different marks are unrelated, and are linked only if a running group's
-        // copy shows which mark survived.
-        if !current.is_empty()
+        matching_copies
+            .chain(running_copies)
+            .for_each(|copy| lease.link(copy));
+        // If the saved leases disagree about the mark and no running group has a copy, nothing
+        // shows which mark is right, so none of their links are kept.
+        if !running_copies.is_empty()
             || saved
                 .iter()
                 .all(|candidate| candidate.mark() == saved[0].mark())
         {
             saved.iter().for_each(|copy| lease.link(copy));
         }
+        // Add the links to groups that are down too, under the mark that was chosen above, if any.
         for mut copies in self.inferred {
             copies.mark = lease.mark().unwrap_or(copies.mark);
             lease.link(&Lease {

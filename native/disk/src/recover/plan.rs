@@ -50,25 +50,30 @@ pub struct Planner<'a, S> {
     map: &'a RangeMap,
     group: u32,
     sources: Vec<Source<'a, S>>,
-    /// The intervals that need no donor.
-    complete: Vec<Keys>,
+    /// The key intervals for which no other group's store (a donor) is needed.
+    complete_intervals: Vec<Keys>,
 }
 
-/// How a saved store relates to the recovered group. Earlier variants are preferred.
+/// How a saved store relates to the recovered group. If several stores have a key interval, the
+/// one with the earlier variant supplies it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
-    /// The source of the migration in progress, after it has sealed the keys.
+    /// The store from which keys are migrating into the group, saved after it had made those keys
+    /// read-only (sealed them). It therefore has their final values.
     Sealed,
     /// The group's own store.
     Own,
-    /// Another group's store.
+    /// Another group's store, which held some of this group's keys when it was saved.
     Donor,
-    /// A store that may lack some keys of its intervals.
+    /// A store that may lack some keys of its intervals, such as a migration's source that was
+    /// saved before it had sealed the keys.
     Partial,
 }
 
+/// A saved store that can supply keys.
 struct Source<'a, S> {
     role: Role,
+    /// The key intervals that the store holds.
     keys: Vec<Keys>,
     store: &'a S,
 }
@@ -76,8 +81,9 @@ struct Source<'a, S> {
 /// Where the keys of the new store come from.
 pub struct Plan<'a, S> {
     planner: &'a Planner<'a, S>,
-    /// In ascending order. If an interval is listed twice, the second store continues after the first.
-    parts: Vec<(Keys, &'a Source<'a, S>)>,
+    /// Each key interval with the store that supplies it, in ascending order. If an interval is
+    /// listed twice, the second store supplies only the keys after the first store's last one.
+    assignments: Vec<(Keys, &'a Source<'a, S>)>,
     /// The intervals in which keys may be missing.
     pub missing: Vec<Keys>,
 }
@@ -90,7 +96,7 @@ impl<'a, S: SavedStore> Planner<'a, S> {
             map,
             group,
             sources: Vec::new(),
-            complete: Vec::new(),
+            complete_intervals: Vec::new(),
         }
     }
 
@@ -100,7 +106,7 @@ impl<'a, S: SavedStore> Planner<'a, S> {
             .map
             .incoming_migration(self.group)
             .map(KeyMigration::intervals);
-        self.complete = subtract(
+        self.complete_intervals = subtract(
             &owned_keys(self.map, self.group),
             &incoming.unwrap_or_default(),
         );
@@ -109,14 +115,16 @@ impl<'a, S: SavedStore> Planner<'a, S> {
     /// Adds a store that holds the keys of these intervals.
     pub fn add(&mut self, role: Role, keys: Vec<Keys>, store: &'a S) {
         if role == Role::Own {
-            self.complete.clone_from(&keys);
+            self.complete_intervals.clone_from(&keys);
         }
-        // Within a role, a store that is added later is newer.
+        // Keep `sources` in order of preference. Within a role, the store that is added last is the
+        // newest, so it goes first.
         let position = self.sources.partition_point(|other| other.role < role);
         self.sources.insert(position, Source { role, keys, store });
     }
 
-    /// Adds a backup of one group or of a cluster. `ranges` are the stores that its header lists.
+    /// Adds a backup of one group or of a whole cluster. `store` is the backup's first store, and
+    /// `ranges` has one more store for each entry of `header.ranges`.
     pub fn add_backup(&mut self, header: &BackupHeader, store: &'a S, ranges: &'a [S]) {
         let own_name = self.map.name_of(self.group);
         let role_of = |name: &str| {
@@ -126,22 +134,22 @@ impl<'a, S: SavedStore> Planner<'a, S> {
                 Role::Donor
             }
         };
-        let listed = Vec::from_iter(
+        let range_intervals = Vec::from_iter(
             header
                 .ranges
                 .iter()
                 .map(|range| range_keys(&range.from, &range.to)),
         );
-        // The first store is either one group with recorded intervals, or `main`, which has every
-        // key outside the listed ranges.
+        // In a backup of one group, the header says which intervals `store` holds. Otherwise
+        // `store` is that of `main`, which holds every key outside the ranges.
         let keys = match &header.complete_intervals {
             Some(bounds) => {
                 Vec::from_iter(bounds.iter().flat_map(|(from, to)| range_keys(from, to)))
             }
-            None => subtract(&[Keys::all()], &listed.concat()),
+            None => subtract(&[Keys::all()], &range_intervals.concat()),
         };
         self.add(role_of(&header.range), keys, store);
-        for ((range, keys), store) in header.ranges.iter().zip(listed).zip(ranges) {
+        for ((range, keys), store) in header.ranges.iter().zip(range_intervals).zip(ranges) {
             self.add(role_of(&range.name), keys, store);
         }
     }
@@ -171,7 +179,7 @@ impl<'a, S: SavedStore> Planner<'a, S> {
             .map_or(0, |source| source.store.revision());
         self.map.incoming_migration(self.group).filter(|migration| {
             revision < migration.revision
-                || !subtract(&migration.intervals(), &self.complete).is_empty()
+                || !subtract(&migration.intervals(), &self.complete_intervals).is_empty()
         })
     }
 
@@ -179,24 +187,35 @@ impl<'a, S: SavedStore> Planner<'a, S> {
         self.sources.iter().find(|source| source.role == Role::Own)
     }
 
-    /// Chooses a store for each key interval. Donors fill the intervals that the group's own store
-    /// does not cover, in order of preference, and the own store supplies the rest.
+    /// Chooses the store that supplies each key interval of the group.
+    ///
+    /// The group may own more keys now than when its own store was saved. Those intervals come from
+    /// other groups' stores (donors), in order of preference, and everything else from its own
+    /// store. An interval is reported as missing if no store has it, or only a [`Role::Partial`]
+    /// one.
     #[must_use]
     pub fn plan(&self) -> Plan<'_, S> {
-        let bounds = owned_keys(self.map, self.group);
-        // Keys that a migration's source has sealed are newer than the group's own copies.
-        let sealed = self
+        let owned_intervals = owned_keys(self.map, self.group);
+        // A migration's source that has made its keys read-only (sealed them) has their final
+        // values, so it supplies those keys even if the own store has them too.
+        let sealed_source = self
             .sources
             .iter()
             .find(|source| source.role == Role::Sealed);
-        let complete = subtract(&self.complete, sealed.map_or(&[], |source| &source.keys));
-        let mut uncovered = subtract(&bounds, &complete);
-        // Keep keys that were never within the range's bounds: a client wrote them by selecting the
-        // range explicitly.
+        let sealed_intervals: &[Keys] = sealed_source.map_or(&[], |source| &source.keys);
+        let complete_intervals = subtract(&self.complete_intervals, sealed_intervals);
+        let mut uncovered = subtract(&owned_intervals, &complete_intervals);
+        // The own store supplies all its keys, except those that now belong to another group. That
+        // includes keys that were never within the range's bounds, which a client can write by
+        // selecting the range explicitly.
         let moved_out = self.map.group(self.group).map(KeyRange::fenced_keys);
-        let given_away = [moved_out.unwrap_or_default(), subtract(&complete, &bounds)].concat();
+        let given_away = [
+            moved_out.unwrap_or_default(),
+            subtract(&complete_intervals, &owned_intervals),
+        ]
+        .concat();
         let mut from_own_store = subtract(&[Keys::all()], &given_away);
-        let mut parts = Vec::new();
+        let mut assignments = Vec::new();
         let mut missing = Vec::new();
         for donor in self
             .sources
@@ -207,34 +226,35 @@ impl<'a, S: SavedStore> Planner<'a, S> {
             let from_donor = subtract(&uncovered, &still_uncovered);
             uncovered = still_uncovered;
             from_own_store = subtract(&from_own_store, &from_donor);
-            for part in from_donor {
-                // A migration copies keys in ascending order, so the own store may have the first ones.
+            for interval in from_donor {
+                // This donor may be incomplete, so prefer any keys that a migration has already
+                // copied to the own store. It copies in ascending order, so those come first.
                 if donor.role == Role::Partial {
-                    parts.extend(self.own_source().map(|source| (part.clone(), source)));
-                    missing.push(part.clone());
+                    assignments.extend(self.own_source().map(|source| (interval.clone(), source)));
+                    missing.push(interval.clone());
                 }
-                parts.push((part, donor));
+                assignments.push((interval, donor));
             }
         }
-        parts.extend(
+        assignments.extend(
             from_own_store
                 .into_iter()
-                .filter_map(|part| Some((part, self.own_source()?))),
+                .filter_map(|interval| Some((interval, self.own_source()?))),
         );
-        parts.sort_by_key(|(part, _)| part.first().clone());
+        assignments.sort_by_key(|(interval, _)| interval.first().clone());
         missing.append(&mut uncovered);
         Plan {
             planner: self,
-            parts,
+            assignments,
             missing,
         }
     }
 }
 
 impl<S: SavedStore> Plan<'_, S> {
-    /// The stores that contribute keys.
+    /// The stores that supply keys.
     pub fn stores(&self) -> impl Iterator<Item = &S> {
-        self.parts.iter().map(|(_, source)| source.store)
+        self.assignments.iter().map(|(_, source)| source.store)
     }
 
     /// The highest revision of those stores.
@@ -248,12 +268,13 @@ impl<S: SavedStore> Plan<'_, S> {
     /// # Errors
     /// Reading or the visitor fails.
     pub fn scan(&self, visit: Visitor) -> Result<(), BackupError> {
-        // An interval may be listed for two stores. The second supplies only the keys after `last`.
-        let mut last = Payload::default();
-        for (keys, source) in &self.parts {
+        // An interval may be listed for two stores. Skipping the keys up to the last visited one
+        // makes the second store continue where the first one ended.
+        let mut last_visited_key = Payload::default();
+        for (keys, source) in &self.assignments {
             source.store.scan(&mut |item| {
-                if item.key > last && keys.contains(&item.key) {
-                    last = item.key.clone();
+                if item.key > last_visited_key && keys.contains(&item.key) {
+                    last_visited_key = item.key.clone();
                     visit(item)?;
                 }
                 Ok(())
@@ -269,11 +290,14 @@ impl<S: SavedStore> Plan<'_, S> {
     pub fn leases(&self, copies: &LeaseCopies) -> Result<Vec<Lease>, BackupError> {
         let mut leases = NewLeases::new(self.planner.map, self.planner.group, copies);
         for source in &self.planner.sources {
-            let taken = self
-                .parts
+            // The intervals that this store supplies.
+            let taken_intervals = self
+                .assignments
                 .iter()
-                .filter(|(_, part_source)| std::ptr::eq(*part_source, source));
-            let taken = Vec::from_iter(taken.map(|(keys, _)| keys.clone()));
+                .filter(|(_, assigned_source)| std::ptr::eq(*assigned_source, source));
+            let taken_intervals = Vec::from_iter(taken_intervals.map(|(keys, _)| keys.clone()));
+            // All of the group's own leases are kept. From another store, only those are kept that
+            // would have migrated with the intervals that it supplies.
             if source.role == Role::Own {
                 source
                     .store
@@ -281,8 +305,13 @@ impl<S: SavedStore> Plan<'_, S> {
                     .into_iter()
                     .for_each(|lease| leases.add_saved(lease));
             }
-            if !taken.is_empty() {
-                leases.add_migrated(source.store, &source.keys, source.renewal_key(), &taken)?;
+            if !taken_intervals.is_empty() {
+                leases.add_migrated(
+                    source.store,
+                    &source.keys,
+                    source.renewal_key(),
+                    &taken_intervals,
+                )?;
             }
         }
         Ok(leases.finish())
@@ -290,11 +319,15 @@ impl<S: SavedStore> Plan<'_, S> {
 }
 
 impl<S> Source<'_, S> {
-    /// A key that routes to the group in which this store's clients now renew their leases.
+    /// A key that routes to the group in which this store's clients now renew their leases. The
+    /// store's group may since have been split or merged, so a key identifies it better than its
+    /// ID.
     fn renewal_key(&self) -> Option<Payload> {
-        // The DNS prefix always stays in `main`, so it identifies a store of `main`.
+        // The DNS prefix always stays in `main`, so a store that holds it is a store of `main`.
         let dns = DNS_PREFIX.as_bytes();
         match self.role {
+            // The intervals of these stores need not identify their group. A migration's source,
+            // for example, is listed only with the keys that are leaving it.
             Role::Sealed | Role::Partial => None,
             _ if self.keys.iter().any(|keys| keys.contains(dns)) => Some(dns.into()),
             _ => self.keys.first().map(|keys| keys.first().clone()),
@@ -308,6 +341,7 @@ pub fn owned_keys(map: &RangeMap, group: u32) -> Vec<Keys> {
     let keys = |range: &KeyRange| range_keys(&range.from, &range.to);
     match map.group(group) {
         Some(range) => keys(range),
+        // The group is `main`, which owns every key outside the ranges.
         None => subtract(
             &[Keys::all()],
             &Vec::from_iter(map.ranges.iter().flat_map(keys)),
@@ -315,11 +349,12 @@ pub fn owned_keys(map: &RangeMap, group: u32) -> Vec<Keys> {
     }
 }
 
-/// The intervals in which a replica has every migrated key, given that it has finished the
-/// migrations up to ID `last_finished`.
+/// The key intervals of a group in which a replica lacks no keys because of a migration. The
+/// replica has finished the migrations up to ID `last_finished`.
 #[must_use]
 pub fn complete_keys(map: &RangeMap, group: u32, last_finished: u64) -> Vec<Keys> {
-    // A replica that missed the range's last incoming migration may lack keys anywhere.
+    // `received` is the ID of the last completed migration into the range. The map no longer has
+    // that migration's bounds, so a replica that missed it may lack keys anywhere.
     if map
         .group(group)
         .is_some_and(|range| last_finished < range.received)

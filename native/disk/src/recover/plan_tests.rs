@@ -125,8 +125,9 @@ fn migrated_keys_are_kept_or_reported_missing() {
         [0, 1, 2, 3].map(|count| store_after(&steps[..count]));
     let copying = Some(MigrationPhase::Copying);
     let switched = Some(MigrationPhase::Switched);
-    // Each case has the map's phase, both stores, the expected warning, and the group that ends up
-    // with the key.
+    // Each case has the migration's phase in the map (`None` if it has ended), the source's and the
+    // target's store, a part of the expected warning, and the group that ends up with the key `n`
+    // (1 is the source, 2 the target, and `None` means that the key is lost).
     for (phase, source, target, loss, owner) in [
         (copying, &sealed, &copied, None, Some(1)),
         (copying, &sealed, &activated, Some("further"), Some(2)),
@@ -149,6 +150,7 @@ fn migrated_keys_are_kept_or_reported_missing() {
         assert!(loss.is_none_or(|loss| lost[0].contains(loss)), "{lost:?}");
         assert_eq!(map.migration, None);
         assert_eq!(map.group_of(b"n"), owner.unwrap_or(2));
+        // Unless the source kept the key, it must reject requests for it.
         let is_fenced = source.check_keys(&Keys::prefix(b"n")) == Err(StoreError::Moved);
         assert_eq!(is_fenced, owner != Some(1));
         for (group, store) in [(1, source), (2, target)] {
@@ -193,9 +195,10 @@ fn each_key_comes_from_its_previous_owner() {
         (Role::Partial, "b", "g", &partial),
         (Role::Donor, "a", "x", &complete),
     ];
-    // Each case has the own store's interval, the number of donors, and the result. A result such
-    // as `a0` is a key followed by the store that supplied it.
-    for (from, to, count, expected, is_complete) in [
+    // Each case has the bounds of the own store when it was saved, how many of `donors` are
+    // available, the recovered keys, and whether none may be missing. In the recovered keys, `a0`
+    // means that the key `a` came from the store with the value 0.
+    for (from, to, donor_count, expected, is_complete) in [
         ("b", "m", 0, "a0c0h0r0", true),
         ("g", "x", 0, "a0c0h0", false),
         ("g", "m", 1, "a0c0d1h0r0", false),
@@ -203,7 +206,7 @@ fn each_key_comes_from_its_previous_owner() {
     ] {
         let mut planner = Planner::new(&map, 1);
         planner.add(Role::Own, range_keys(from, to), &own);
-        for (role, from, to, store) in &donors[..count] {
+        for (role, from, to, store) in &donors[..donor_count] {
             planner.add(*role, range_keys(from, to), store);
         }
         let plan = planner.plan();
@@ -257,17 +260,23 @@ fn shared_lease(mark: u64, anchors: &str) -> Lease {
 fn saved_leases_are_linked_with_current_copies() {
     let plain = || Lease::new(7, 9);
     let shared = || shared_lease(5, "a m");
-    // Each case has the saved leases, the copies in running groups, and the linked result.
-    // `shared_lease` takes a mark (the identity that all copies share) and anchor keys.
+    // Each case has the saved leases of group 1, the copies in running groups, and the linked
+    // result. In this map, the keys `a` and `b` route to group 1, `m` and `z` to group 2, and `0`
+    // to `main`.
     for (saved, leases, expected) in [
+        // The saved lease predates the split, and is linked with the copy that the split made.
         (vec![plain()], vec![shared()], shared()),
+        // If the marks differ, the running group's copy wins.
         (vec![shared_lease(4, "a z")], vec![shared()], shared()),
+        // A lease that lists no copy in group 1 is unrelated.
         (vec![plain()], vec![shared_lease(5, "0 m")], plain()),
+        // Saved copies with the same mark are merged.
         (
             vec![shared(), shared_lease(5, "b z")],
             vec![],
             shared_lease(5, "a b m z"),
         ),
+        // Unrelated saved leases lose their links, and the longer TTL wins.
         (vec![shared(), Lease::new(7, 60)], vec![], Lease::new(7, 60)),
     ] {
         let copies = LeaseCopies {

@@ -178,7 +178,8 @@ pub async fn recover<D: Driver>(
     }
     let store = driver.stage(&plan, &copies).await?;
 
-    // Until the group is replaced, a migration can change the bounds for which the keys were chosen.
+    // A migration may have changed the range's bounds since the keys were chosen. Once the group is
+    // replaced, that can no longer happen, so the bounds are checked only now.
     let map = driver.replace_group().await?;
     if map.named(&range.name).map(KeyRange::keys) != Some(range.keys()) {
         return Err(RangeRecoveryError::BoundsChanged);
@@ -209,7 +210,7 @@ async fn survivors<D: Driver>(
             "main has no leader; if it has permanently lost quorum, use `raftwerk recover`";
         return Err(RangeRecoveryError::Rejected(reason.to_string()));
     }
-    // Check that a new group can be placed. The result is not applied yet.
+    // A dry run, which fails if no new group can be placed. It does not change the range map.
     view.recover(range)
         .map_err(|err| RangeRecoveryError::<D::Error>::Rejected(err.to_string()))?;
     let members = driver.members().await?.into_iter();
@@ -217,7 +218,7 @@ async fn survivors<D: Driver>(
         .filter(|node| range.replica_on(*node).is_some())
         .partition(|node| view.health(*node).is_alive());
     for node in down {
-        // The view may come from a node that is itself partitioned.
+        // The node that reports this one as down may itself be partitioned, so probe it directly.
         if driver.is_running(node).await {
             return Err(RangeRecoveryError::Rejected(format!(
                 "node {node} is running, but some nodes cannot reach it; repair the network or \
@@ -228,8 +229,9 @@ async fn survivors<D: Driver>(
     Ok(alive)
 }
 
-/// Saves a replica of a migration's source: one that has sealed the keys, or else the most up to
-/// date.
+/// Saves and opens a replica of the group from which keys are migrating. It prefers a replica that
+/// has made those keys read-only (sealed them), and so has their final values. Otherwise it takes
+/// the most up-to-date one.
 async fn save_source<D: Driver>(
     driver: &mut D,
     view: &RangesView,

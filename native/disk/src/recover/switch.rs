@@ -68,7 +68,12 @@ pub fn finish(path: &Path) -> io::Result<bool> {
     Ok(true)
 }
 
-/// Returns the next rename: first the old files move out, then the new ones move in.
+/// Returns the source and target of the next rename, or `None` if none is left. The steps are:
+///
+/// 1. Each old file moves from the data directory to `recovery/before.new`.
+/// 2. That directory is renamed to `recovery/before`, which records that step 1 is complete.
+/// 3. Each new file moves from `recovery` to the data directory.
+/// 4. `recovery/before` becomes `before-recovery` in the data directory.
 pub(super) fn next(path: &Path) -> io::Result<Option<(PathBuf, PathBuf)>> {
     let ready = path.join(READY);
     let old_moving = ready.join(OLD_MOVING);

@@ -58,6 +58,8 @@ impl<F: Files> Incoming<F> {
             let last = chunk.meta.last;
             ChunkOutcome::Discarded(format!("the snapshot up to {last} {what}: {err}"))
         };
+        // Continue the transfer if this chunk belongs to the same snapshot, even from another
+        // leader. Otherwise delete the partial file and start over.
         let incoming = match slot.take() {
             Some(incoming) if incoming.meta == chunk.meta => Ok(incoming),
             other => {

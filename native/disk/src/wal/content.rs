@@ -155,56 +155,62 @@ impl Content {
 
     /// Replays a change to one group. Returns false if it does not fit that group's log.
     fn apply_change(&mut self, record: u64, group_id: u32, change: Change) -> bool {
-        let after = change.after;
-        let cut = change.cut_from;
-        let added = size(&change.append);
+        let installed_snapshot = change.after;
+        let cut_from = change.cut_from;
+        let appended_bytes = size(&change.append);
         let Some(group) = self.groups.get_mut(&group_id) else {
             return false;
         };
-        let expected = group.state.entries.len() + change.append.len();
+        let len_without_removals = group.state.entries.len() + change.append.len();
         if !group.state.replay(change) {
             return false;
         }
         group.record = record;
-        if after.is_some() {
+        // `evicted` tracks the oldest entries, which are only on disk. A snapshot replaces them
+        // all.
+        if installed_snapshot.is_some() {
             group.evicted = Evicted::default();
-        } else if let Some(cut) = cut {
-            group.evicted.retain(Index(0), cut.prev());
+        } else if let Some(cut_from) = cut_from {
+            group.evicted.retain(Index(0), cut_from.prev());
         }
         // If entries were removed, the size has to be recomputed.
-        group.bytes = if group.state.entries.len() == expected {
-            group.bytes + added
+        group.bytes = if group.state.entries.len() == len_without_removals {
+            group.bytes + appended_bytes
         } else {
             size(&group.state.entries)
         };
-        // An installed snapshot or a truncation changes which segments the group still needs.
-        if let Some(last) = after {
+        // A segment's base is the index after which all of the group's entries are in that segment
+        // or a newer one. A snapshot or a truncation discards entries, and their replacements are
+        // yet to be written, so older segments are no longer needed for those indexes.
+        if let Some(last) = installed_snapshot {
             self.update_bases(group_id, |_| last.index);
         }
-        if let Some(cut) = cut {
-            self.update_bases(group_id, |base| base.min(cut.prev()));
+        if let Some(cut_from) = cut_from {
+            self.update_bases(group_id, |base| base.min(cut_from.prev()));
         }
         true
     }
 
-    /// Replays entries that were copied forward. Returns false if they do not fit the log.
+    /// Replays a copy of a group's old entries, which was written so that their original segments
+    /// can be deleted. Returns false if the entries do not fit the log.
     fn apply_copy(&mut self, group_id: u32, entries: Vec<Entry>) -> bool {
-        let (Some(group), Some(first), Some(last)) = (
+        let (Some(group), Some(first_copied), Some(last_copied)) = (
             self.groups.get_mut(&group_id),
             entries.first(),
             entries.last(),
         ) else {
             return false;
         };
-        let first = first.id.index;
-        let last = last.id.index;
-        let Some(added) = group.state.prepend(entries) else {
+        let first_copied = first_copied.id.index;
+        let last_copied = last_copied.id.index;
+        let Some(prepended_count) = group.state.prepend(entries) else {
             return false;
         };
-        group.bytes += size(&group.state.entries[..added]);
-        // A segment whose entries connect to the copy now reaches back to the copy's start.
+        group.bytes += size(&group.state.entries[..prepended_count]);
+        // The copy is in the newest segment. If a segment's base is within the copy, the copy and
+        // the entries after the base leave no gap, so the base moves back to just before the copy.
         let lowered = |base: Index| match base {
-            base if base <= last => base.min(first.prev()),
+            base if base <= last_copied => base.min(first_copied.prev()),
             base => base,
         };
         self.update_bases(group_id, lowered);
@@ -236,24 +242,28 @@ impl Content {
         }
     }
 
-    /// Drops a group's oldest entries from memory, keeping just over [`COPY_BYTES`].
+    /// Limits memory use by dropping (evicting) a group's oldest entries, which stay on disk. Just
+    /// over [`COPY_BYTES`] are kept: a longer log is never copied forward, so it need not be in
+    /// memory.
     pub fn evict(&mut self, group: u32) {
         let is_large = |group: &&mut Group| group.bytes > COPY_BYTES + EVICTION_BYTES;
         let Some(group) = self.groups.get_mut(&group).filter(is_large) else {
             return;
         };
         let state = &mut group.state;
-        let before = group.bytes;
-        let mut last = state.base;
+        let bytes_before = group.bytes;
+        let mut last_evicted = state.base;
         for entry in &state.entries {
             if group.bytes - entry.size() <= COPY_BYTES {
                 break;
             }
-            last = entry.id.index;
+            last_evicted = entry.id.index;
             group.bytes -= entry.size();
         }
-        group.evicted.push(state.base, last, before - group.bytes);
-        state.compact_to(last);
+        group
+            .evicted
+            .push(state.base, last_evicted, bytes_before - group.bytes);
+        state.compact_to(last_evicted);
         state.entries.shrink_to(2 * state.entries.len());
     }
 
@@ -268,24 +278,29 @@ impl Content {
         self.segments.pop_front();
     }
 
-    /// Returns a group with live entries that exist only in the oldest segment.
+    /// Returns a group that keeps (pins) the oldest segment from being deleted, because it has
+    /// entries that are neither in a newer segment nor covered by a snapshot.
     fn group_needing_oldest(&self) -> Option<u32> {
-        let mut bases = self.segments.get(1)?.bases.iter();
-        let needs = bases.find(|(group, base)| **base > self.groups[*group].covered());
-        needs.map(|(group, _)| *group)
+        // A group's entries up to its base in the second segment are only in the oldest one.
+        let second_oldest = self.segments.get(1)?;
+        let mut bases = second_oldest.bases.iter();
+        let pinning = bases.find(|(group, base)| **base > self.groups[*group].covered());
+        pinning.map(|(group, _)| *group)
     }
 
-    /// Returns a group that pins the oldest segment and the size of its entries, but only if the
-    /// WAL exceeds twice the size of all live entries plus `slack`. The size is `u64::MAX` if some
-    /// entries were evicted from memory and so cannot be copied.
+    /// If the WAL wastes too much space, returns a group that pins the oldest segment, and the size
+    /// of that group's entries. The size is `u64::MAX` if some of them are no longer in memory, and
+    /// so cannot be copied to a newer segment.
+    ///
+    /// The WAL may take twice the size of all entries that no snapshot covers, plus `slack` bytes.
     pub fn pinning_group(&self, slack: u64) -> Option<(u32, u64)> {
         let on_disk: u64 = self.segments.iter().map(|segment| segment.bytes).sum();
         let beyond_slack = on_disk.checked_sub(slack)?;
-        let sizes = self
+        let live_bytes = self
             .groups
             .values()
             .map(|group| group.bytes + group.evicted.bytes());
-        if beyond_slack <= 2 * sizes.sum::<u64>() {
+        if beyond_slack <= 2 * live_bytes.sum::<u64>() {
             return None;
         }
         let group = self.group_needing_oldest()?;

@@ -33,13 +33,16 @@ pub(super) fn repair<F>(
     corruption: &Corruption,
 ) -> Option<()> {
     // If the very first record is corrupt, no group's state is known.
-    let lost_from = match intact.content.segment_count() {
+    let first_lost_record = match intact.content.segment_count() {
         0 => 0,
         _ => corruption.record,
     };
-    let heads = scan_after_corruption(segments, intact, corruption, lost_from)?;
+    let heads = scan_after_corruption(segments, intact, corruption, first_lost_record)?;
     // Only groups that changed at or after the corruption have lost anything.
-    for head in heads.into_values().filter(|head| head.record >= lost_from) {
+    for head in heads
+        .into_values()
+        .filter(|head| head.record >= first_lost_record)
+    {
         let state = groups.entry(head.group).or_default();
         if state.replica != head.replica {
             *state = State::default();
@@ -50,6 +53,7 @@ pub(super) fn repair<F>(
         state.replica = head.replica;
         state.hard_state = head.hard_state;
         state.suspicion = head.suspicion;
+        // A live replica lacks the entries from the end of its readable log to its real last index.
         if !head.replica.destroyed {
             state.suspicion = Some(state.suspicion_of(state.last_index().next(), Some(head.end)));
         }
@@ -63,15 +67,15 @@ fn scan_after_corruption<F>(
     segments: &[Segment<F>],
     intact: &Scan,
     corruption: &Corruption,
-    lost_from: u64,
+    first_lost_record: u64,
 ) -> Option<BTreeMap<u32, GroupState>> {
-    let first = segments.get(corruption.segment)?;
-    let stored_owner = first_record(&first.bytes).and_then(record::read_identity);
+    let corrupt_segment = segments.get(corruption.segment)?;
+    let stored_owner = first_record(&corrupt_segment.bytes).and_then(record::read_identity);
     let mut tail = TailScan {
         intact,
         format: stored_owner.map_or(FORMAT, |stored_owner| stored_owner.format),
         next: corruption.record,
-        gap: Some(lost_from),
+        first_uncovered_loss: Some(first_lost_record),
         heads: intact
             .content
             .heads()
@@ -85,17 +89,20 @@ fn scan_after_corruption<F>(
             0
         };
         if offset == 0 {
-            // A segment is named after its first record, so any unread records before that are
-            // lost.
+            // A segment is named after the number of its first record. If that record was already
+            // read, the segments overlap and cannot be trusted. If it is further on, the records in
+            // between are lost.
             if segment.first < tail.next {
                 return None;
             }
             tail.skip_to(segment.first);
         }
-        tail.read(&segment.bytes, offset, index + 1 < segments.len())?;
+        let has_next_segment = index + 1 < segments.len();
+        tail.read(&segment.bytes, offset, has_next_segment)?;
     }
-    // The scan must reach the watermark, and a later head must cover every lost record.
-    (tail.next > intact.last_synced && tail.gap.is_none()).then_some(tail.heads)
+    // The heads are final only if the scan got past the last record that is known to be synced, and
+    // every lost record is followed by one that repeats the term and vote that it may have changed.
+    (tail.next > intact.last_synced && tail.first_uncovered_loss.is_none()).then_some(tail.heads)
 }
 
 /// The state of the scan after the corruption.
@@ -105,10 +112,10 @@ struct TailScan<'a> {
     format: u16,
     /// The number of the next expected record.
     next: u64,
-    /// The first lost record that no later seal or segment header has covered yet.
-    gap: Option<u64>,
-    /// Each group's latest head. These may be stale while there is a gap. The seal that closes the
-    /// gap replaces the heads of all groups that changed since.
+    /// The number of the first lost record that is not *covered* yet. A lost record is covered by a
+    /// later seal or segment header that repeats the head of every group that it may have changed.
+    first_uncovered_loss: Option<u64>,
+    /// Each group's latest head. These may be stale until all lost records are covered.
     heads: BTreeMap<u32, GroupState>,
 }
 
@@ -116,7 +123,7 @@ impl TailScan<'_> {
     /// Marks the unread records before number `next` as lost.
     fn skip_to(&mut self, next: u64) {
         if next > self.next {
-            self.gap.get_or_insert(self.next);
+            self.first_uncovered_loss.get_or_insert(self.next);
             self.next = next;
         }
     }
@@ -152,11 +159,12 @@ impl TailScan<'_> {
         Some(())
     }
 
-    /// Takes each group's term, vote and last index (its head) from an intact record. Closes the
-    /// gap of lost records if this record reflects all of them.
+    /// Takes each group's term, vote and last index (its head) from an intact record. If the record
+    /// has the heads of all groups that the lost records may have changed, those are now covered.
     fn read_heads(&mut self, kind: RecordKind, body: &[u8]) -> Option<()> {
-        // `heads` includes every group that record number `from` or a later one changed.
-        let (from, heads) = match kind {
+        // `heads` includes every group that record number `covers_from` or a later one changed.
+        // With 0, that is every group.
+        let (covers_from, heads) = match kind {
             RecordKind::Open => {
                 let start = read_start(self.next, body)?;
                 if !is_same_wal(start.identity, self.intact.owner) {
@@ -172,18 +180,22 @@ impl TailScan<'_> {
                     return Some(());
                 }
             },
+            // A record of an older format, which has only one group.
             RecordKind::Change => {
                 let change = older_versions::records::read_change(self.format, body)?;
                 let head = older_versions::records::head_after(self.next, &change);
                 (0, Vec::from_iter(head))
             }
         };
-        if heads.is_empty() && from == 0 {
-            // Format 1 has no heads, so nothing is known about earlier records.
-            self.gap = Some(0);
+        if heads.is_empty() && covers_from == 0 {
+            // The record should list every group, but lists none, as in format 1. The latest term
+            // and vote are then unknown, as if all records so far were lost.
+            self.first_uncovered_loss = Some(0);
         } else {
-            // The gap stays open only if it starts before the records that these heads reflect.
-            self.gap = self.gap.filter(|gap| *gap < from);
+            // A lost record before `covers_from` may have changed a group that `heads` omits.
+            self.first_uncovered_loss = self
+                .first_uncovered_loss
+                .filter(|lost_record| *lost_record < covers_from);
         }
         let heads = heads.into_iter().map(|head| (head.group, head));
         self.heads.extend(heads);
@@ -221,17 +233,22 @@ impl TailScan<'_> {
         head.end = end_after(change).unwrap_or(head.end);
     }
 
-    /// Searches for the next genuine record after offset `from`. Returns its offset and number.
+    /// Searches for the next genuine record after an unreadable header at offset `from`. Returns
+    /// its offset and number.
+    ///
+    /// A client's value can contain bytes that look like a record. So a candidate's number must be
+    /// known to be synced, and consecutive records must lead from it to the end of the segment.
     fn search(&self, bytes: &[u8], from: usize) -> Option<(usize, u64)> {
         let offsets = (record::aligned(from + 1)..bytes.len()).step_by(8);
         let mut offsets = offsets.take_while(|offset| offset + HEADER_BYTES <= bytes.len());
         offsets.find_map(|offset| {
             let Header { kind, number, .. } = Header::read(&bytes[offset..])?;
-            // The watermark excludes the last seal, so allow one more record.
-            let has_seals = kind == RecordKind::Record && self.format >= record::SHARED_FORMAT;
-            let last = self.intact.last_synced.saturating_add(has_seals.into());
-            let known = number > self.next && number <= last;
-            (known && chains_to_end(bytes, offset)).then_some((offset, number))
+            // The seal that ends the last batch comes right after the last record that is known to
+            // be synced, so allow one more number for it.
+            let may_be_seal = kind == RecordKind::Record && self.format >= record::SHARED_FORMAT;
+            let max_number = self.intact.last_synced.saturating_add(may_be_seal.into());
+            let is_plausible = number > self.next && number <= max_number;
+            (is_plausible && chains_to_end(bytes, offset)).then_some((offset, number))
         })
     }
 }
@@ -249,7 +266,8 @@ fn chains_to_end(bytes: &[u8], mut offset: usize) -> bool {
         previous = Some(header.number);
         let end = offset + header.record_bytes();
         offset = end.min(bytes.len());
-        // Padding must be zeros, or a forged header could use it to skip real records.
+        // Padding must be zeros. Otherwise a header that a client forged inside a value could
+        // declare the real records after it to be padding, and so skip them.
         if !is_zeros(&bytes[(end - header.padding as usize).min(offset)..offset]) {
             return false;
         }

@@ -51,7 +51,10 @@ impl Direct {
         bypass_cache(file, false)
     }
 
-    /// Writes whole blocks, starting with the `prefix_len` existing bytes of the first block.
+    /// Writes `bytes` at `offset`, followed by zeros up to `until`.
+    ///
+    /// Direct I/O writes only whole blocks. If `offset` is inside a block, the `prefix_len` bytes
+    /// before it are therefore written again. They are cached at the start of `self.buffer`.
     fn write_blocks(
         &mut self,
         file: &File,
@@ -61,30 +64,33 @@ impl Direct {
     ) -> io::Result<()> {
         let end = offset + bytes.len() as u64;
         let mut prefix_len = (offset % BLOCK as u64) as usize;
-        let mut start = offset - prefix_len as u64;
+        let mut chunk_offset = offset - prefix_len as u64;
         // Unless this continues a successful write, reload the partial last block from the file.
         if self.end.take() != Some(offset) {
             self.disable(file)?;
             self.buffer = vec![0; CHUNK + BLOCK];
             // The file may end before the zeros that pad its last record.
-            let present = file.metadata()?.len().clamp(start, offset) - start;
-            file.read_exact_at(&mut aligned(&mut self.buffer)[..present as usize], start)?;
+            let bytes_in_file = file.metadata()?.len().clamp(chunk_offset, offset) - chunk_offset;
+            file.read_exact_at(
+                &mut aligned(&mut self.buffer)[..bytes_in_file as usize],
+                chunk_offset,
+            )?;
             bypass_cache(file, true)?;
         }
         let buffer = aligned(&mut self.buffer);
         let mut last_block = [0; BLOCK];
-        let limit = until.max(end).next_multiple_of(BLOCK as u64);
-        while start < limit {
-            let chunk = &mut buffer[..(limit - start).min(CHUNK as u64) as usize];
-            let (current, remaining) = bytes.split_at(bytes.len().min(chunk.len() - prefix_len));
-            let filled = prefix_len + current.len();
-            chunk[prefix_len..filled].copy_from_slice(current);
+        let padded_end = until.max(end).next_multiple_of(BLOCK as u64);
+        while chunk_offset < padded_end {
+            let chunk = &mut buffer[..(padded_end - chunk_offset).min(CHUNK as u64) as usize];
+            let (new_bytes, remaining) = bytes.split_at(bytes.len().min(chunk.len() - prefix_len));
+            let filled = prefix_len + new_bytes.len();
+            chunk[prefix_len..filled].copy_from_slice(new_bytes);
             chunk[filled..].fill(0);
-            file.write_all_at(chunk, start)?;
+            file.write_all_at(chunk, chunk_offset)?;
             // Keep the trailing partial block, which the next write has to include.
             let partial_block = &chunk[filled - filled % BLOCK..filled];
             last_block[..partial_block.len()].copy_from_slice(partial_block);
-            start += chunk.len() as u64;
+            chunk_offset += chunk.len() as u64;
             prefix_len = 0;
             bytes = remaining;
         }

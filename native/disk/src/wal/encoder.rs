@@ -109,7 +109,7 @@ impl Encoder {
         }
     }
 
-    /// Encodes a record and applies it to the index.
+    /// Encodes a record, and applies it to `content` just as recovery would.
     pub fn record(&mut self, record: Record) {
         let number = self.next;
         self.push(RecordKind::Record, &record);
@@ -124,35 +124,45 @@ impl Encoder {
     /// writes yet, because the next batch rewrites its block.
     pub fn seal(&mut self, offset: u64, block: u64) -> u64 {
         if self.buffer.is_empty() {
-            // Padding is part of a record, so an empty batch needs a placeholder.
-            self.record(self.seal_since(0));
+            // Padding belongs to the last record, so an empty batch needs a record to pad. A seal
+            // of all groups serves, because it changes nothing.
+            let first_record = 0;
+            self.record(self.seal_since(first_record));
         }
         let end = offset + self.buffer.len() as u64;
         let padding = u32::try_from(end.next_multiple_of(block) - end).expect("blocks are small");
         record::pad(&mut self.buffer, self.last_offset, padding);
-        let seal = self.seal_since(
-            self.first_unsealed
-                .min(self.next.saturating_sub(SEAL_REACH)),
-        );
-        self.first_unsealed = self.next;
+        // Cover every record since the previous seal, and at least the last `SEAL_REACH` records.
+        let first_record = self
+            .first_unsealed
+            .min(self.next.saturating_sub(SEAL_REACH));
+        let seal = self.seal_since(first_record);
+        let seal_number = self.next;
+        self.first_unsealed = seal_number;
         self.record(seal);
-        self.first_unsealed - 1
+        seal_number - 1
     }
 
-    /// Builds a seal with the term, vote and last index of each group that record `first` or a
-    /// later one changed.
-    fn seal_since(&self, first: u64) -> Record {
-        let mut from = 0;
+    /// Builds a seal with the term, vote and last index (the head) of each group that record number
+    /// `first_record` or a later one changed.
+    ///
+    /// The seal also says from which record number on it lists every changed group. If one of those
+    /// records is corrupted later, recovery can take the term and vote from this seal instead.
+    fn seal_since(&self, first_record: u64) -> Record {
+        let mut covers_from = 0;
         let mut heads = Vec::<GroupState>::new();
         for head in self.content.heads() {
-            if head.record >= first {
+            // `head.record` is the last record that changed the group.
+            if head.record >= first_record {
                 heads.push(head);
             } else {
-                // The seal cannot stand in for records that changed an omitted group.
-                from = from.max(head.record + 1);
+                covers_from = covers_from.max(head.record + 1);
             }
         }
-        Record::Seal { from, heads }
+        Record::Seal {
+            from: covers_from,
+            heads,
+        }
     }
 
     fn push<T: Serialize>(&mut self, kind: RecordKind, body: &T) {

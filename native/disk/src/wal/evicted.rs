@@ -47,16 +47,16 @@ mod tests {
     use raftwerk_core::{Entry, EntryBody, LogId, rng::Rng};
     use raftwerk_wire::record::{Change, Record};
 
-    /// Applies the same random appends, truncations and snapshots to two indexes, of which one
-    /// evicts.
+    /// Applies the same random appends, truncations and snapshots to two WALs. One of them evicts
+    /// old entries from memory, and must still keep exactly the same segments as the other.
     #[test]
     fn eviction_bounds_memory_and_keeps_the_same_files() {
         let body = EntryBody::Command(vec![0; 4 << 20].into());
         let mut rng = Rng::new(1);
         let mut evictions = 0;
-        let mut indexes = [Content::default(), Content::default()];
+        let mut wals = [Content::default(), Content::default()];
         for record in 1..5_000 {
-            let state = indexes[0].state(MAIN).unwrap();
+            let state = wals[0].state(MAIN).unwrap();
             let end = state.last_index().0;
             let random_index = Index(rng.between(state.base.0, state.last_index().0 + 1));
             let mut change = Change::default();
@@ -71,7 +71,8 @@ mod tests {
                     body: body.clone(),
                 }),
             }
-            for content in &mut indexes {
+            // Each record gets a large segment of its own, so that old segments become obsolete.
+            for content in &mut wals {
                 assert!(content.add_segment("file", &Vec::from_iter(content.heads())));
                 content.set_length(1 << 30);
                 let change = change.clone();
@@ -87,18 +88,20 @@ mod tests {
                     content.drop_oldest();
                 }
             }
-            let [reference, evicting] = &mut indexes;
+            let [reference, evicting] = &mut wals;
             evicting.evict(MAIN);
             assert_eq!(evicting.segment_count(), reference.segment_count());
             assert!(evicting.heads().eq(reference.heads()));
-            let [all, kept] =
+            let [all_entries, entries_in_memory] =
                 [&reference, &evicting].map(|content| content.state(MAIN).unwrap().entries.len());
-            // 4 MiB entries: the copy limit of 64 MiB plus one eviction chunk.
-            assert!(kept <= 21);
-            if kept < all {
+            // Eviction starts above 80 MiB (`COPY_BYTES + EVICTION_BYTES`), and an entry has 4 MiB.
+            assert!(entries_in_memory <= 21);
+            if entries_in_memory < all_entries {
                 evictions += 1;
-                let blocker = evicting.pinning_group(0);
-                assert!(blocker.is_none_or(|(_, bytes)| bytes > COPY_BYTES));
+                // A group that has evicted entries must count as too large to copy forward.
+                let slack = 0;
+                let pinning = evicting.pinning_group(slack);
+                assert!(pinning.is_none_or(|(_, bytes)| bytes > COPY_BYTES));
             }
         }
         assert!(evictions > 1_000, "{evictions}");

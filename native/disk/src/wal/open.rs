@@ -106,7 +106,8 @@ impl<F: Files> Wal<F> {
         if offset == 0 || (wal.encoder.is_sealed_format() && !scan.ends_with_seal) {
             wal.flush()?;
         } else {
-            // A trailing seal counts as synced only after the next batch.
+            // Record that the log is durable, except for a trailing seal: the next batch rewrites
+            // the seal's block, so a torn write may still destroy it.
             let last_record = scan.next - 1;
             wal.advance_watermark(last_record - u64::from(scan.ends_with_seal))?;
         }

@@ -92,8 +92,9 @@ impl<F> RecoveredWal<F> {
     /// A term or vote may have been lost.
     pub fn groups(&self) -> Result<Groups, WalError> {
         let mut groups = self.scan.content.to_groups();
-        // Version 0.1.0 may have saved the term and vote in its `suspect` file, so no later record
-        // has to repeat them.
+        // After corruption, the latest term and vote normally have to be found in a later record.
+        // That is unnecessary if version 0.1.0 began a repair, and saved them in its `suspect`
+        // file.
         let has_saved_vote =
             groups.len() == 1 && self.suspect_file.is_some_and(SuspectFile::has_latest_vote);
         if let Err(corruption) = &self.end

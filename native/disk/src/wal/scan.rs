@@ -98,18 +98,24 @@ impl Scan {
                 return Err(self.corruption(index, segment, 0, "is missing, and so is its file"));
             }
             let found = self.replay_segment(index, segment)?;
-            // If the next segment starts with the next record, the garbage is only in unused space.
+            // Unreadable bytes after the last record are harmless if the next segment starts with
+            // the very next record number, because no record can then be missing.
             let next_is_contiguous = segments
                 .get(index + 1)
                 .is_some_and(|next| next.first == self.next);
-            let complete = found.offset > 0 && (!found.has_trailing_bytes || next_is_contiguous);
-            if complete {
+            let has_header = found.offset > 0;
+            let is_complete = has_header && (!found.has_trailing_bytes || next_is_contiguous);
+            if is_complete {
                 end = Some(found);
                 continue;
             }
-            // A WAL that does not start at record 1 was compacted, which happens only after its
-            // first remaining segment is durable. So that segment's header cannot be torn.
-            let may_be_torn = found.offset > 0 || index > 0 || self.next == 1;
+            // The segment ends in an unreadable record. That is a harmless torn write only in the
+            // last segment, and only if the record is not known to be synced. Otherwise it is
+            // corruption.
+            //
+            // The header of the oldest segment cannot be torn unless it is record 1, because
+            // earlier segments are deleted only after that header is durable.
+            let may_be_torn = has_header || index > 0 || self.next == 1;
             let must_be_complete = index + 1 < segments.len() || !may_be_torn;
             let was_synced =
                 is_known_synced(&segment.bytes, found.offset, self.next, self.last_synced);
@@ -117,12 +123,12 @@ impl Scan {
                 return Err(self.corruption(index, segment, found.offset, "cannot be read"));
             }
             // This is a torn write. If it hit the header record, the whole segment is dropped.
-            if found.offset > 0 {
+            if has_header {
                 end = Some(found);
             }
             break;
         }
-        // The log looks complete, but the watermark shows that records are missing from its end.
+        // The log looks complete, but ends before the last record that is known to be synced.
         if self.last_synced >= self.next {
             let (index, offset) = end.as_ref().map_or((0, 0), |end| (end.segment, end.offset));
             let Some(segment) = segments.get(index) else {
@@ -231,9 +237,9 @@ impl Scan {
         self.ends_with_seal = false;
         // A format 1 header has no term, vote or last index (`heads`), so its segment is unusable
         // without the segments before it.
-        let is_known =
+        let is_prior_state_known =
             !start.heads.is_empty() || self.content.segment_count() > 0 || self.next == 1;
-        Ok(is_known && self.content.add_segment(name, &start.heads))
+        Ok(is_prior_state_known && self.content.add_segment(name, &start.heads))
     }
 
     /// Reports that the next expected record, at this position, is corrupt.

@@ -76,7 +76,8 @@ impl State {
             from = from.min(earlier.from);
             to = to.zip(earlier.to).map(|(new, old)| new.max(old));
         }
-        // If a lost record truncated the log, the real log ended before `from`.
+        // `to` precedes `from` if a lost record had truncated the log. The range must not be empty,
+        // so it then starts at `to`, but never before the first index.
         from = from.min(to.unwrap_or(from)).max(Index(1));
         Suspicion {
             from,
@@ -85,13 +86,15 @@ impl State {
         }
     }
 
-    /// Replays a copy record by prepending the entries whose original segment was deleted. Returns
-    /// how many were added, or `None` if they do not connect to the log.
+    /// Replays a copy of old entries, which was written so that their original segment could be
+    /// deleted. Prepends those that the log lacks, and returns their number. Returns `None` if they
+    /// do not connect to the log.
     pub(super) fn prepend(&mut self, mut copy: Vec<Entry>) -> Option<usize> {
         let base = Index(copy.first()?.id.index.0.checked_sub(1)?);
         if copy.last()?.id.index < self.base {
             return None;
         }
+        // The log already has the entries after `self.base`.
         copy.retain(|entry| entry.id.index <= self.base);
         // Indexes must be consecutive and terms must not decrease, up to the first existing entry.
         let joined = || {

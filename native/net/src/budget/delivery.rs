@@ -55,11 +55,12 @@ impl Delivery {
             && self.started_at.elapsed() > time_for(self.bytes, self.reservation.is_write)
     }
 
-    /// Completes when the response should be canceled, if the client reads nothing until then.
-    /// `is_shared` means that its memory is charged elsewhere.
-    pub async fn stalled(&self, is_shared: bool) {
-        let holds_memory = is_shared || self.reservation.is_counted();
-        timeout(GRPC_STALL, |since, now| {
+    /// Completes when the client has read nothing for so long that the response should be canceled.
+    /// That happens sooner while other requests wait for memory that this response holds.
+    /// `is_charged_elsewhere` means that it holds memory under a reservation other than its own.
+    pub async fn stalled(&self, is_charged_elsewhere: bool) {
+        let holds_memory = is_charged_elsewhere || self.reservation.is_counted();
+        wait_for_stall(GRPC_STALL, |since, now| {
             self.is_overdue()
                 || (holds_memory && is_stalled(now - since, self.reservation.is_write))
         })
@@ -84,12 +85,14 @@ pub fn track_buffered(body: Bytes, is_write: bool) -> Bytes {
 /// A large response that its client has not finished reading.
 #[derive(Debug)]
 struct Unread {
-    /// The deadline under memory pressure. `None` if a [`Delivery`] tracks it instead.
+    /// When the client must have read it, if other requests are waiting for memory. `None` if a
+    /// [`Delivery`] enforces that instead.
     deadline: Option<Instant>,
     is_write: bool,
 }
 
 impl Unread {
+    /// Adds a response to the current connection's list. It counts until the result is dropped.
     fn register(deadline: Option<Instant>, is_write: bool) -> Arc<Unread> {
         let response = Arc::new(Unread { deadline, is_write });
         share::with(|share| {
@@ -114,36 +117,43 @@ impl UnreadResponses {
     }
 }
 
-/// Completes when an HTTP stream or connection should be closed, if the client reads nothing until
-/// then.
+/// Completes when the client has read nothing for so long that its HTTP stream or connection should
+/// be closed. The caller drops this future when the client makes progress.
 pub async fn stalled() {
-    timeout(SLOW_TIME, must_yield).await;
+    wait_for_stall(SLOW_TIME, must_yield).await;
 }
 
-/// Waits for `limit`, or until the budget is exhausted and `must_yield(stalled_since, now)` holds.
-async fn timeout(limit: Duration, must_yield: impl Fn(Instant, Instant) -> bool) {
+/// Waits for `limit`. Returns earlier if other requests are waiting for memory, and
+/// `must_yield(stalled_since, now)` says that the client has to give its memory up.
+async fn wait_for_stall(limit: Duration, must_yield: impl Fn(Instant, Instant) -> bool) {
     let started_at = Instant::now();
     while started_at.elapsed() < limit
         && !(OUTBOUND.is_exhausted() && must_yield(started_at, Instant::now()))
     {
-        sleep(POLL_INTERVAL.max(SLOW_TIME_SHORT.saturating_sub(started_at.elapsed()))).await;
+        // Do not check again until the client has paused for at least `SLOW_TIME_SHORT`.
+        let grace_left = SLOW_TIME_SHORT.saturating_sub(started_at.elapsed());
+        sleep(POLL_INTERVAL.max(grace_left)).await;
     }
 }
 
-/// Whether a pause in reading is too long while others wait. A write's response is exempt.
+/// Whether a pause in reading is too long while other requests wait for memory. The response to a
+/// write is exempt, because losing it would hide that the write was executed.
 fn is_stalled(pause: Duration, is_write: bool) -> bool {
     pause >= SLOW_TIME_SHORT && !is_write
 }
 
-/// Whether a client that has been stalled since `stalled_since` must release its memory to waiting requests.
+/// Whether the current connection must release its memory to waiting requests: either one of its
+/// responses is past its deadline, or its client has paused for too long since `stalled_since`.
 fn must_yield(stalled_since: Instant, now: Instant) -> bool {
-    // Whether any unread response of the current connection passes `test`.
-    let any = |test: &dyn Fn(&Unread) -> bool| {
+    let any_unread = |test: &dyn Fn(&Unread) -> bool| {
         let matches = |weak: &Weak<Unread>| weak.upgrade().is_some_and(|response| test(&response));
         share::with(|share| share.unread.lock().iter().any(matches)) == Some(true)
     };
-    any(&|response| response.deadline.is_some_and(|deadline| deadline < now))
-        || is_stalled(now - stalled_since, any(&|response| response.is_write))
+    any_unread(&|response| response.deadline.is_some_and(|deadline| deadline < now))
+        || is_stalled(
+            now - stalled_since,
+            any_unread(&|response| response.is_write),
+        )
 }
 
 #[cfg(test)]

@@ -55,10 +55,13 @@ pub fn scope<F: Future + Unpin>(mut request: F) -> impl Future<Output = (F::Outp
     })
 }
 
-/// Keeps an HTTP response charged until the client has read it.
+/// Charges an HTTP response to the outbound memory budget until the client has read it.
+/// `reservation` is the memory that the handler has already reserved. `is_safe` says whether the
+/// request's method is safe in the HTTP sense, that is, read-only.
 ///
 /// # Errors
-/// No memory became available in time. Only a request with a safe method (`is_safe`) times out.
+/// No memory became available in time. Only a read-only request can fail this way: a write has been
+/// executed by now, so its response waits for as long as necessary.
 pub async fn charge(
     mut response: Response<Body>,
     mut reservation: Reservation,
@@ -79,8 +82,10 @@ pub async fn charge(
         if is_safe && !reservation.is_counted() {
             reservation = allocate(length).await?;
         }
+        // Grow or shrink the reservation to the response's actual length.
         reservation = OUTBOUND.grow(reservation, length).await;
         reservation.shrink(length);
+        // The body becomes a stream below, which no longer knows its length.
         response
             .headers_mut()
             .insert(header::CONTENT_LENGTH, length.into());
@@ -89,7 +94,8 @@ pub async fn charge(
     Ok(response.map(|body| Body::from_stream(body.into_data_stream().and_then(hold))))
 }
 
-/// A chunk that fits in the connection's buffer needs no memory beyond that.
+/// Ties the reservation to one chunk of a response, so that it is held until the chunk is sent.
+/// Only a chunk that is larger than the connection's send buffer can make the reservation grow.
 async fn charge_chunk(chunk: Bytes, mut reservation: Reservation) -> Bytes {
     if chunk.len() > HTTP2_BUFFER_BYTES {
         reservation = OUTBOUND.grow(reservation, chunk.len()).await;

@@ -115,6 +115,7 @@ pub async fn respond(
     let error = loop {
         let message = match responses.next().await {
             Some(Ok(message)) => message,
+            // The responses have ended, with or without an error.
             end => break end.and_then(Result::err),
         };
         if let Some(headers) = headers.take() {
@@ -129,6 +130,7 @@ pub async fn respond(
             None => return streams.lock().reset(id, CANCEL),
         }
     };
+    // The call has succeeded after at least one message, so its trailers need no encoding.
     if headers.is_none() && error.is_none() {
         return streams
             .lock()
@@ -150,23 +152,25 @@ pub async fn respond(
 
 /// Sends a message. Returns false if the client reads it too slowly.
 async fn send(streams: &SharedStreams, id: u32, message: Outgoing) -> bool {
-    let bytes = message.length();
-    let length = (bytes as u64).to_be_bytes();
+    let message_bytes = message.length();
+    let length = (message_bytes as u64).to_be_bytes();
     // The low five bytes form the prefix: a zero compression flag and the length.
     let mut prefix = &length[3..];
-    let is_small = bytes <= BUDGET_SMALL;
-    let is_counted = message.reservation.is_counted();
-    let mut delivery = (is_counted || !is_small)
+    let is_small = message_bytes <= BUDGET_SMALL;
+    let holds_memory = message.reservation.is_counted();
+    // `Delivery` applies the slow-reader timeout. A small message without reserved memory has none.
+    let mut delivery = (holds_memory || !is_small)
         .then(|| Delivery::new(message.reservation.clone(), Instant::now()));
     let mut bytes_since_yield = 0;
     for chunk in message {
         // Yield, so that other tasks run and the connection can move to the background.
-        background::report_message_size(bytes);
+        background::report_message_size(message_bytes);
         if bytes_since_yield >= HTTP2_BUFFER_BYTES {
             bytes_since_yield = 0;
             yield_now().await;
         }
         bytes_since_yield += chunk.len();
+        // Only the first chunk gets the prefix, because `take` leaves it empty.
         let mut data = std::mem::take(&mut prefix).chain(chunk);
         let Some(delivery) = &mut delivery else {
             poll_fn(|context| streams.lock().send(id, &mut data, context.waker())).await;
@@ -188,9 +192,10 @@ async fn send_large(
 ) -> bool {
     delivery.advance(data.remaining());
     while !delivery.is_overdue() {
-        let is_shared = false;
+        let is_charged_elsewhere = false;
         let before = data.remaining();
-        // Completes on any progress, so that the stall timer restarts.
+        // Completes as soon as any bytes are sent, so that the loop restarts the stall timer. Its
+        // result says whether the whole chunk is sent.
         let progress =
             poll_fn(
                 |context| match streams.lock().send(id, &mut data, context.waker()) {
@@ -203,7 +208,7 @@ async fn send_large(
             is_done = progress => if is_done {
                 return true;
             },
-            () = delivery.stalled(is_shared) => break,
+            () = delivery.stalled(is_charged_elsewhere) => break,
         }
     }
     false

@@ -12,14 +12,14 @@ use tokio::time::timeout;
 const REQUEST_BYTES: usize = 1 << 10;
 const HEADER_BYTES: usize = 96;
 
-static RUNNING: Semaphore = Semaphore::const_new(HTTP2_REQUESTS);
+static NODE_PERMITS: Semaphore = Semaphore::const_new(HTTP2_REQUESTS);
 static QUEUED_BYTES: Semaphore = Semaphore::const_new(HTTP2_QUEUE_BYTES);
 
 /// The limits of one connection.
 pub struct Admission {
-    running: Semaphore,
+    connection_permits: Semaphore,
     /// One request per connection is exempt from the node-wide limit, as in HTTP/1.
-    exempt: Semaphore,
+    exempt_permit: Semaphore,
 }
 
 /// A request that is running or queued.
@@ -31,44 +31,55 @@ pub enum Ticket<'a> {
 /// Held while a request runs.
 pub struct Permit<'a> {
     connection: Option<SemaphorePermit<'a>>,
-    _node: SemaphorePermit<'a>,
+    _node_permit: SemaphorePermit<'a>,
 }
 
 impl Admission {
     pub fn new() -> Admission {
         Admission {
-            running: Semaphore::new(HTTP2_REQUESTS_OF_CONNECTION),
-            exempt: Semaphore::new(1),
+            connection_permits: Semaphore::new(HTTP2_REQUESTS_OF_CONNECTION),
+            exempt_permit: Semaphore::new(1),
         }
     }
 
     /// Accepts a request with these headers, unless the queue is full.
     pub fn enter(&self, fields: &[Field]) -> Option<Ticket<'_>> {
-        if let Ok(connection) = self.running.try_acquire()
-            && let Ok(_node) = self.exempt.try_acquire().or_else(|_| RUNNING.try_acquire())
+        if let Ok(connection) = self.connection_permits.try_acquire()
+            && let Ok(_node_permit) = self
+                .exempt_permit
+                .try_acquire()
+                .or_else(|_| NODE_PERMITS.try_acquire())
         {
             return Some(Ticket::Admitted(Permit {
                 connection: Some(connection),
-                _node,
+                _node_permit,
             }));
         }
-        let headers = fields
+        // The request has to wait. Its headers stay in memory meanwhile, so charge them to the
+        // queue.
+        let header_bytes = fields
             .iter()
             .map(|(name, value)| HEADER_BYTES + name.len() + value.len());
-        let bytes = u32::try_from(REQUEST_BYTES + headers.sum::<usize>()).ok()?;
+        let bytes = u32::try_from(REQUEST_BYTES + header_bytes.sum::<usize>()).ok()?;
         Some(Ticket::Queued(
             self,
             QUEUED_BYTES.try_acquire_many(bytes).ok()?,
         ))
     }
 
+    /// Waits for a permit of this connection, and then for a node-wide one. One request per
+    /// connection may use the exempt permit instead, so that a busy node cannot block a connection
+    /// entirely.
     async fn wait(&self) -> Option<Permit<'_>> {
-        let connection = Some(self.running.acquire().await.ok()?);
-        let _node = tokio::select! {
-            permit = self.exempt.acquire() => permit.ok()?,
-            permit = RUNNING.acquire() => permit.ok()?,
+        let connection = Some(self.connection_permits.acquire().await.ok()?);
+        let _node_permit = tokio::select! {
+            permit = self.exempt_permit.acquire() => permit.ok()?,
+            permit = NODE_PERMITS.acquire() => permit.ok()?,
         };
-        Some(Permit { connection, _node })
+        Some(Permit {
+            connection,
+            _node_permit,
+        })
     }
 }
 

@@ -271,8 +271,9 @@ impl Context {
             tokio::select! {
                 () = reached(self.phases.clone(), ShutdownPhase::Closing) => {}
                 () = self.state.evicted() => {}
-                // Free a reserved permit soon. And if this node is still joining, the client should
-                // reconnect once it serves gRPC.
+                // A connection without gRPC may hold a permit that is reserved for peers, which
+                // must be freed soon. Or this node is still joining, and the client should
+                // reconnect once the node serves gRPC.
                 () = sleep(FIRST_REQUEST_TIMEOUT), if is_short_lived => {}
             }
         };
@@ -286,7 +287,8 @@ impl Context {
         mut request: Request<Incoming>,
     ) -> Result<Response<Body>, Infallible> {
         self.state.set_busy(true);
-        // Only the etcd gateway needs this, and it would cost every other request an allocation.
+        // Let the handler detect that its client has disconnected. Only the etcd gateway needs
+        // that, and it would cost every other request an allocation.
         if http2::is_cancellable(&request) {
             request.extensions_mut().insert(self.hangup.clone());
         }
@@ -296,12 +298,13 @@ impl Context {
             if is_event_stream(&response) {
                 response = response.map(|events| self.hangup.clone().probe(events));
             }
-            let watch = is_watch(&response);
-            self.state.set_busy(watch);
-            // Closing now sends the client's next request to a node that is staying, and keeps it
-            // from racing with the shutdown.
-            let leaving = *self.phases.borrow() >= ShutdownPhase::Draining;
-            if self.is_over_limit || watch || leaving {
+            // The connection is idle now, unless it goes on streaming a watch.
+            let is_watching = is_watch(&response);
+            self.state.set_busy(is_watching);
+            // During shutdown, close the connection after this response. The client then sends its
+            // next request to another node, instead of racing with the shutdown here.
+            let is_shutting_down = *self.phases.borrow() >= ShutdownPhase::Draining;
+            if self.is_over_limit || is_watching || is_shutting_down {
                 let close = HeaderValue::from_static("close");
                 response.headers_mut().insert(header::CONNECTION, close);
             }

@@ -104,13 +104,19 @@ impl Hangup {
         .await;
     }
 
-    /// Injects two comments into an event stream after EOF, to tell a half-closed client from a
-    /// disconnected one. The latter resets the connection on the first comment, so writing the
-    /// second fails.
+    /// Wraps a stream of server-sent events, so that its connection ends soon after the client has
+    /// gone.
+    ///
+    /// EOF alone does not show that: the client may have closed only its sending side. So two empty
+    /// comments are injected after EOF. A client that has gone responds to the first with a TCP
+    /// reset, which makes writing the second fail.
     pub fn probe(self, events: Body) -> Body {
-        let second = stream::once(async { sleep(ROUND_TRIP).await });
-        let mut probes = stream::once(self.wait()).chain(second).fuse().boxed();
+        // `probes` yields whenever a comment is due: at EOF, and again one round trip later.
+        let at_eof = stream::once(self.wait());
+        let after_round_trip = stream::once(async { sleep(ROUND_TRIP).await });
+        let mut probes = at_eof.chain(after_round_trip).fuse().boxed();
         let mut events = events.into_data_stream();
+        // A comment must not split an event. Each event ends with an empty line.
         let mut is_between_events = true;
         Body::from_stream(stream::poll_fn(move |context| {
             let chunk = events.poll_next_unpin(context);

@@ -28,9 +28,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// All permits of one server.
 pub struct Permits {
-    clients: usize,
-    reserved: usize,
-    streams: usize,
+    max_clients: usize,
+    max_reserved: usize,
+    /// How many connections with a watch do not count as clients.
+    max_watching: usize,
     table: Mutex<PermitTable>,
     freed: Notify,
     epoch: Instant,
@@ -41,10 +42,10 @@ pub struct Permits {
 struct PermitTable {
     last_id: u64,
     open: BTreeMap<u64, Arc<ConnectionState>>,
-    /// How many of them hold a reserved permit.
-    reserved: usize,
+    /// How many of them hold one of the permits that are reserved for peers and operators.
+    reserved_count: usize,
     /// How many of the others carry a watch.
-    streams: usize,
+    watching_count: usize,
 }
 
 /// The activity of one connection, from which idleness is determined.
@@ -52,9 +53,9 @@ pub struct ConnectionState {
     id: u64,
     /// The server's start time, which `last_activity_ms` is relative to.
     epoch: Instant,
+    /// Whether its permit is a reserved one, which serves only peers and operators.
     reserved: AtomicBool,
-    /// The number of watches on this connection.
-    streams: AtomicUsize,
+    watch_count: AtomicUsize,
     /// A request is in progress, or the connection is a WebSocket or a watch.
     busy: AtomicBool,
     /// Part of a response is waiting for the client to read it.
@@ -82,9 +83,9 @@ impl Permits {
     #[must_use]
     pub fn new(shares: SocketLimits) -> Permits {
         Permits {
-            clients: shares.clients,
-            reserved: shares.reserved,
-            streams: shares.streams,
+            max_clients: shares.clients,
+            max_reserved: shares.reserved,
+            max_watching: shares.streams,
             table: Mutex::default(),
             freed: Notify::new(),
             epoch: Instant::now(),
@@ -104,19 +105,19 @@ impl Permits {
 
     fn try_acquire(self: &Arc<Self>) -> Option<ConnectionPermit> {
         let mut table = self.lock();
-        let reserved = !self.has_free_client_permit(&table);
-        if reserved && table.reserved >= self.reserved {
+        let is_reserved = !self.has_free_client_permit(&table);
+        if is_reserved && table.reserved_count >= self.max_reserved {
             return None;
         }
-        if reserved {
-            table.reserved += 1;
+        if is_reserved {
+            table.reserved_count += 1;
         }
         table.last_id += 1;
         let state = Arc::new(ConnectionState {
             id: table.last_id,
             epoch: self.epoch,
-            reserved: AtomicBool::new(reserved),
-            streams: AtomicUsize::new(0),
+            reserved: AtomicBool::new(is_reserved),
+            watch_count: AtomicUsize::new(0),
             busy: AtomicBool::new(false),
             writing: AtomicBool::new(false),
             last_activity_ms: AtomicU64::new(0),
@@ -129,8 +130,9 @@ impl Permits {
         Some(ConnectionPermit { permits, state })
     }
 
-    /// Exchanges a connection's reserved permit for a client permit, evicting an idle connection if
-    /// necessary. Returns false if none becomes free within [`PERMIT_WAIT`].
+    /// Gets a client permit for a connection that was accepted with one of the permits reserved for
+    /// peers and operators, but has turned out to be a client. Evicts an idle connection if
+    /// necessary. Returns false if no permit becomes free within [`PERMIT_WAIT`].
     pub async fn acquire_client_permit(&self, state: &ConnectionState) -> bool {
         let started_at = Instant::now();
         loop {
@@ -139,13 +141,13 @@ impl Permits {
                 if self.has_free_client_permit(&table) {
                     let was_reserved = state.reserved.swap(false, Relaxed);
                     if was_reserved {
-                        table.reserved -= 1;
+                        table.reserved_count -= 1;
                     }
                     return true;
                 }
-                // A waiter occupies a reserved permit, so do not wait if over half of those are in
-                // use.
-                let deadline = if table.reserved > self.reserved / 2 {
+                // This connection keeps its reserved permit while it waits. If over half of those
+                // are in use, give up at once, so that waiting clients cannot lock out peers.
+                let deadline = if table.reserved_count > self.max_reserved / 2 {
                     started_at
                 } else {
                     started_at + PERMIT_WAIT
@@ -158,25 +160,27 @@ impl Permits {
         }
     }
 
-    /// Counts a watch on a connection until the result is dropped. Returns `None` for a reserved
-    /// permit.
+    /// Counts a watch on a connection until the result is dropped, which may free a client permit
+    /// for another connection. Returns `None` if the connection has only a reserved permit.
     #[must_use]
     pub fn begin_stream(self: &Arc<Self>, state: &Arc<ConnectionState>) -> Option<StreamPermit> {
         if state.is_reserved() {
             return None;
         }
         // The table counts connections with watches, so only the first watch adds one.
-        self.lock().streams += usize::from(state.streams.fetch_add(1, Relaxed) == 0);
+        let is_first_watch = state.watch_count.fetch_add(1, Relaxed) == 0;
+        self.lock().watching_count += usize::from(is_first_watch);
         self.freed.notify_waiters();
         let permits = Arc::clone(self);
         let state = Arc::clone(state);
         Some(StreamPermit { permits, state })
     }
 
-    /// Whether a client permit is free. Connections with watches do not count, up to the stream
-    /// allowance.
+    /// Whether a client permit is free. Up to `max_watching` connections with watches need none.
     fn has_free_client_permit(&self, table: &PermitTable) -> bool {
-        table.open.len() - table.reserved < self.clients + table.streams.min(self.streams)
+        let client_count = table.open.len() - table.reserved_count;
+        let exempt_count = table.watching_count.min(self.max_watching);
+        client_count < self.max_clients + exempt_count
     }
 
     fn lock(&self) -> MutexGuard<'_, PermitTable> {
@@ -260,7 +264,7 @@ impl Drop for ConnectionPermit {
         let mut table = self.permits.lock();
         table.open.remove(&self.state.id);
         if self.state.is_reserved() {
-            table.reserved -= 1;
+            table.reserved_count -= 1;
         }
         drop(table);
         self.permits.freed.notify_waiters();
@@ -270,9 +274,9 @@ impl Drop for ConnectionPermit {
 impl Drop for StreamPermit {
     fn drop(&mut self) {
         let mut table = self.permits.lock();
-        let was_last_watch = self.state.streams.fetch_sub(1, Relaxed) == 1;
+        let was_last_watch = self.state.watch_count.fetch_sub(1, Relaxed) == 1;
         if was_last_watch {
-            table.streams -= 1;
+            table.watching_count -= 1;
         }
     }
 }

@@ -134,13 +134,16 @@ impl Configs {
                     verifier = verifier.allow_unauthenticated();
                 }
                 let verifier = verifier.with_crls(revoked.clone());
-                // `leaf` requires a known revocation status for the client's own certificate.
-                // `chain` checks the CAs too, but lets their status be unknown, because a root
-                // rarely publishes a revocation list for its intermediates.
+                // With revocation lists, a client must pass two verifiers. `leaf` requires a known
+                // revocation status for the client's own certificate. `chain` checks the CAs too,
+                // but lets their status be unknown, because a root rarely publishes a revocation
+                // list for its intermediates.
                 let leaf = verifier.clone().only_check_end_entity_revocation().build();
                 let chain = verifier.allow_unknown_revocation_status().build();
                 let inner = chain.map_err(|err| file_error(path, err))?;
-                // The exception for self-signed certificates would bypass the revocation lists.
+                // `SelfSignedVerifier` also accepts a certificate that is itself in the CA file. It
+                // would not check the revocation lists for it, so it is used only if there are
+                // none.
                 if revoked.is_empty() {
                     let trusted = files.certificates(path)?;
                     Arc::new(SelfSignedVerifier { inner, trusted })
@@ -239,14 +242,17 @@ fn peer_configs(
             .build()
             .map_err(|err| file_error(ca, err))?,
     );
-    // Fail now, or the mistake would only show at the next reconnect, possibly weeks later.
+    // Reject a CA file that does not accept this node's own certificate. Open connections would
+    // keep working, so the mistake would otherwise show only at the next reconnect, possibly weeks
+    // later.
     verify(&*without_crls, &identity.cert).map_err(|err| {
         file_error(
             ca,
             format!("it rejects this node's own certificate ({err})"),
         )
     })?;
-    // If one CA signs for both, a revoked client must not be able to return as a node.
+    // Apply the clients' revocation lists to peers too. If one CA signs for both, a revoked client
+    // could otherwise connect as a node.
     let verifier = verifier
         .with_crls(revoked.to_vec())
         .allow_unknown_revocation_status();

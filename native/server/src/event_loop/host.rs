@@ -42,7 +42,7 @@ pub(super) struct ServerHost {
     /// The store revision before the current command.
     pub revision: u64,
     /// When the last warning about forced compaction was logged.
-    warned: Option<Instant>,
+    last_warning_at: Option<Instant>,
 }
 
 impl ServerHost {
@@ -59,11 +59,12 @@ impl ServerHost {
             disk_full: false,
 
             revision: parts.booted.store.revision(),
-            warned: None,
+            last_warning_at: None,
         }
     }
 
-    /// Serves a pending [`Capture`]. `applied` is the last applied log index.
+    /// Sends a copy of the store to a handler that waits for one at a given log index, once that is
+    /// possible. `applied` is the last applied log index.
     pub fn offer_store(&mut self, store: &Store, applied: u64) {
         if let Some(reply) = self.capture.poll(store, applied) {
             let _ = reply.send(Box::new(store.clone()));
@@ -73,10 +74,10 @@ impl ServerHost {
     fn on_forced_compaction(&mut self) {
         self.metrics.forced_compactions.inc();
         if self
-            .warned
+            .last_warning_at
             .is_none_or(|at| at.elapsed() >= WARNING_INTERVAL)
         {
-            self.warned = Some(Instant::now());
+            self.last_warning_at = Some(Instant::now());
             warn!(
                 "the history has reached its memory limit, so revisions are compacted early. \
                  Clients that fall behind must list their keys again. To retain more, raise \
@@ -114,22 +115,23 @@ impl Host for ServerHost {
         members: &Members,
         store: &Store,
     ) -> Result<Payload, u64> {
-        let format = store.request_version();
-        // A range's replicas may move to any node, so newer formats must be checked against all
-        // nodes. Every node supports the formats up to the one that the range map requires.
-        let may_be_newer = format < IMPORT_VERSION
+        let store_format = store.request_version();
+        // A range's replicas can move to any node, so its commands must be readable by all nodes,
+        // not only by its current members. The other nodes are left out only if the command stays
+        // within the formats that ranges require anyway, because every node supports those.
+        let may_need_newer_format = store_format < IMPORT_VERSION
             || Request::version_of(&command) > SETTINGS_VERSION
             || Request::is_compaction(&command);
-        if self.group != MAIN && may_be_newer {
+        if self.group != MAIN && may_need_newer_format {
             let nodes = self.peers.nodes();
             return self
                 .peers
                 .levels
-                .encode_for_members(command, &nodes, format);
+                .encode_for_members(command, &nodes, store_format);
         }
         self.peers
             .levels
-            .encode_for_members(command, members, format)
+            .encode_for_members(command, members, store_format)
     }
 
     /// Whether the entry can be applied now. A large command is started on another thread instead.
@@ -151,9 +153,12 @@ impl Host for ServerHost {
     }
 
     fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> CommandResult {
+        // A handler may be waiting for the store as it is just before this entry.
         self.offer_store(store, index - 1);
-        let finished = self.large_command.finish(store, index);
-        finished.unwrap_or_else(|| store.apply_decoded(index, 0, entry))
+        // If this is a large command, it has already been executed on another thread.
+        let background_result = self.large_command.finish(store, index);
+        let timestamp = 0;
+        background_result.unwrap_or_else(|| store.apply_decoded(index, timestamp, entry))
     }
 
     fn accepted(&mut self, _: &Raft, _: Ticket, accepted: Accepted) {
@@ -177,7 +182,9 @@ impl Host for ServerHost {
     }
 
     fn applied(&mut self, store: &Store, command: &[u8], result: &CommandResult) {
-        // A follower may apply an entry before it is durable in its own log.
+        // A range's command may show that authentication is enabled. Commands are examined when
+        // they are written to the WAL, but a follower may apply one before that, so examine it here
+        // too.
         if self.group != MAIN {
             self.peers.levels.on_applied(command);
         }

@@ -72,9 +72,9 @@ impl Iteration<'_> {
         let store = self.node[self.group].store();
         self.driver.publisher.end_iteration(raft, store, now);
         let progress = self.driver.inbox.progress();
-        let campaigned = progress.is_campaigning();
+        let was_campaigning = progress.is_campaigning();
         progress.publish(raft, store);
-        if progress.is_campaigning() && !campaigned {
+        if progress.is_campaigning() && !was_campaigning {
             self.driver.metrics.elections.inc();
         }
         let watches = self.driver.host.watches.count() + self.node.lock_watches(self.group);

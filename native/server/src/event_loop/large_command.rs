@@ -66,8 +66,9 @@ impl LargeCommand {
         None
     }
 
-    /// Frees the obsolete store on another thread: the original, or the clone if a snapshot
-    /// overtook it.
+    /// Frees the store that a large command has left over, on another thread because that is slow.
+    /// It is normally the original, which the clone has replaced. It is the unused clone if a
+    /// snapshot has moved the applied index past the command meanwhile.
     pub fn free_obsolete(&mut self, applied: u64) {
         let is_obsolete = match self {
             LargeCommand::None | LargeCommand::Running => false,

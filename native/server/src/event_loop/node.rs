@@ -59,10 +59,13 @@ impl EventLoop {
         self.node.handle(now, input);
     }
 
-    /// Reports the result of a forwarded attempt, and delivers it if it ends the call.
+    /// Handles the result of one attempt to forward a request to `peer`. The request is either a
+    /// client's, which has a waiting caller, or an internal write that this node made itself.
     pub(super) fn forwarded(&mut self, attempt: AttemptId, peer: u64, result: ForwardResult) {
+        // Declared here, because `AttemptResult::Replied` borrows it.
         let written;
         let result = match result {
+            // A client is waiting, and gets the peer's response without decoding.
             Ok(reply) if self.node.caller(attempt).is_some() => {
                 if let Some(ReplyChannel::Call(pending)) =
                     self.node.complete(attempt, AttemptResult::Succeeded)
@@ -71,8 +74,9 @@ impl EventLoop {
                 }
                 return;
             }
-            // Only the node's own writes are decoded here. A late response to a client may be large.
+            // The client no longer waits, so drop the response instead of decoding it.
             Ok(_) if !self.internal_attempts.contains(&attempt) => return,
+            // The node needs the decoded result of its internal write.
             Ok(reply) => match forwarding::applied_write(peer, &reply) {
                 Ok(write) => {
                     written = Reply::Write(WriteOutcome::Applied(write));
@@ -82,16 +86,20 @@ impl EventLoop {
                     AttemptResult::Failed(AttemptOutcome::Unknown, error.problem().clone())
                 }
             },
-            Err(failure) => match self.node.caller(attempt) {
-                Some(ReplyChannel::Call(pending))
-                    // The peer rejected a large response on the connection for small messages.
-                    if failure.1.error_kind() == ErrorKind::AnswerTooLarge
-                        && pending.switch_to_large_reads() =>
-                {
-                    AttemptResult::Resend
+            Err(failure) => {
+                let (outcome, problem) = *failure;
+                match self.node.caller(attempt) {
+                    // The response was too large for the connection for small messages, so send the
+                    // read again as a large one.
+                    Some(ReplyChannel::Call(pending))
+                        if problem.error_kind() == ErrorKind::AnswerTooLarge
+                            && pending.switch_to_large_reads() =>
+                    {
+                        AttemptResult::Resend
+                    }
+                    _ => AttemptResult::Failed(outcome, problem),
                 }
-                _ => AttemptResult::Failed(failure.0, failure.1),
-            },
+            }
         };
         self.internal_attempts.remove(&attempt);
         self.node.complete(attempt, result);

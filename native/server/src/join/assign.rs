@@ -50,13 +50,15 @@ pub async fn complete(options: &mut NodeOptions, socket: &TcpListener) -> Result
         options.id = id;
         options.cluster = ClusterId(number);
     } else if cluster != options.cluster.to_string() {
-        // `raftwerk recover` has created a new cluster from this data.
+        // `raftwerk recover` has since created a new cluster from this data, so the recorded
+        // assignment no longer applies.
         return Ok(());
     }
     // An initial member need not ask to be added. It uses `--join` only to find its peers.
     if initial_members.contains(&id) {
         options.names.bootstrap_seeds = std::mem::take(&mut options.join);
     }
+    // The URLs that the node has learned since are newer than those in the assignment.
     let has_stored_urls = options.data.join("addresses.json").exists();
     let urls = if has_stored_urls { Vec::new() } else { urls };
     options.cluster_info = Some(ClusterInfo {
@@ -68,7 +70,8 @@ pub async fn complete(options: &mut NodeOptions, socket: &TcpListener) -> Result
 
 /// Runs discovery until this node has an ID, while a temporary server responds on `socket`.
 async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignment, NodeError> {
-    // Certificates identify a node's address, so a placeholder ID is enough.
+    // Checking the options and loading the certificates both need a node ID. A placeholder is
+    // enough, because a certificate names the node's address and not its ID.
     let with_id = NodeOptions {
         id: 1,
         ..options.clone()
@@ -79,7 +82,8 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
         warn!(parent: &logging::node(0), "{note}");
     }
     let tls = with_id.certificates(&checked)?;
-    // The wait is unbounded, so reload renewed certificates and release closed connections.
+    // The wait for an ID may be unbounded. So start the task that reloads renewed certificates, and
+    // that stops tracking closed connections.
     if let Some(tls) = &tls {
         logging::node(0).in_scope(|| tls.watch_files());
     }
@@ -201,16 +205,19 @@ impl Driver<'_> {
         })
     }
 
-    /// The ID that `member add` registered for this node's URL. Fails if the URL belongs to a member that
-    /// has run before.
+    /// Returns the ID that an operator has registered for this node's URL with `member add`, if
+    /// any. `members` has the status of each member that responded. Fails if the URL belongs to a
+    /// member that has run before.
     fn own_member(&self, members: &[(&Seed, &Status)]) -> Result<Option<Assignment>, UrlTaken> {
-        // With --expect, nodes add themselves, and reuse the addresses of dead ones.
+        // With --expect, nodes add themselves, so a member with this URL is a dead node whose
+        // address was reused. Its ID must not be taken over.
         if self.search.expect.is_some() {
             return Ok(None);
         }
-        // A member that any node has seen may have voted, so its ID cannot go to an empty disk.
-        // A feature level of 0 means that the member has never connected.
-        let added = |status: &Status| {
+        // The ID may be used only if the member has never run. One that has run may have voted, and
+        // this node's empty disk would not remember that vote. A member's feature level is 0 in the
+        // status of a node to which it has never connected.
+        let registered_id = |status: &Status| {
             let mut unstarted = status
                 .members
                 .iter()
@@ -226,7 +233,7 @@ impl Driver<'_> {
                 .any(|member| member.id == id && member.level > 0)
         };
         for (_, status) in members {
-            if let Some(id) = added(status)
+            if let Some(id) = registered_id(status)
                 && !members.iter().any(|(_, other)| has_seen(other, id))
             {
                 return Ok(Some(Assignment::new(id, status)));

@@ -65,7 +65,8 @@ impl NodeOptions {
     pub(crate) fn own_hosts(&self, checked: &ValidOptions) -> Vec<String> {
         let initial = self.initial_cluster.iter().filter(|(id, _)| *id == self.id);
         let urls = initial.map(|(_, url)| url).chain(&self.etcd_advertise);
-        // Nodes started with identical flags share the `--join` names.
+        // Nodes without `--id` may all be started with the same flags, so a `--join` name may
+        // resolve to this node too.
         let shared = self.seeds();
         let urls = urls.chain(shared.iter().filter(|_| self.names.cluster_assigns_id));
         let urls = urls.filter_map(|url| PeerUrl::parse(url).ok());

@@ -43,7 +43,7 @@ impl Sampler {
     }
 
     /// Counts an item. Returns whether to record it.
-    pub fn take(&mut self, is_observed: bool) -> bool {
+    pub fn should_record(&mut self, is_observed: bool) -> bool {
         let is_recorded = self.election_items > 0 || is_observed && self.is_open();
         self.election_items = self.election_items.saturating_sub(1);
         self.count += u64::from(is_observed);
@@ -62,7 +62,7 @@ mod tests {
         let reported = [900, 9_000, 9_000, 900, 900].map(|items| {
             now = now + PERIOD;
             sampler.advance(now);
-            (0..items).filter(|_| sampler.take(true)).count()
+            (0..items).filter(|_| sampler.should_record(true)).count()
         });
         // A period records up to 1,000 items, but only 100 if the previous period exceeded 1,000.
         assert_eq!(reported, [900, 1_000, 100, 100, 900]);
@@ -72,8 +72,11 @@ mod tests {
     fn an_election_is_recorded_in_full_for_a_bounded_number_of_items() {
         for is_observed in [false, true] {
             let mut sampler = Sampler::default();
-            let taken =
-                |sampler: &mut Sampler| (0..9_000).filter(|_| sampler.take(is_observed)).count();
+            let taken = |sampler: &mut Sampler| {
+                (0..9_000)
+                    .filter(|_| sampler.should_record(is_observed))
+                    .count()
+            };
             taken(&mut sampler);
             assert_eq!(taken(&mut sampler), 0);
             sampler.on_election();

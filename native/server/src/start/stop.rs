@@ -137,12 +137,11 @@ impl RunningNode {
 
     /// Waits until no peer is connected, as happens when all nodes are stopped at once.
     async fn all_peers_disconnected(&self) {
-        while self
-            .peers
-            .links
-            .ids()
-            .any(|id| self.peers.connection_state(id).0)
-        {
+        let is_connected = |id| {
+            let (is_connected, _) = self.peers.connection_state(id);
+            is_connected
+        };
+        while self.peers.links.ids().any(is_connected) {
             sleep(POLL_INTERVAL).await;
         }
     }

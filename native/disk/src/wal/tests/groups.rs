@@ -49,12 +49,17 @@ impl Workload {
         }
         let mut rng = Rng::new(seed);
         for round in 0..length {
+            // Halfway through, range 2's replica is destroyed and recreated with another ID.
             if ranges >= 2 && round == length / 2 {
-                workload.add(Batch::Replica(2, replica(1, true)));
-                workload.add(Batch::Replica(2, replica(4, false)));
+                let destroyed = replica(1, true);
+                let recreated = replica(4, false);
+                workload.add(Batch::Replica(2, destroyed));
+                workload.add(Batch::Replica(2, recreated));
             }
             let mut writes = Vec::new();
             for (group, state) in workload.last() {
+                // After two rounds, range 1 stays idle, and each other group writes half of the
+                // time.
                 let is_active = round < 2 || (*group != 1 && rng.below(2) == 0);
                 if is_active {
                     writes.push((*group, next_write(state, &mut rng, trims && round > 2)));
@@ -67,6 +72,7 @@ impl Workload {
         workload
     }
 
+    /// Appends a step, and the expected state after each of its writes to `history`.
     fn add(&mut self, step: Batch) {
         let mut groups = self.last().clone();
         match &step {
@@ -317,8 +323,9 @@ fn torn_block_loses_no_acknowledged_write() {
     }
 }
 
-/// Whether there is one of these history positions at which each group either matches exactly, or
-/// has the same replica and vote and is suspect for all missing entries.
+/// Whether the recovered groups in `found` hide no data loss. For one of the expected states at
+/// these `positions` of the history, each group must either match it exactly, or have the same
+/// replica and vote and report all missing entries as lost (be suspect for them).
 fn is_loss_reported(
     workload: &Workload,
     found: &Groups,
@@ -345,8 +352,9 @@ fn is_loss_reported(
     })
 }
 
-/// Combines a latent bit flip with a power failure that may destroy the last seal and leave the
-/// watermark stale. Recovery must report any loss, or refuse to start.
+/// Combines a bit flip with a power failure. The power failure may destroy the last seal (the
+/// record that repeats terms and votes after a batch), and leave the watermark (the number of the
+/// last synced record) out of date. Recovery must report any loss, or refuse to start.
 #[test]
 fn d3_corruption_with_torn_block_hides_no_loss() {
     let mut suspect = 0;
@@ -390,9 +398,11 @@ fn d3_corruption_with_torn_block_hides_no_loss() {
 
         // If the last batch is corrupt and the watermark is stale, it cannot be told from a torn
         // write, so losing it is allowed.
-        let is_unprovable = lag > 0 && (name, offset) >= seals[acknowledged - 2];
-        let positions = workload.step_ends[acknowledged - usize::from(is_unprovable)]
-            ..=workload.step_ends[acknowledged + 1];
+        let last_batch_start = &seals[acknowledged - 2];
+        let may_lose_last_batch = lag > 0 && (name, offset) >= *last_batch_start;
+        let min_steps = acknowledged - usize::from(may_lose_last_batch);
+        // The failed step may have reached the disk too.
+        let positions = workload.step_ends[min_steps]..=workload.step_ends[acknowledged + 1];
         match groups(&after, sizes) {
             Ok(found) => {
                 assert!(
@@ -413,6 +423,8 @@ fn d3_corruption_with_torn_block_hides_no_loss() {
 fn torn_block_loses_acknowledged_writes_without_padding() {
     let workload = Workload::new(4, 0, 20, NO_COMPACTION);
     let all = workload.steps.len();
+    // `ONE_FILE` does not pad to 512 bytes, so a failed write can garble a block that it shares
+    // with the previous batch. Returns whether acknowledged entries were lost that way.
     let is_lost = |seed| {
         let files = MemFiles::default();
         workload.run(&files, ONE_FILE, 0..all - 1);
