@@ -33,6 +33,10 @@ const STACKED_LABEL_GAP: f64 = 7.0;
 pub const SIDE_LABEL_GAP: f64 = 12.0;
 /// A stage below this width or height uses smaller headings, gaps and clients.
 const COMPACT: (f64, f64) = (520.0, 280.0);
+/// With smaller nodes than this, messages are smaller too.
+const SMALL_NODE_RADIUS: f64 = 30.0;
+/// The scale of those messages. It keeps their text above 10 pixels.
+const SMALL_MESSAGE_SCALE: f64 = 0.8;
 
 /// The sender and receiver of a message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -203,6 +207,16 @@ impl Geometry {
     #[must_use]
     pub fn is_compact(&self) -> bool {
         self.width < COMPACT.0 || self.height < COMPACT.1
+    }
+
+    /// The scale at which every message is drawn.
+    #[must_use]
+    pub fn message_scale(&self) -> f64 {
+        if self.radius < SMALL_NODE_RADIUS || self.is_compact() {
+            SMALL_MESSAGE_SCALE
+        } else {
+            1.0
+        }
     }
 
     /// The height of an island's heading.
@@ -389,6 +403,38 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn majority_spreads_across_its_island() {
+        // The stage of a 1366x650 window.
+        for (nodes, cut_off) in [(5, 1), (5, 2), (7, 1), (7, 2), (7, 3)] {
+            let contents = contents(nodes, cut_off);
+            let geometry = Geometry::new((773.0, 398.0), &contents, &Layout::default());
+            let majority = &contents.islands[1];
+            let (_, island) = geometry.islands.iter().find(|(at, _)| *at == 1).unwrap();
+            let xs = || {
+                majority
+                    .iter()
+                    .map(|id| geometry.node_center(*id).unwrap().x)
+            };
+            let spread = xs().fold(f64::MIN, f64::max) - xs().fold(f64::MAX, f64::min);
+            let used = (spread + 2.0 * geometry.radius) / island.width;
+            assert!(used > 0.6, "{nodes} nodes, {cut_off} cut off: {used}");
+            // Every link has room for an entry with its label.
+            for (from, to) in majority.iter().zip(majority.iter().cycle().skip(1)) {
+                assert!(geometry.has_room(Endpoints::Link(*from, *to), (46.0, 26.0)));
+            }
+        }
+    }
+
+    #[test]
+    fn wide_message_has_no_room_on_a_short_link() {
+        let geometry = Geometry::new((358.0, 220.0), &contents(7, 0), &Layout::default());
+        let request_vote = (105.0, 26.0);
+        // S4 and S5 are side by side at the bottom of the ring, and S1 is at the top.
+        assert!(!geometry.has_room(Endpoints::Link(4, 5), request_vote));
+        assert!(geometry.has_room(Endpoints::Link(1, 4), request_vote));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The glyph of a message in flight: its shape, label and color.
 
-use super::geometry::{Endpoints, Point};
+use super::geometry::{Endpoints, Geometry, Point};
 use crate::export::escape;
 use crate::panels::logs::entry;
 use crate::stage::display::truncate;
@@ -127,6 +127,13 @@ impl Glyph {
         }
     }
 
+    /// The width and height at which it is drawn on a stage.
+    #[must_use]
+    pub fn size(&self, geometry: &Geometry) -> (f64, f64) {
+        let scale = geometry.message_scale();
+        (scale * self.width(), scale * HEIGHT)
+    }
+
     /// The distance from the center at which the tail starts, just inside the outline.
     #[must_use]
     pub fn tail_offset(&self, direction: Point) -> f64 {
@@ -166,6 +173,11 @@ impl Glyph {
         let mut svg = format!(
             r#"{TAIL}<rect class="{class}" x="{left:.1}" y="-13" width="{width:.1}" height="26" rx="{corner}"/>"#
         );
+        // The same shape without text, which CSS shows where the label has no room.
+        let mut small = format!(
+            r#"<rect class="{class}" x="-8" y="-8" width="16" height="16" rx="{}"/>"#,
+            corner * 2 / 3
+        );
         let mut text_x = 0.0;
         // A response starts with a check mark, a cross, or a dash for an unknown outcome.
         if let Shape::Response(accepted) = self.shape {
@@ -179,12 +191,17 @@ impl Glyph {
                 r#"<path class="verdict" d="{mark}" transform="translate({:.1} 0)"/>"#,
                 left + 13.0
             );
+            let _ = write!(
+                small,
+                r#"<path class="verdict" d="{mark}" transform="scale(.8)"/>"#
+            );
             text_x = 7.0;
         }
         let _ = write!(svg, r#"<text x="{text_x}" y="4.5">"#);
         // The label may be a user's key and value.
         escape(&mut svg, &self.label);
-        svg + "</text>" + &drop_marker(-HEIGHT / 2.0)
+        let _ = write!(svg, r#"</text><g class="small-shape">{small}</g>"#);
+        svg + &drop_marker(-HEIGHT / 2.0)
     }
 }
 

@@ -120,7 +120,12 @@ fn heading(group: &PartitionView, width: f64, is_compact: bool) -> String {
         (false, false) => t!("island.no_majority", size),
     };
     let char_width = if is_compact { 6.3 } else { 8.2 };
-    let mut options = [full, t!("island.size", count, all)].into_iter();
+    // The missing majority matters more than the word "nodes".
+    let brief_size = t!("island.count", count, all);
+    let brief =
+        (!group.quorum && count < needs).then(|| t!("island.needs", size = brief_size, needs));
+    let options = [Some(full), brief, Some(t!("island.size", count, all))];
+    let mut options = options.into_iter().flatten();
     let fitting = options.find(|text| text.chars().count() as f64 * char_width < width - 6.0);
     fitting.unwrap_or_else(|| format!("{count}/{all}"))
 }

@@ -3,17 +3,19 @@
 //! Yew renders once per event. This layer writes positions directly to the DOM on every animation
 //! frame, and creates no elements between events.
 
+mod crowding;
 mod labels;
 
 use super::geometry::{Endpoints, Geometry};
-use super::glyph::Glyph;
+use super::glyph::{Glyph, Shape};
 use super::route::{Route, blocked_path};
 use super::sprite::{Motion, Sprite};
 use crate::stage::message::{self, Message};
+use crowding::Occupied;
 use labels::Label;
 use raftwerk_wire::view::ClusterView;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use web_sys::Element;
 
 /// A healthy cluster has far fewer messages in flight.
@@ -25,8 +27,6 @@ const MIN_TIMER_STEP: f64 = 0.003;
 /// A real node's election timer is drawn as elapsing only beyond this fraction of its timeout.
 /// Regular heartbeats keep it below that.
 const OVERDUE_FRACTION: f64 = 0.5;
-/// With smaller nodes than this, messages are smaller and have short labels.
-const COMPACT_RADIUS: f64 = 30.0;
 /// With more nodes than this, the links are too close together for long labels.
 const MAX_NODES_FOR_LONG_LABELS: usize = 5;
 
@@ -53,7 +53,8 @@ pub struct Layer {
     pool: VecDeque<Sprite>,
     timers: Vec<Timer>,
     labels: Vec<Label>,
-    is_compact: bool,
+    /// The scale of all sprites.
+    scale: f64,
     motion: Motion,
     selected: Option<u64>,
     hovered: Option<u64>,
@@ -65,11 +66,11 @@ pub struct Layer {
 impl Layer {
     /// Updates the messages and timers after a render.
     pub fn sync(&mut self, root: &Element, view: &ClusterView, geometry: &Geometry) {
-        let is_compact = geometry.radius < COMPACT_RADIUS || geometry.is_compact();
+        let scale = geometry.message_scale();
         // Sprites are built for one root element and one size, so discard them if either changes.
-        if is_compact != self.is_compact || self.root.as_ref() != Some(root) {
+        if scale != self.scale || self.root.as_ref() != Some(root) {
             self.root = Some(root.clone());
-            self.is_compact = is_compact;
+            self.scale = scale;
             let sprites = std::mem::take(&mut self.sprites).into_values();
             sprites.chain(self.pool.drain(..)).for_each(Sprite::remove);
         }
@@ -96,12 +97,25 @@ impl Layer {
             is_first || self.selected == Some(message.id)
         });
         messages.sort_by_key(|message| message.id);
-        let short_labels = is_compact || geometry.slots.len() > MAX_NODES_FOR_LONG_LABELS;
-        for message in messages {
-            let glyph = Glyph::of(&message, view, short_labels);
-            if let Some(route) = Route::new(&message, &glyph, view, geometry, &mut queues) {
-                self.sync_message(root, &message, glyph, route);
+        let glyphs = messages
+            .iter()
+            .map(|message| fitting_glyph(message, view, geometry));
+        let glyphs = Vec::from_iter(glyphs);
+        // The directions of links, as (sender, receiver), in which a labeled message travels.
+        let busy_links = messages.iter().zip(&glyphs);
+        let busy_links = BTreeSet::from_iter(
+            busy_links.filter_map(|(message, glyph)| labeled_link(message, glyph)),
+        );
+        for (message, glyph) in messages.iter().zip(glyphs) {
+            let Some(mut route) = Route::new(message, &glyph, view, geometry, &mut queues) else {
+                continue;
+            };
+            let meets_oncoming = labeled_link(message, &glyph)
+                .is_some_and(|(from, to)| busy_links.contains(&(to, from)));
+            if meets_oncoming && route.has_room && blocked_path(message, geometry).is_none() {
+                route.keep_right(glyph.size(geometry));
             }
+            self.sync_message(root, message, glyph, route);
         }
         // Recycle the sprites of messages that are no longer in flight.
         for (id, sprite) in std::mem::take(&mut self.sprites) {
@@ -167,10 +181,9 @@ impl Layer {
                 if let Some(stale) = stale {
                     self.recycle(stale);
                 }
-                let scale = if self.is_compact { 0.8 } else { 1.0 };
                 let mut sprite = match self.pool.iter().rposition(|pooled| pooled.glyph == glyph) {
                     Some(at) => self.pool.remove(at)?,
-                    None => Sprite::new(glyph, route, root, scale)?,
+                    None => Sprite::new(glyph, route, root, self.scale)?,
                 };
                 sprite.assign(message);
                 sprite.set_class("chosen", self.selected == Some(message.id));
@@ -241,15 +254,61 @@ impl Layer {
         for sprite in self.sprites.values_mut() {
             sprite.update_position(now, self.motion);
         }
+        let occupied = self.collapse_crowded();
         for label in &mut self.labels {
-            label.update(self.sprites.values().filter_map(Sprite::text_bounds));
+            label.update(occupied.text_areas());
         }
+    }
+
+    /// Drops the label of each message that would cover a node or another message. Returns the
+    /// space that the remaining labeled messages take.
+    fn collapse_crowded(&mut self) -> Occupied {
+        // The selected message has priority, and dropped ones come last. Otherwise the oldest wins.
+        let selected = self.selected;
+        let mut sprites = Vec::from_iter(&mut self.sprites);
+        sprites.sort_by_key(|(id, sprite)| (selected != Some(**id), sprite.is_dropped));
+        let mut occupied = Occupied::default();
+        for (_, sprite) in sprites {
+            if let Some(bounds) = sprite.labeled_bounds() {
+                let keeps_label = sprite.has_room() && occupied.try_claim(bounds);
+                sprite.set_collapsed(!keeps_label);
+            }
+        }
+        occupied
     }
 
     /// The number of messages on the stage.
     #[must_use]
     pub fn drawn(&self) -> usize {
         self.sprites.len()
+    }
+}
+
+/// A message's glyph, with a long label only if that fits on every link of the node that broadcasts
+/// or collects it. All messages of one broadcast therefore look alike.
+fn fitting_glyph(message: &Message, view: &ClusterView, geometry: &Geometry) -> Glyph {
+    let is_crowded =
+        geometry.message_scale() < 1.0 || geometry.slots.len() > MAX_NODES_FOR_LONG_LABELS;
+    let glyph = Glyph::of(message, view, is_crowded);
+    let hub = match message.endpoints {
+        Endpoints::Link(_, to) if message.content.reply => to,
+        Endpoints::Link(from, _) => from,
+        _ => return glyph,
+    };
+    let size = glyph.size(geometry);
+    let mut peers = geometry.slots.iter().filter(|slot| slot.id != hub);
+    if is_crowded || peers.all(|peer| geometry.has_room(Endpoints::Link(hub, peer.id), size)) {
+        return glyph;
+    }
+    let short_labels = true;
+    Glyph::of(message, view, short_labels)
+}
+
+/// The sender and receiver of a message between nodes, unless it is drawn as a dot.
+fn labeled_link(message: &Message, glyph: &Glyph) -> Option<(u64, u64)> {
+    match message.endpoints {
+        Endpoints::Link(from, to) if glyph.shape != Shape::Dot => Some((from, to)),
+        _ => None,
     }
 }
 

@@ -145,8 +145,10 @@ impl NodeModel {
     /// The most informative label that fits, and whether it includes the term.
     fn label(&self, size: LabelSize) -> (String, bool) {
         let status = self.status();
-        // The dots inside a candidate already count its votes.
-        let vote_count = self.vote_count().filter(|_| !self.shows_term);
+        // A short label keeps the role, and leaves the vote count to the dots inside the node.
+        let vote_count = self
+            .vote_count()
+            .filter(|_| size == LabelSize::Full || !self.shows_term);
         let detail = self.age.clone().or(vote_count).or(self.note.clone());
         let with_status = |text: &String| format!("{status}, {text}");
         // Each option is (text, whether it includes the term), in order of preference.

@@ -1,7 +1,10 @@
 //! The path along which a message is drawn, and where it stops if it is queued or dropped.
+//!
+//! All messages on a stage have one scale. They avoid each other by position: a broadcast starts
+//! where its links have fanned out, and messages that meet on a link keep to their right.
 
 use super::geometry::{Endpoints, Geometry, Point, Segment};
-use super::glyph::{Glyph, HEIGHT, Shape};
+use super::glyph::{Glyph, Shape};
 use super::links::CLOG_POSITION;
 use super::menus::condition;
 use crate::stage::message::Message;
@@ -10,16 +13,16 @@ use std::collections::BTreeMap;
 
 /// A dropped message stops after this fraction of its flight time, so that the stop is visible.
 const DROP_PROGRESS: f64 = 0.65;
-/// A label is no longer readable below this scale.
-const MIN_SCALE: f64 = 0.65;
+/// The space that a message without a label keeps from the nodes, from its center (CSS pixels).
+const UNLABELED_EXTENT: f64 = 8.0;
 /// The space between two messages of one broadcast (CSS pixels).
-const MESSAGE_GAP: f64 = 8.0;
+const MESSAGE_GAP: f64 = 4.0;
 /// The distance between messages that queue on a clogged link, as a fraction of its length.
 const QUEUE_SPACING: f64 = 0.025;
 /// The closest that a queue gets to the sender, as a fraction of the link's length.
 const MIN_QUEUE_POSITION: f64 = 0.08;
 /// The largest fraction of a path that is skipped to keep broadcast messages from overlapping.
-const MAX_HUB_MARGIN: f64 = 0.4;
+const MAX_HUB_MARGIN: f64 = 0.5;
 
 /// A message's path. Positions are fractions of the segment's length.
 #[derive(Clone, Copy, Debug)]
@@ -31,24 +34,15 @@ pub struct Route {
     queue_position: f64,
     /// Where the message stops if it is lost or its receiver has crashed.
     dropped_at: Option<f64>,
-    hub: Option<Hub>,
-    /// The scale at which the message fits between the two nodes.
-    max_scale: f64,
-}
-
-/// A node that broadcasts a request or collects the responses. Those messages would overlap near
-/// the node, so they shrink as they get closer to it.
-#[derive(Clone, Copy, Debug)]
-struct Hub {
-    center: Point,
-    /// The distance from `center` beyond which full-size messages no longer overlap.
-    full_size_distance: f64,
+    /// Whether the labeled glyph fits between the two nodes.
+    pub has_room: bool,
+    /// The distance to the right of the link at which the message travels (CSS pixels).
+    lane_offset: f64,
 }
 
 /// A message's position and appearance at one instant.
 pub struct Pose {
     pub at: Point,
-    pub scale: f64,
     pub is_dropped: bool,
 }
 
@@ -66,13 +60,15 @@ impl Route {
         let segment = path_to_cut.or_else(|| geometry.segment(message.endpoints))?;
         let direction = segment.start.direction(segment.end);
         let length = segment.length().max(1.0);
+        let size = glyph.size(geometry);
+        let has_room = path_to_cut.is_some() || geometry.has_room(message.endpoints, size);
         // Half the glyph's size along the path, which must stay clear of both nodes.
-        let half_extent = match glyph.shape {
-            Shape::Dot => 8.0,
-            _ => (direction.x.abs() * glyph.width() + direction.y.abs() * HEIGHT) / 2.0 + 3.0,
+        let clearance = if glyph.shape == Shape::Dot || !has_room {
+            UNLABELED_EXTENT
+        } else {
+            half_extent(size, direction) + 3.0
         };
-        let margin = (half_extent / length).min(0.5);
-        let max_scale = (length / (2.0 * half_extent)).clamp(MIN_SCALE, 1.0);
+        let margin = (clearance / length).min(0.5);
         // The position at which the glyph's front edge touches an obstacle at `t`.
         let stop_before = |t: f64| (t - margin).max(margin);
         let (receiver, queue) = match message.endpoints {
@@ -95,11 +91,10 @@ impl Route {
             (true, Some(_)) => Some(stop_before(1.0)),
             (false, _) => receiver.is_some_and(is_crashed).then(|| stop_before(1.0)),
         };
-        let hub = find_hub(message, glyph, geometry).filter(|_| path_to_cut.is_none());
-        // Skip the part of the path where messages overlap even at their minimum scale.
-        let overlap_fraction = hub.map_or(0.0, |hub| {
-            (MIN_SCALE * hub.full_size_distance - geometry.radius) / length
-        });
+        // Skip the part of the path where the messages of a broadcast would overlap.
+        let fan_out = fan_out_distance(message, glyph, geometry).filter(|_| path_to_cut.is_none());
+        let overlap_fraction =
+            fan_out.map_or(0.0, |distance| (distance - geometry.radius) / length);
         let hub_margin = margin.max(overlap_fraction.min(MAX_HUB_MARGIN));
         let travel_range = if message.content.reply {
             (margin, 1.0 - hub_margin)
@@ -111,9 +106,21 @@ impl Route {
             travel_range,
             queue_position,
             dropped_at,
-            hub,
-            max_scale,
+            has_room,
+            lane_offset: 0.0,
         })
+    }
+
+    /// Moves a glyph of this size entirely to the right of its link, so that it passes oncoming
+    /// messages.
+    pub fn keep_right(&mut self, size: (f64, f64)) {
+        self.lane_offset = half_extent(size, self.right()) + 1.0;
+    }
+
+    /// The unit vector to the right of the direction of travel.
+    fn right(&self) -> Point {
+        let forward = self.segment.start.direction(self.segment.end);
+        Point::from((-forward.y, forward.x))
     }
 
     /// The pose after a fraction of the flight time.
@@ -125,13 +132,9 @@ impl Route {
             }
             None => first + (last - first) * progress,
         };
-        let at = self.segment.at(t.min(self.queue_position));
-        let scale = self
-            .hub
-            .map_or(1.0, |hub| hub.center.distance(at) / hub.full_size_distance);
+        let on_link = self.segment.at(t.min(self.queue_position));
         Pose {
-            at,
-            scale: scale.clamp(MIN_SCALE, self.max_scale),
+            at: on_link.toward(self.right(), self.lane_offset),
             is_dropped: self.dropped_at.is_some()
                 && progress >= DROP_PROGRESS
                 && t <= self.queue_position,
@@ -147,9 +150,15 @@ pub fn blocked_path(message: &Message, geometry: &Geometry) -> Option<Segment> {
     }
 }
 
-/// The hub of a message between nodes: a request's sender or a response's receiver. Heartbeats are
-/// too small to overlap, so they have none.
-fn find_hub(message: &Message, glyph: &Glyph, geometry: &Geometry) -> Option<Hub> {
+/// Half the extent of a rectangle along a unit vector.
+fn half_extent((width, height): (f64, f64), direction: Point) -> f64 {
+    (direction.x.abs() * width + direction.y.abs() * height) / 2.0
+}
+
+/// The distance from the hub beyond which a message no longer overlaps its copies on other links.
+/// The hub is the node that broadcasts a request or collects the responses. `None` for client
+/// messages, and for heartbeats, which are too small to overlap.
+fn fan_out_distance(message: &Message, glyph: &Glyph, geometry: &Geometry) -> Option<f64> {
     let (hub, peer) = match message.endpoints {
         _ if glyph.shape == Shape::Dot => return None,
         Endpoints::Link(from, to) if message.content.reply => (to, from),
@@ -164,18 +173,48 @@ fn find_hub(message: &Message, glyph: &Glyph, geometry: &Geometry) -> Option<Hub
         .slots
         .iter()
         .filter(|slot| slot.id != hub && slot.id != peer);
+    let (width, height) = glyph.size(geometry);
     // For each other peer, the distance at which the two paths are one glyph apart in x or in y.
     let distances = other_nodes
         .filter(|slot| is_in_same_island(slot.at))
         .map(|slot| {
             let other = center.direction(slot.at);
             f64::min(
-                (glyph.width() + MESSAGE_GAP) / (peer_direction.x - other.x).abs(),
-                (HEIGHT + MESSAGE_GAP) / (peer_direction.y - other.y).abs(),
+                (width + MESSAGE_GAP) / (peer_direction.x - other.x).abs(),
+                (height + MESSAGE_GAP) / (peer_direction.y - other.y).abs(),
             )
         });
-    Some(Hub {
-        center,
-        full_size_distance: distances.fold(1.0, f64::max),
-    })
+    Some(distances.fold(0.0, f64::max))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::stage::geometry::Rect;
+
+    #[test]
+    fn oncoming_messages_pass_each_other() {
+        let bounds_halfway = |segment: Segment, size: (f64, f64)| {
+            let mut route = Route {
+                segment,
+                travel_range: (0.0, 1.0),
+                queue_position: 1.0,
+                dropped_at: None,
+                has_room: true,
+                lane_offset: 0.0,
+            };
+            route.keep_right(size);
+            Rect::centered(route.pose(0.5).at, size.0, size.1)
+        };
+        for degrees in (0..360).step_by(15) {
+            let (sin, cos) = f64::from(degrees).to_radians().sin_cos();
+            let link = Segment {
+                start: Point::default(),
+                end: Point::from((200.0 * cos, 200.0 * sin)),
+            };
+            let request = bounds_halfway(link, (46.0, 26.0));
+            let response = bounds_halfway(link.reversed(), (76.0, 26.0));
+            assert!(!request.intersects(response), "{degrees} degrees");
+        }
+    }
 }

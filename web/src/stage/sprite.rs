@@ -17,7 +17,6 @@ const UNCONFIRMED_TIME_CONSTANT: f64 = 400_000.0;
 const OFFSCREEN: (f32, f32) = (-4_000.0, -4_000.0);
 /// Smaller movements are not written (CSS pixels).
 const MIN_STEP: f32 = 0.04;
-const MIN_SCALE_STEP: f32 = 0.01;
 
 /// How messages move.
 #[derive(Clone, Copy, Debug, Default)]
@@ -34,11 +33,8 @@ pub struct Sprite {
     group: Element,
     /// Setting numbers is faster than setting an attribute, which must be parsed.
     transform: SvgTransform,
-    scaling: SvgTransform,
     at: (f32, f32),
-    scale: f32,
-    /// The scale at which it is drawn when it overlaps no other message.
-    full_scale: f64,
+    scale: f64,
     /// The trail that shows its direction.
     tail: Option<Element>,
     direction: Point,
@@ -51,7 +47,9 @@ pub struct Sprite {
     due: Option<f64>,
     /// The progress at which the message is frozen while the user holds it back.
     held: Option<f64>,
-    is_dropped: bool,
+    pub is_dropped: bool,
+    /// Whether it is drawn as a small shape without text, for lack of room.
+    is_collapsed: bool,
 }
 
 impl Sprite {
@@ -67,13 +65,16 @@ impl Sprite {
         mover.set_attribute("transform", &offscreen).ok()?;
         group.set_inner_html(&glyph.markup());
         mover.append_child(&group).ok()?;
-        root.append_child(&mover).ok()?;
+        // Heartbeats are drawn below all messages that have text.
+        if glyph.shape == Shape::Dot {
+            root.prepend_with_node_1(&mover).ok()?;
+        } else {
+            root.append_child(&mover).ok()?;
+        }
         let transforms = mover.dyn_ref::<SvgGraphicsElement>()?.transform();
         Some(Sprite {
             transform: transforms.base_val().get_item(0).ok()?,
-            scaling: transforms.base_val().get_item(1).ok()?,
-            scale: scale as f32,
-            full_scale: scale,
+            scale,
             tail: group.query_selector(".tail").ok()?,
             direction: Point::default(),
             mover,
@@ -87,6 +88,7 @@ impl Sprite {
             due: None,
             held: None,
             is_dropped: false,
+            is_collapsed: false,
         })
     }
 
@@ -98,6 +100,9 @@ impl Sprite {
         }
         if message.content.reply {
             class += " reply";
+        }
+        if self.is_collapsed {
+            class += " collapsed";
         }
         let _ = self.group.set_attribute("class", &class);
         let _ = self.group.set_attribute("data-kind", &message.content.kind);
@@ -182,22 +187,35 @@ impl Sprite {
         if std::mem::replace(&mut self.is_dropped, pose.is_dropped) != pose.is_dropped {
             self.set_class("dropped", pose.is_dropped);
         }
-        let scale = (self.full_scale * pose.scale) as f32;
-        if (scale - self.scale).abs() > MIN_SCALE_STEP {
-            self.scale = scale;
-            let _ = self.scaling.set_scale(scale, scale);
-        }
         self.move_to((pose.at.x as f32, pose.at.y as f32));
     }
 
-    /// The area inside its outline, with a margin. `None` for a heartbeat, which has no text.
-    pub fn text_bounds(&self) -> Option<Rect> {
-        /// A label may touch this much of the outline and its padding (CSS pixels on each side).
-        const MARGIN: f64 = 4.0;
+    /// The area that it covers with its label. `None` for a heartbeat, which has no label, and
+    /// while it is off screen.
+    pub fn labeled_bounds(&self) -> Option<Rect> {
         let center = Point::from((f64::from(self.at.0), f64::from(self.at.1)));
-        let scaled = |length: f64| length * f64::from(self.scale) - 2.0 * MARGIN;
-        let bounds = Rect::centered(center, scaled(self.glyph.width()), scaled(HEIGHT));
-        (self.glyph.shape != Shape::Dot).then_some(bounds)
+        let bounds = Rect::centered(center, self.scale * self.glyph.width(), self.scale * HEIGHT);
+        (self.glyph.shape != Shape::Dot && self.at != OFFSCREEN).then_some(bounds)
+    }
+
+    /// Whether its label fits between its two nodes.
+    pub fn has_room(&self) -> bool {
+        self.route.has_room
+    }
+
+    /// Switches between the labeled glyph and a small shape, which is drawn below all labeled ones.
+    pub fn set_collapsed(&mut self, is_collapsed: bool) {
+        if std::mem::replace(&mut self.is_collapsed, is_collapsed) == is_collapsed {
+            return;
+        }
+        self.set_class("collapsed", is_collapsed);
+        if let Some(root) = self.mover.parent_element() {
+            let _ = if is_collapsed {
+                root.prepend_with_node_1(&self.mover)
+            } else {
+                root.append_with_node_1(&self.mover)
+            };
+        }
     }
 
     fn move_to(&mut self, at: (f32, f32)) {

@@ -45,6 +45,33 @@ const CLIPPED: &str = "
         .filter(box => box.scrollWidth > box.clientWidth + 1 || box.scrollHeight > box.clientHeight + 1)
         .map(box => `${box.textContent} is clipped`)";
 
+/// Steps through 40 events. Returns how many message labels it saw, and those that were covered by
+/// another labeled message or smaller than 10 pixels.
+const STEP_AND_CHECK_MESSAGES: &str = "return (async () => {
+    let seen = 0;
+    const problems = [];
+    for (let step = 0; step < 40; step++) {
+        document.body.dispatchEvent(new KeyboardEvent('keydown', { key: '.', bubbles: true }));
+        await new Promise(requestAnimationFrame);
+        const labeled = [...document.querySelectorAll('.stage [data-flight]:not(.collapsed) > text')].map(text => ({
+            name: text.textContent,
+            fontSize: parseFloat(getComputedStyle(text).fontSize) * text.getScreenCTM().a,
+            box: text.parentElement.querySelector('rect').getBoundingClientRect(),
+        }));
+        seen += labeled.length;
+        labeled.forEach((a, at) => {
+            if (a.fontSize < 10) problems.push(`${a.name} is ${a.fontSize} px`);
+            for (const b of labeled.slice(at + 1)) {
+                const depth = Math.min(a.box.right - b.box.left, b.box.right - a.box.left,
+                    a.box.bottom - b.box.top, b.box.bottom - a.box.top);
+                // Outlines and padding may overlap.
+                if (depth > 7) problems.push(`${a.name} overlaps ${b.name}`);
+            }
+        });
+    }
+    return [seen, problems];
+})()";
+
 /// Resizes the window, waits for the stage to follow, and describes what overlaps.
 pub async fn overlaps_at(
     browser: &Browser,
@@ -173,4 +200,24 @@ async fn nothing_overlaps_with_five_nodes() -> Result<()> {
 #[tokio::test]
 async fn nothing_overlaps_with_seven_nodes() -> Result<()> {
     nothing_overlaps(7).await
+}
+
+/// The first election of seven nodes, and the broadcast of the winner's no-op.
+#[tokio::test]
+async fn messages_are_readable_and_do_not_cover_each_other() -> Result<()> {
+    let (mut browser, _server) =
+        open_stage(Viewport::DESKTOP, "?mode=playground&nodes=7&seed=7").await?;
+    speed_up(&browser).await?;
+    leader(&browser).await?;
+    browser.script("document.activeElement.blur()").await?;
+    browser.press("Space").await?;
+    for window in WINDOWS {
+        browser.press("Home").await?;
+        let overlaps = overlaps_at(&browser, "7-start", window).await?;
+        ensure!(overlaps.is_none(), "{overlaps:?}");
+        let (seen, problems): (u64, Vec<String>) =
+            serde_json::from_value(browser.script(STEP_AND_CHECK_MESSAGES).await?)?;
+        ensure!(seen > 0 && problems.is_empty(), "{window:?}: {problems:?}");
+    }
+    browser.ensure_no_console_errors().await
 }

@@ -1,6 +1,6 @@
 //! The straight paths that messages take, and where a partition ends them.
 
-use super::{Endpoints, Geometry, Point, Segment, Slot};
+use super::{Endpoints, Geometry, Point, Rect, Segment, Slot};
 
 /// The number of points at which a path is tested for obstacles.
 const SAMPLES: u32 = 24;
@@ -12,8 +12,24 @@ const LABEL_CLEARANCE: f64 = 6.0;
 const LINK_CLEARANCE: f64 = 28.0;
 /// The distance between the end points that are tried for a path.
 const STEP: f64 = 14.0;
+/// A message may cover this much of a node's edge, where there is no text.
+const NODE_EDGE: f64 = 5.0;
 
 impl Geometry {
+    /// Whether a message of this width and height fits between its two nodes. A client's message
+    /// always does.
+    #[must_use]
+    pub fn has_room(&self, endpoints: Endpoints, (width, height): (f64, f64)) -> bool {
+        let Endpoints::Link(from, to) = endpoints else {
+            return true;
+        };
+        let centers = self.node_center(from).zip(self.node_center(to));
+        centers.is_none_or(|(from, to)| {
+            let message = Rect::centered(from.lerp(to, 0.5), width, height);
+            message.distance(from) >= self.radius - NODE_EDGE
+        })
+    }
+
     /// The x coordinates of the cuts (the dividing lines between islands), from left to right.
     pub fn cuts(&self) -> impl Iterator<Item = f64> {
         let pairs = self.islands.windows(2);

@@ -15,6 +15,8 @@ const SIDE_LABEL_NODES: usize = 5;
 const SIDE_LABEL_COST: f64 = 0.2;
 /// The smallest node radius with labels beside the nodes.
 const SIDE_LABEL_MIN_RADIUS: u32 = 25;
+/// The width over height that an island's ring may always take, so that its links are long.
+const ISLAND_ASPECT: f64 = 2.0;
 
 /// The size and shape that all rings of a stage share.
 #[derive(Clone, Copy)]
@@ -25,11 +27,14 @@ struct Style {
     side_labels: bool,
     /// How much wider than tall the ring may be, as an index into [`ASPECTS`]. 0 is a round ring.
     flatness: usize,
+    /// Whether the rings are the islands of a partition.
+    is_island: bool,
 }
 
 impl Style {
     /// The best style for these groups of nodes, each in its area.
     fn choose(areas: &[(Rect, &[u64])]) -> Style {
+        let is_island = areas.len() > 1;
         let largest = |labels: LabelSize, side_labels: bool, flatness: usize| {
             let min_radius = if side_labels {
                 SIDE_LABEL_MIN_RADIUS
@@ -42,6 +47,7 @@ impl Style {
                 labels,
                 side_labels,
                 flatness,
+                is_island,
             });
             styles.find(|style| areas.iter().all(|(area, nodes)| style.fits(*area, nodes)))
         };
@@ -57,6 +63,7 @@ impl Style {
             labels: LabelSize::Hidden,
             side_labels: false,
             flatness: ASPECTS.len() - 1,
+            is_island,
         });
         if areas
             .iter()
@@ -64,12 +71,24 @@ impl Style {
         {
             return stacked;
         }
-        // A round ring with full labels beside the nodes is better, unless its nodes are much smaller.
+        // Full labels on both sides would take more than half of a narrow island from its ring.
+        let is_narrow = |(area, nodes): &(Rect, &[u64])| {
+            nodes.len() >= SIDE_LABEL_NODES && area.width < 4.0 * LabelSize::Full.width()
+        };
+        let side_label_size = if is_island && areas.iter().any(is_narrow) {
+            LabelSize::Short
+        } else {
+            LabelSize::Full
+        };
+        if side_label_size == LabelSize::Short && stacked.labels == LabelSize::Full {
+            return stacked;
+        }
+        // A round ring with labels beside the nodes is better, unless its nodes are much smaller.
         let is_better = |round: &Style| {
             stacked.labels == LabelSize::Hidden
                 || round.radius >= (1.0 - SIDE_LABEL_COST) * stacked.score()
         };
-        largest(LabelSize::Full, true, 0)
+        largest(side_label_size, true, 0)
             .filter(is_better)
             .unwrap_or(stacked)
     }
@@ -177,8 +196,11 @@ fn ring(area: Rect, nodes: &[u64], style: Style) -> Vec<Slot> {
     let max_y = (area.height - top_margin - bottom_margin).max(0.0) / span_y;
     let max_tallness = if side_labels { 1.1 } else { 1.5 };
     let ry = max_y.min(limit).min(max_x * max_tallness);
-    // A stage that is too short for labels needs a wide ring to leave space for messages.
-    let min_aspect = if labels == LabelSize::Hidden {
+    // An island, or a stage that is too short for labels, needs a wide ring to leave space for
+    // messages.
+    let min_aspect = if style.is_island && nodes.len() > 2 {
+        ISLAND_ASPECT
+    } else if labels == LabelSize::Hidden {
         ASPECTS[1]
     } else {
         1.0
