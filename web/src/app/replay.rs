@@ -193,7 +193,7 @@ impl App {
     pub(super) fn replay_caption(&self) -> Option<Html> {
         let replay = Rc::clone(self.shared.borrow().replay.as_ref()?.replay());
         let phase = |(name, micros): (&str, u64)| {
-            html! { <span data-micros={micros.to_string()}>{ name }{ " " }<b>{ crate::panels::panel::format_duration(micros) }</b></span> }
+            html! { <span data-micros={micros.to_string()}>{ name }{ " " }<b>{ crate::widgets::units::format_millis(micros) }</b></span> }
         };
         let gaps = replay.gap_notes().join(" ");
         Some(html! { <>

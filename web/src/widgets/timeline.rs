@@ -8,12 +8,12 @@ pub use nodes::NodeLanes;
 pub use periods::{Period, Phase};
 
 use crate::app::action::{Action, ReplayAction};
-use crate::panels::panel::format_duration;
 use crate::stage::display::truncate;
 use crate::text::t;
 use crate::widgets::lanes::use_scrub;
 use crate::widgets::palette::term_class;
 use crate::widgets::size::use_size;
+use crate::widgets::units::format_millis;
 use captions::{Caption, Rank, text_width};
 use periods::periods;
 use raftwerk_sim::{Action as SimAction, Op, Timeline, TimelineMarker, TimelineMarkerKind};
@@ -153,8 +153,15 @@ fn Track(props: &TrackProps) -> Html {
         let label = labels
             .iter()
             .find(|label| text_width(label) + LABEL_PADDING < width);
+        let class = classes!(
+            "period",
+            term_class(term),
+            (*phase == Phase::Election).then_some("election"),
+            matches!(phase, Phase::Measured { .. }).then_some("measured"),
+            phase.is_shortened().then_some("shortened"),
+        );
         (drawn_width >= 1.0).then(|| html! {
-            <span class={classes!("period", term_class(term), (*phase == Phase::Election).then_some("election"))} title={labels[0].clone()}
+            <span {class} title={labels[0].clone()}
                 style={format!("left:{left:.1}px;width:{:.1}px", (drawn_width - 2.0).max(1.0))}>{ label.cloned() }</span>
         })
     };
@@ -182,25 +189,26 @@ fn Track(props: &TrackProps) -> Html {
             text,
         })
     }));
-    // An election too narrow for a label inside its bar gets a caption above it.
+    // An election too narrow for a label inside its bar gets a caption above it, and so does a
+    // phase that is not drawn to scale.
     let ends = periods
         .iter()
         .skip(1)
         .map(|next| next.from)
         .chain([data.end_time]);
-    for (period, end) in periods
-        .iter()
-        .zip(ends)
-        .filter(|(period, _)| period.phase == Phase::Election)
-    {
-        let text = t!("timeline.election").to_string();
-        if x(end) - x(period.from) <= text_width(&text) + LABEL_PADDING {
-            captions.push(Caption {
-                rank: Rank::Election,
-                x: x(period.from.midpoint(end)),
-                text,
-            });
-        }
+    for (period, end) in periods.iter().zip(ends) {
+        let election = t!("timeline.election");
+        let is_narrow = x(end) - x(period.from) <= text_width(election) + LABEL_PADDING;
+        let text = match period.phase {
+            Phase::Election if is_narrow => election,
+            phase if phase.is_shortened() => t!("replay.shortened"),
+            _ => continue,
+        };
+        captions.push(Caption {
+            rank: Rank::Election,
+            x: x(period.from.midpoint(end)),
+            text: text.to_string(),
+        });
     }
     let caption = |(left, text): (f64, String)| {
         html! { <span class="caption" style={format!("left:{left:.1}px")}>{ text }</span> }
@@ -211,7 +219,7 @@ fn Track(props: &TrackProps) -> Html {
         let left = x(mark.time);
         let is_covered = marks
             .get(index + 1)
-            .is_some_and(|next| x(next.time) - left < MARK_WIDTH / 2.0);
+            .is_some_and(|next| x(next.time) - left < MARK_WIDTH);
         let is_violation = mark.kind == TimelineMarkerKind::Violation;
         let is_commit = mark.kind == TimelineMarkerKind::Commit;
         let is_election = mark.kind == TimelineMarkerKind::Leader;
@@ -245,13 +253,15 @@ fn Track(props: &TrackProps) -> Html {
 fn labels(phase: Phase) -> (u64, Vec<String>) {
     match phase {
         Phase::Unknown => (0, vec![t!("live.no_reports").to_string()]),
-        Phase::Measured { name, micros } => (
-            0,
-            vec![
-                format!("{name}, {}", format_duration(micros)),
-                format_duration(micros),
-            ],
-        ),
+        Phase::Measured {
+            name, micros, term, ..
+        } => {
+            let time = format_millis(micros);
+            (
+                term,
+                vec![format!("{name}, {time}"), name.to_string(), time],
+            )
+        }
         Phase::NoLeader => (0, vec![t!("timeline.no_leader").to_string()]),
         Phase::Election => (0, vec![t!("timeline.election").to_string()]),
         Phase::Led { term, leader } => {

@@ -21,6 +21,16 @@ pub fn counted(count: u64, noun: &str) -> String {
     format!("{} {noun}{ending}", grouped(count))
 }
 
+/// Formats microseconds as milliseconds, with one decimal unless that is 0.
+#[must_use]
+pub fn format_millis(micros: u64) -> String {
+    let whole = grouped(micros / 1_000);
+    match micros % 1_000 / 100 {
+        0 => format!("{whole} ms"),
+        tenths => format!("{whole}.{tenths} ms"),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -8,14 +8,17 @@ use crate::panels::narration::node_list;
 use crate::panels::panel::format_duration;
 use crate::text::t;
 use crate::widgets::timeline::{Period, Phase};
-use crate::widgets::units::grouped;
+use crate::widgets::units::{format_millis, grouped};
 use raftwerk_sim::{Timeline, TimelineMarker, TimelineMarkerKind};
 use raftwerk_wire::recording::ReplaySubject;
 use raftwerk_wire::view::NodeCondition;
 
+/// A phase is marked as shortened if it is drawn at less than this fraction of the largest scale.
+const SHORTENED_BELOW: f64 = 0.5;
+
 impl Replay {
     pub fn title(&self) -> String {
-        let time = format_duration(self.scope.duration());
+        let time = format_millis(self.phases().map(|(_, micros)| micros).sum());
         let has_phase = |kind| self.scope.phases.iter().any(|phase| phase.kind == kind);
         match self.scope.subject {
             ReplaySubject::Election { .. }
@@ -24,7 +27,10 @@ impl Replay {
                 t!("replay.failover_took", time)
             }
             ReplaySubject::Election { .. } if self.scope.is_truncated => {
-                t!("replay.leaderless_for", time)
+                t!(
+                    "replay.leaderless_for",
+                    time = format_duration(self.scope.duration())
+                )
             }
             ReplaySubject::Election { term } => t!("replay.election_took", term, time),
             ReplaySubject::Write { .. } => t!("replay.write_took", time),
@@ -36,15 +42,12 @@ impl Replay {
         }
     }
 
-    /// The name and the measured time of each phase.
+    /// The name and the measured time of each phase, rounded for display.
     pub fn phases(&self) -> impl Iterator<Item = (&'static str, u64)> {
         let phases = self.scope.phases.iter();
-        phases.map(|phase| {
-            (
-                phase_name(phase.kind),
-                phase.time.end.abs_diff(phase.time.start),
-            )
-        })
+        let names = phases.clone().map(|phase| phase_name(phase.kind));
+        let durations = phases.map(|phase| phase.time.end.abs_diff(phase.time.start));
+        names.zip(round_consecutive(&Vec::from_iter(durations)))
     }
 
     /// How much slower than real time it plays on average.
@@ -109,9 +112,27 @@ impl Replay {
         };
         let period = |from, phase| Period { from, phase };
         let mut periods = vec![period(0, leader_phase(self.scope.old_leader))];
+        // The timeline shows playback time, in which a phase without messages is cut short.
+        let slowdown = |phase: &super::scope::Phase| {
+            let played = self
+                .position_of(phase.time.end)
+                .abs_diff(self.position_of(phase.time.start));
+            played as f64 / phase.time.end.abs_diff(phase.time.start).max(1) as f64
+        };
+        let max_slowdown = self.scope.phases.iter().map(slowdown).fold(0.0, f64::max);
         for (phase, (name, micros)) in self.scope.phases.iter().zip(self.phases()) {
-            let from = self.position_of(phase.time.start);
-            periods.push(period(from, Phase::Measured { name, micros }));
+            // The new leader already leads while it waits for its first commit.
+            let leader = self
+                .scope
+                .new_leader
+                .filter(|_| phase.kind == PhaseKind::FirstCommit);
+            let measured = Phase::Measured {
+                name,
+                micros,
+                term: leader.map_or(0, |(_, term)| term),
+                is_shortened: slowdown(phase) < SHORTENED_BELOW * max_slowdown,
+            };
+            periods.push(period(self.position_of(phase.time.start), measured));
         }
         if let Some(last) = self.scope.phases.last() {
             let from = self.position_of(last.time.end);
@@ -128,6 +149,21 @@ impl Replay {
         };
         (timeline, periods)
     }
+}
+
+/// Rounds consecutive durations (microseconds) down to milliseconds, or to tenths if they are short.
+/// It rounds the boundaries between them, so that the results add up to the rounded total.
+fn round_consecutive(durations: &[u64]) -> Vec<u64> {
+    let is_short =
+        durations.iter().sum::<u64>() < 10_000 || durations.iter().any(|micros| *micros < 1_000);
+    let unit = if is_short { 100 } else { 1_000 };
+    let mut end = 0;
+    let round = |duration: &u64| {
+        let start = end;
+        end += duration;
+        (end / unit - start / unit) * unit
+    };
+    durations.iter().map(round).collect()
 }
 
 fn phase_name(kind: PhaseKind) -> &'static str {
@@ -157,5 +193,29 @@ fn fault_text(step: &RecordedStep) -> String {
         StepKind::Cuts(peers) if peers.is_empty() => t!("live.links_restored", node),
         StepKind::Cuts(peers) => t!("live.links_cut", node, peers = node_list(peers)),
         _ => t!("live.resumed", node),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rounded_phases_add_up_to_the_total() {
+        let printed = |durations: &[u64]| {
+            let parts = round_consecutive(durations);
+            let total: u64 = parts.iter().sum();
+            let parts = Vec::from_iter(parts.into_iter().map(format_millis));
+            format!("{} = {}", parts.join(" + "), format_millis(total))
+        };
+        assert_eq!(
+            printed(&[93_700, 49_800, 12_900]),
+            "93 ms + 50 ms + 13 ms = 156 ms"
+        );
+        assert_eq!(
+            printed(&[150_060, 2_070, 480]),
+            "150 ms + 2.1 ms + 0.5 ms = 152.6 ms"
+        );
+        assert_eq!(printed(&[4_270]), "4.2 ms = 4.2 ms");
     }
 }

@@ -19,7 +19,25 @@ pub enum Phase {
     Measured {
         name: &'static str,
         micros: u64,
+        /// The term that colors it, or 0 if there is no leader.
+        term: u64,
+        /// Whether it is drawn much narrower than its duration, compared with another phase.
+        is_shortened: bool,
     },
+}
+
+impl Phase {
+    /// Whether it is a replay's phase that is not drawn to scale.
+    #[must_use]
+    pub fn is_shortened(self) -> bool {
+        matches!(
+            self,
+            Phase::Measured {
+                is_shortened: true,
+                ..
+            }
+        )
+    }
 }
 
 /// A phase that lasts until the next period starts.
