@@ -52,25 +52,32 @@ pub fn Logs(props: &PanelProps) -> Html {
     // The offset of the last automatic scroll, which tells its scroll event from the user's. The
     // event arrives later, when a new entry may have moved `end`, so `end` cannot be used for that.
     let auto_scroll_offset = use_mut_ref(|| 0);
-    use_effect_with((end, scrolled.is_none()), {
+    // Within half a column of the end, the logs follow the newest entry.
+    let tolerance = grid.pitch / 2.0;
+    // A wider panel or a shorter log can bring the end into view without any scroll event.
+    let follows = scrolled.is_none_or(|offset| end - offset <= tolerance);
+    use_effect_with((end, size, follows), {
         let scroller = scroller.clone();
+        let scrolled = scrolled.clone();
         let auto_scroll_offset = auto_scroll_offset.clone();
-        move |(end, follows)| {
+        move |(end, _, follows)| {
             if let Some(element) = scroller.cast::<Element>().filter(|_| *follows) {
                 element.set_scroll_left(end.round() as i32);
                 *auto_scroll_offset.borrow_mut() = element.scroll_left();
+                scrolled.set(None);
             }
         }
     });
     let onscroll = {
         let scrolled = scrolled.clone();
         move |event: Event| {
-            let left = event.target_unchecked_into::<Element>().scroll_left();
+            let element = event.target_unchecked_into::<Element>();
+            let left = element.scroll_left();
             let is_by_user = scrolled.is_some() || left != *auto_scroll_offset.borrow();
-            // Scrolling back to within half a column of the end resumes following.
-            scrolled.set(
-                Some(f64::from(left)).filter(|left| is_by_user && end - left > grid.pitch / 2.0),
-            );
+            // Measure the element, because `end` is outdated when a resize makes the browser scroll.
+            let remaining = element.scroll_width() - element.client_width() - left;
+            let has_left_end = is_by_user && f64::from(remaining) > tolerance;
+            scrolled.set(has_left_end.then_some(f64::from(left)));
         }
     };
     // nextIndex and matchIndex come from the selected leader, or else from the newest one.
@@ -125,7 +132,7 @@ pub fn Logs(props: &PanelProps) -> Html {
         .lost
         .as_ref()
         .map(|lost| lost_note(lost, &props.events));
-    let jump_to_latest = scrolled.is_some().then(|| {
+    let jump_to_latest = (!follows).then(|| {
         let scrolled = scrolled.clone();
         html! { <button id="logs-latest" onclick={move |_| scrolled.set(None)}>{ t!("logs.jump_latest") }</button> }
     });
