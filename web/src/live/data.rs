@@ -250,6 +250,9 @@ impl Component for Data {
                         <p class="note">{ t!("data.current_only") }</p>
                     }
                     { for self.failure.iter().map(failed) }
+                    if self.listed.is_none() && self.failure.is_none() {
+                        <p class="loading" role="status">{ t!("data.loading_keys") }</p>
+                    }
                     { for self.listed.iter().map(|listed| listed.view(props, &on_page_change)) }
                 </section>
                 { for key.map(|key| html! { <KeyDetails {key} ..props.clone() /> }) }

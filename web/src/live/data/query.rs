@@ -21,7 +21,9 @@ pub const PAGE_SIZE: usize = 100;
 const MAX_REQUESTS_PER_PAGE: usize = 8;
 /// The minimum pause between two polls.
 const MIN_POLL_INTERVAL_MS: f64 = 1_000.0;
-/// The pause is also at least this many times the duration of the last query.
+/// The maximum pause, so that one slow response does not leave the list outdated for long.
+const MAX_POLL_INTERVAL_MS: f64 = 5_000.0;
+/// Between those limits, the pause is this many times the duration of the last query.
 const POLL_INTERVAL_FACTOR: f64 = 10.0;
 
 /// A folder, a key, or a version of a key.
@@ -262,8 +264,7 @@ impl Query {
         })
     }
 
-    /// Polls the query, starting after `delay` milliseconds. Slow queries are polled less often, so that
-    /// they take at most a tenth of the time.
+    /// Polls the query, starting after `delay` milliseconds. Slow queries are polled less often.
     #[must_use]
     pub fn poll(mut self, delay: f64, on_result: Callback<QueryResult>) -> PollHandle {
         let handle = PollHandle(Rc::new(()));
@@ -289,7 +290,7 @@ impl Query {
                 // Without a quorum, the time was spent waiting, so it does not count as server load.
                 let has_worked = result.as_ref().is_ok_and(|page| page.stale.is_none());
                 let elapsed = if has_worked { real_now() - start } else { 0.0 };
-                pause = MIN_POLL_INTERVAL_MS.max(POLL_INTERVAL_FACTOR * elapsed);
+                pause = poll_interval(elapsed);
                 is_first = false;
                 on_result.emit(result);
                 if is_final {
@@ -301,5 +302,21 @@ impl Query {
     }
 }
 
+/// The pause after a query that took `elapsed` milliseconds.
+fn poll_interval(elapsed: f64) -> f64 {
+    (POLL_INTERVAL_FACTOR * elapsed).clamp(MIN_POLL_INTERVAL_MS, MAX_POLL_INTERVAL_MS)
+}
+
 /// Keeps a query polling. No result is delivered after it is dropped.
 pub struct PollHandle(Rc<()>);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slow_queries_are_polled_less_often_up_to_a_limit() {
+        let intervals = [0.0, 20.0, 300.0, 6_000.0].map(poll_interval);
+        assert_eq!(intervals, [1_000.0, 1_000.0, 3_000.0, 5_000.0]);
+    }
+}
