@@ -6,7 +6,7 @@ use crate::live::overview::{MarkKind, Overview};
 use crate::panels::panel::{format_coarse, format_duration};
 use crate::text::t;
 use crate::widgets::lanes;
-use crate::widgets::units::{DASH, format_size, grouped};
+use crate::widgets::units::{format_size, grouped};
 use raftwerk_wire::metrics::MetricsSample;
 use std::fmt::Write;
 use web_sys::Element;
@@ -16,6 +16,8 @@ use yew::prelude::*;
 const VIEW_BOX_SIZE: f64 = 1_000.0;
 /// A sample's values are printed for at most this long after it was taken (microseconds).
 const MAX_SAMPLE_AGE: u64 = 4_000_000;
+/// The most intervals between axis labels that fit a chart's height.
+const MAX_AXIS_STEPS: u32 = 5;
 
 /// Maps values to the vertical axis.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -44,7 +46,15 @@ impl Scale {
     /// A logarithmic scale for durations in microseconds, whose top is at least 1 ms.
     fn for_durations(min: u64, max: u64) -> Scale {
         let top = (max.max(1_000) - 1).ilog10().min(9) + 1;
-        Scale::Logarithmic(min.max(1).ilog10().min(top - 1), top)
+        let low = min.max(1).ilog10().min(top - 1);
+        // A tall axis labels every second power of ten, so it must span an even number of them.
+        let decades = top - low;
+        let padding = if decades > MAX_AXIS_STEPS {
+            decades % 2
+        } else {
+            0
+        };
+        Scale::Logarithmic(low, top + padding)
     }
 
     /// A linear scale from 0 to the next power of two, and at least 1 KiB.
@@ -64,11 +74,17 @@ impl Scale {
         }
     }
 
-    /// The values at the bottom and top of the axis.
-    fn bounds(self) -> (u64, u64) {
+    /// The evenly spaced values that are labeled on the axis, from the bottom to the top.
+    fn ticks(self) -> Vec<u64> {
         match self {
-            Scale::Linear(top) => (0, top),
-            Scale::Logarithmic(low, top) => (10_u64.pow(low), 10_u64.pow(top)),
+            Scale::Linear(top) => vec![0, top / 2, top],
+            Scale::Logarithmic(low, top) => {
+                let step = (top - low).div_ceil(MAX_AXIS_STEPS) as usize;
+                (low..=top)
+                    .step_by(step)
+                    .map(|power| 10_u64.pow(power))
+                    .collect()
+            }
         }
     }
 }
@@ -166,8 +182,7 @@ fn charts() -> [Chart; 4] {
 
 fn format_latency(micros: u64) -> String {
     match micros {
-        0 => DASH.to_string(),
-        1..100 => format!("{micros} \u{b5}s"),
+        0..100 => format!("{micros} \u{b5}s"),
         _ => format_duration(micros).replace(".0 ", " "),
     }
 }
@@ -284,12 +299,17 @@ impl<'a> Plot<'a> {
         let min = values.clone().filter(|value| *value > 0).min();
         // Only latency scales use the minimum. Without data, they start at 100 µs.
         let scale = (chart.scale)(min.unwrap_or(100), values.max().unwrap_or(0));
-        let (bottom, top) = scale.bounds();
-        // The legend lists failures only if there are any.
-        let value = |series: &Series| {
+        let ticks = scale.ticks();
+        let legend_entry = |series: &Series| {
+            // The legend lists failures only if the chart shows any.
+            let is_plotted = series.class != "failed"
+                || self.seconds.iter().any(|sample| (series.value)(sample) > 0);
             let value = self.sample().map(series.value);
-            (series.class != "failed" || value > Some(0)).then(|| html! {
-                <span class={series.class}>{ series.name }{ " " }<b>{ value.map_or(DASH.to_string(), chart.format) }</b></span>
+            let value = value.filter(|value| scale.height(*value).is_some());
+            is_plotted.then(|| html! {
+                <span class={series.class}>{ series.name }{ " " }
+                    if let Some(value) = value { <b>{ (chart.format)(value) }</b> } else { <em>{ t!("chart.no_data") }</em> }
+                </span>
             })
         };
         let from = self.overview.from;
@@ -309,9 +329,10 @@ impl<'a> Plot<'a> {
         };
         html! {
             <figure id={chart.id}>
-                <figcaption><h2>{ chart.title }</h2>{ for chart.series.iter().rev().filter_map(value) }</figcaption>
-                <p class="scale"><span>{ (chart.format)(top) }</span><span>{ (chart.format)(bottom) }</span></p>
-                <div class="plot" onpointermove={self.on_point.reform(|event: PointerEvent| pointer_fraction(&event))}
+                <figcaption><h2>{ chart.title }</h2>{ for chart.series.iter().rev().filter_map(legend_entry) }</figcaption>
+                <p class="scale">{ for ticks.iter().rev().map(|value| html! { <span>{ (chart.format)(*value) }</span> }) }</p>
+                <div class="plot" style={format!("--steps:{}", ticks.len() - 1)}
+                    onpointermove={self.on_point.reform(|event: PointerEvent| pointer_fraction(&event))}
                     onpointerleave={self.on_point.reform(|_| None)} onclick={move |event| _ = onclick.emit(event)}>
                     { for chart.series.iter().map(|series| self.line(series, scale)) }
                     <div class="marks">{ for self.marks() }</div>
@@ -331,14 +352,16 @@ impl<'a> Plot<'a> {
             if index > 0 && sample.at > self.seconds[index - 1].at + 2 {
                 points.push(None);
             }
-            let x = self.x(self.props.stats.timeline_time(sample));
+            let time = self.props.stats.timeline_time(sample);
             let value = (series.value)(sample);
-            match scale.height(value) {
-                Some(_) if series.class == "failed" && value == 0 => points.push(None),
-                Some(y) => points.push(Some((x, y))),
-                // An idle second has no latency, so the line continues to the next request.
-                None => {}
+            // An idle second has no latency, and a second without failures has no red line.
+            let is_plotted = series.class != "failed" || value > 0;
+            let height = scale.height(value).filter(|_| is_plotted);
+            // After a gap, start half a second early, so that a lone sample is a visible dash.
+            if let (Some(y), None | Some(None)) = (height, points.last()) {
+                points.push(Some((self.x(time.saturating_sub(500_000)), y)));
             }
+            points.push(height.map(|y| (self.x(time), y)));
         }
         line(series.class, &mut points.into_iter())
     }
@@ -392,14 +415,27 @@ mod tests {
 
     #[test]
     fn scales_end_at_round_numbers_beyond_their_data() {
-        let tops = [0, 10, 11, 4_999, 5_001].map(|max| Scale::up_to(max).bounds().1);
+        let tops = [0, 10, 11, 4_999, 5_001].map(|max| Scale::up_to(max).ticks()[2]);
         assert_eq!(tops, [10, 10, 20, 5_000, 10_000]);
-        assert_eq!(
-            Scale::for_durations(420, 380_000).bounds(),
-            (100, 1_000_000)
-        );
-        assert_eq!(Scale::for_durations(1_000, 1_000).bounds(), (100, 1_000));
-        assert_eq!(Scale::for_bytes(0, 3 << 20).bounds(), (0, 4 << 20));
+        assert_eq!(Scale::for_durations(1_000, 1_000).ticks(), [100, 1_000]);
+        assert_eq!(Scale::for_bytes(0, 3 << 20).ticks(), [0, 2 << 20, 4 << 20]);
         assert!(Scale::up_to(u64::MAX).height(u64::MAX) <= Some(1.0));
+    }
+
+    #[test]
+    fn latency_axis_labels_powers_of_ten() {
+        let labels = |min, max| {
+            let ticks = Scale::for_durations(min, max).ticks();
+            Vec::from_iter(ticks.into_iter().map(format_latency))
+        };
+        assert_eq!(
+            labels(420, 380_000),
+            ["0.1 ms", "1 ms", "10 ms", "100 ms", "1 s"]
+        );
+        // Seven powers of ten do not fit, so every second one is labeled.
+        assert_eq!(
+            labels(5, 4_000_000),
+            ["1 \u{b5}s", "0.1 ms", "10 ms", "1 s", "100 s"]
+        );
     }
 }
