@@ -220,7 +220,8 @@ impl RangesProps {
         let selected = (self.selection == Selection::Node(node)).then_some("selected");
         let has_crashed = self.scene.nodes.contains(&(node, NodeCondition::Crashed));
         // Draw the node with the role and term of one of its replicas: prefer a leader, and then the
-        // highest term. An unreachable node is drawn as a follower in term 0.
+        // highest term. An unreachable node is drawn as a follower in term 0. The term is not
+        // printed, because leaders of different ranges would seem to share one term.
         let replicas = arcs.iter().filter_map(|arc| {
             let leads = self.scene.replica_role(arc.owner, node)? == ReplicaRole::Leader;
             Some((leads, self.scene.term(arc.owner).unwrap_or(0)))
@@ -246,7 +247,7 @@ impl RangesProps {
                 onclick={self.click(Action::Select(Selection::Node(node)))}>
                 <g class={classes!(node::class(&model), selected)}>
                     <circle class="halo" r={format!("{:.1}", radius + 9.0)} />
-                    { node::shape_with_term(&model, radius - 6.0) }
+                    { node::shape(&model, radius - 6.0) }
                 </g>
                 { for arcs.iter().filter_map(replica_arc) }
             </g>

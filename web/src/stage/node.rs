@@ -145,10 +145,9 @@ impl NodeModel {
     /// The most informative label that fits, and whether it includes the term.
     fn label(&self, size: LabelSize) -> (String, bool) {
         let status = self.status();
-        // A short label keeps the role, and leaves the vote count to the dots inside the node.
-        let vote_count = self
-            .vote_count()
-            .filter(|_| size == LabelSize::Full || !self.shows_term);
+        // Where the vote count would displace the role, only the dots inside the node show it.
+        let has_room = size == LabelSize::Full && self.role == Some(Role::Candidate);
+        let vote_count = self.vote_count().filter(|_| has_room || !self.shows_term);
         let detail = self.age.clone().or(vote_count).or(self.note.clone());
         let with_status = |text: &String| format!("{status}, {text}");
         // Each option is (text, whether it includes the term), in order of preference.
@@ -315,18 +314,6 @@ pub fn class(model: &NodeModel) -> Classes {
 /// A node without its label, centered on the origin.
 pub fn shape(model: &NodeModel, radius: f64) -> Html {
     html! { <>{ outline(model, radius) }{ contents(model, radius) }</> }
-}
-
-/// Like [`shape`], and it prints the term if there is one.
-pub fn shape_with_term(model: &NodeModel, radius: f64) -> Html {
-    if model.term == 0 {
-        return shape(model, radius);
-    }
-    if radius < INNER_TERM_RADIUS {
-        return html! { <>{ shape(model, radius) }{ term_badge(model.term, radius) }</> };
-    }
-    let term = t!("node.term", term = model.term);
-    html! { <>{ outline(model, radius) }{ name_and_term(model, &term, radius) }</> }
 }
 
 /// A node that is too small for its name.

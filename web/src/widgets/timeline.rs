@@ -290,6 +290,7 @@ fn action_label(mark: &TimelineMarker) -> Option<String> {
         } => t!("glyph.read", key = truncate(&op.label(), 10)),
         SimAction::Request { op, .. } => truncate(&op.label(), 12),
         SimAction::Partition(_) => t!("timeline.partition").to_string(),
+        SimAction::Reconfigure { .. } => t!("timeline.reconfigure").to_string(),
         SimAction::Heal => t!("timeline.heal").to_string(),
         _ => mark.text.clone(),
     })

@@ -1,12 +1,14 @@
 //! The pictures on the cards. A lesson's picture is the most eventful moment of its own run.
 
 use crate::learn::lessons;
+use crate::panels::logs::entry::{CommittedLog, Status};
+use crate::stage::display::DisplayOptions;
 use crate::stage::node::CROWN;
 use crate::widgets::palette::term_class;
 use gloo_timers::callback::Timeout;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::scenario::{Advance, Lesson};
-use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, NodeView};
+use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::f64::consts::TAU;
@@ -137,14 +139,20 @@ fn cluster(view: &ClusterView, has_links: bool) -> Html {
     let first = last.saturating_sub(columns) + 1;
     let row_height = (LOGS_HEIGHT / count as f64).min(20.0);
     let top = MIDDLE - row_height * count as f64 / 2.0;
-    let rows = logs.iter().enumerate().map(|(row_index, node)| {
-        row(
-            node,
-            first..first + columns,
-            top + row_height * row_index as f64,
-            row_height,
-        )
-    });
+    let committed = CommittedLog::of(view);
+    let rows = view
+        .nodes
+        .iter()
+        .enumerate()
+        .filter_map(|(row_index, card)| {
+            row(
+                card,
+                &committed,
+                first..first + columns,
+                top + row_height * row_index as f64,
+                row_height,
+            )
+        });
     html! { <svg viewBox={VIEW_BOX} aria-hidden="true">{ for links }{ for nodes }{ for rows }</svg> }
 }
 
@@ -166,19 +174,27 @@ fn node((x, y): (f64, f64), radius: f64, role: Option<Role>, term: u64) -> Html 
 }
 
 /// One node's log, with a cell for each of `indexes`.
-fn row(node: &NodeView, indexes: std::ops::Range<u64>, y: f64, height: f64) -> Html {
+fn row(
+    card: &NodeCard,
+    committed: &CommittedLog,
+    indexes: std::ops::Range<u64>,
+    y: f64,
+    height: f64,
+) -> Option<Html> {
+    let node = card.view.as_ref()?;
+    let entries = Vec::from_iter(committed.statuses(card, &DisplayOptions::default()));
     let width = LOGS_WIDTH / (indexes.end - indexes.start) as f64;
     let cells = indexes.enumerate().map(|(column, index)| {
-        let class = match node.log.entries.iter().find(|entry| entry.index == index) {
-            Some(entry) if index <= node.commit => classes!("solid", term_class(entry.term)),
-            Some(entry) => classes!("pending", term_class(entry.term)),
+        let class = match entries.iter().find(|(entry, _)| entry.index == index) {
+            Some((entry, Status::Committed)) => classes!("solid", term_class(entry.term)),
+            Some((entry, _)) => classes!("pending", term_class(entry.term)),
             None if index < node.first => classes!("compacted"),
             None => classes!("vacant"),
         };
         let x = LOGS_LEFT + width * column as f64;
         rect(class, (x + 1.5, y + 2.0), (width - 3.0, height - 4.0))
     });
-    cells.collect()
+    Some(cells.collect())
 }
 
 fn rect(class: Classes, (x, y): (f64, f64), (width, height): (f64, f64)) -> Html {
