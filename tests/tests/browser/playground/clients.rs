@@ -48,9 +48,11 @@ async fn request_and_response_are_animated() -> Result<()> {
         &format!("[data-role][data-node='{leader}'] .body"),
     )
     .await?;
-    // The request starts next to the client.
+    // The request starts just above the client's box, wherever its path to the node is clearest.
+    let width = "return document.querySelector('.client').getBoundingClientRect().width";
+    let width: f64 = serde_json::from_value(browser.script(width).await?)?;
     ensure!(
-        (x - dock.0).abs() < 40.0,
+        (x - dock.0).abs() < width / 2.0,
         "the request starts at {x}, but the client is at {dock:?}"
     );
     ensure!(y < dock.1 && dock.1 - y < 60.0, "{y} above {dock:?}");
