@@ -15,12 +15,11 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::timeout;
 
-/// Each load's name, its `raftwerk bench` flags, and the panel that is open during it.
-const LOADS: [(&str, &str, &str); 4] = [
-    ("100 a second", "--clients 4 --rate 100", "events"),
-    ("1,000 a second", "--clients 16 --rate 1000", "events"),
-    ("full speed", "--clients 256", "events"),
-    ("full speed, *Logs* open", "--clients 256", "logs"),
+/// Each load's name and its `raftwerk bench` flags.
+const LOADS: [(&str, &str); 3] = [
+    ("100 a second", "--clients 4 --rate 100"),
+    ("1,000 a second", "--clients 16 --rate 1000"),
+    ("full speed", "--clients 256"),
 ];
 const RANGES: u64 = 4;
 /// The initial part of a load, which is not measured.
@@ -64,8 +63,8 @@ async fn main() -> Result<()> {
         .context("the status names no node")?;
     bench.node = from.trim_start_matches("http://").to_string();
     let mut rows = Vec::new();
-    for (name, flags, panel) in LOADS {
-        rows.push(bench.measure(name, flags, panel, None).await?);
+    for (name, flags) in LOADS {
+        rows.push(bench.measure(name, flags, None).await?);
     }
     // `raftwerk bench` spreads its keys over all 32-bit numbers.
     let bound = |index: u64| format!("bench/{:010}", (index << 32) / RANGES);
@@ -77,11 +76,7 @@ async fn main() -> Result<()> {
         ensure!(added.status.success(), "{added:?}");
     }
     let name = format!("full speed, one of {RANGES} ranges shown");
-    rows.push(
-        bench
-            .measure(&name, LOADS[2].1, "events", Some("r0"))
-            .await?,
-    );
+    rows.push(bench.measure(&name, LOADS[2].1, Some("r0")).await?);
     println!("{}", Value::from(rows));
     Ok(())
 }
@@ -94,21 +89,13 @@ impl Bench {
         Ok(command)
     }
 
-    /// Runs `raftwerk bench` with `flags` while the console shows `panel`, and returns one result
-    /// row.
-    async fn measure(
-        &self,
-        name: &str,
-        flags: &str,
-        panel: &str,
-        range: Option<&str>,
-    ) -> Result<Value> {
+    /// Runs `raftwerk bench` with `flags` while the console is open, and returns one result row.
+    async fn measure(&self, name: &str, flags: &str, range: Option<&str>) -> Result<Value> {
         let browser = &self.browser;
         let group = range.map_or_else(String::new, |range| format!("&group={range}"));
         let url = format!("http://{}/?mode=live{group}", self.address);
         browser.goto(&url).await?;
         browser.find("[data-role='leader']").await?;
-        browser.click(&format!("#tab-{panel}")).await?;
         browser.devtools("Performance.enable", json!({})).await?;
         // The load outlasts the measurement, because an index that stops growing would look like lag.
         let duration = self.seconds + 2 * WARM_UP.as_secs();
