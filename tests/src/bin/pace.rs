@@ -97,6 +97,7 @@ impl Bench {
         browser.goto(&url).await?;
         browser.find("[data-role='leader']").await?;
         browser.devtools("Performance.enable", json!({})).await?;
+        let offset = self.revision_offset(range).await?;
         // The load outlasts the measurement, because an index that stops growing would look like lag.
         let duration = self.seconds + 2 * WARM_UP.as_secs();
         let mut load = self.command(&format!("bench --json --seconds {duration} {flags}"))?;
@@ -110,6 +111,9 @@ impl Bench {
                 .await?,
         );
         let end = now()?;
+        for (_, commit) in &mut commits {
+            *commit = commit.saturating_sub(offset);
+        }
         let (clock_after, busy_after) = self.main_thread_times().await?;
         let shown = browser.script("return shown").await?;
         let load: Value = serde_json::from_slice(&load.wait_with_output()?.stdout)?;
@@ -122,6 +126,16 @@ impl Bench {
             "highest_age_ms": ages.last(),
             "idle_percent": 100.0 * (1.0 - (busy_after - busy_before) / (clock_after - clock_before)),
         }))
+    }
+
+    /// How far an idle range's revision is ahead of its commit index. A range continues the
+    /// revisions of the group that it was split from, but starts a new log.
+    async fn revision_offset(&self, range: Option<&str>) -> Result<u64> {
+        let shown =
+            "return +document.querySelector('[data-role=leader][data-node]')?.dataset.commit";
+        let commit: u64 = serde_json::from_value(self.browser.wait_for(shown).await?)?;
+        let (_, revision) = self.sample_commits(range, POLL_INTERVAL).await?[0];
+        Ok(range.map_or(0, |_| revision.saturating_sub(commit)))
     }
 
     /// The browser's clock and the main thread's total task time, both in seconds.
@@ -141,8 +155,8 @@ impl Bench {
         let start = std::time::Instant::now();
         let mut commits = Vec::new();
         let client = Client::builder(TokioExecutor::new()).build_http::<String>();
-        // The HTTP API does not report a range's commit index, so use its revision, which is only a
-        // few entries lower.
+        // The HTTP API does not report a range's commit index, so use its revision, which grows
+        // at the same rate. See `revision_offset`.
         let (path, field) = range.map_or(("cluster", "commit"), |_| ("kv?limit=1", "revision"));
         while start.elapsed() < time {
             let sent_at = now()?;
