@@ -6,6 +6,7 @@ use super::durations::{Durations, Histogram};
 use super::labeled::Labeled;
 use super::text::{Counts, Labels, SYNC_HELP, Scrape, gauge};
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
+use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 use raftwerk_kv::{CommandResult, OperationResult};
 use raftwerk_net::grpc::Code;
@@ -185,10 +186,12 @@ impl Metrics {
         let name = "network_peer_round_trip_time_seconds";
         let help = "Round-trip time to peers";
         etcd.register(name, help, self.round_trips.metric());
-        // Without a quota, no store size makes writes fail, so there is no value to report.
-        if let Some(quota) = scrape.quota {
-            let help = "Storage quota. Requires --quota-bytes";
-            gauge(etcd, "server_quota_backend_bytes", help, quota);
+        let name = "server_quota_backend_bytes";
+        let help = "Storage quota. Infinite without --quota-bytes";
+        match scrape.quota {
+            Some(quota) => gauge(etcd, name, help, quota),
+            // etcd's dashboard divides the store's size by this value.
+            None => etcd.register(name, help, ConstGauge::new(f64::INFINITY)),
         }
         let full = scrape.etcd_version;
         let (minor, _patch) = full.rsplit_once('.').unwrap_or_default();

@@ -146,7 +146,7 @@ fn exports_series_used_by_etcd_alerts() {
 }
 
 #[test]
-fn quota_gauge_is_absent_without_a_quota() {
+fn quota_gauge_is_infinite_without_a_quota() {
     let text = Metrics::default().render(&Scrape {
         node: 7,
         version: "0.5.0",
@@ -155,7 +155,8 @@ fn quota_gauge_is_absent_without_a_quota() {
         gauges: Vec::new(),
         ranges: Vec::new(),
     });
-    assert!(!text.contains("quota_backend_bytes"), "{text}");
+    let line = "\netcd_server_quota_backend_bytes inf\n";
+    assert!(text.contains(line), "{text}");
 }
 
 #[test]
