@@ -144,6 +144,10 @@ async fn nothing_overlaps(nodes: u64) -> Result<()> {
     let leader = leader(&browser).await?;
     browser.click("[data-action=write]").await?;
     browser.find(".client[data-outcome=ok]").await?;
+    // Once every node knows of the commit, the moment of the pause no longer affects the headline.
+    let is_settled = "const nodes = [...document.querySelectorAll('[data-role][data-node]')]; \
+        return new Set(nodes.map(node => node.dataset.commit)).size === 1";
+    browser.wait_for(is_settled).await?;
     browser.script("document.activeElement.blur()").await?;
     browser.press("Space").await?;
     let mut found = overlaps_and_clipping(&browser, &format!("{nodes}-whole")).await?;
@@ -167,22 +171,24 @@ async fn nothing_overlaps(nodes: u64) -> Result<()> {
             .await?;
         found.extend(overlaps_and_clipping(&browser, &format!("{nodes}-minority-{size}")).await?);
     }
-    // Each button resumes playback, so the script pauses again before any time passes.
-    for action in ["write", "write", "crash"] {
-        let press = format!(
-            "document.querySelector('[data-action={action}]').click(); \
-             return Promise.resolve().then(() => document.getElementById('play').click())"
-        );
-        browser.script(&press).await?;
+    // P has also opened the inspector, so these buttons do not resume playback.
+    for (action, effect) in [
+        ("write", ".client:not([data-outcome=ok])"),
+        ("write", ".client + .client"),
+        ("crash", ".node.crashed"),
+    ] {
+        let click = format!("document.querySelector('[data-action={action}]').click()");
+        browser.script(&click).await?;
+        browser.find(effect).await?;
     }
-    browser.find(".node.crashed").await?;
-    browser.find(".client + .client").await?;
     found.extend(overlaps_and_clipping(&browser, &format!("{nodes}-crashed-in-partition")).await?);
     browser.press("h").await?;
     browser
         .wait_for("return !document.querySelector('.island')")
         .await?;
     found.extend(overlaps_and_clipping(&browser, &format!("{nodes}-crashed")).await?);
+    let label = browser.find("#play").await?.text().await?;
+    ensure!(label == "Play", "playback has resumed");
     ensure!(found.is_empty(), "{}", found.join("\n"));
     browser.ensure_no_console_errors().await
 }
