@@ -25,7 +25,7 @@ const VIEWS: &[&str] = &[
     "playground::ranges::write_is_routed",
     "playground::spacetime::diagram_selects_messages",
     "playground::released::",
-    "console::the_leader_is_killed_under_load",
+    "console::failover_test_loses_no_write",
     "replay::the_static_site",
     "data::changes::edits_detect_concurrent_writes",
     "check::failure_viewer",
