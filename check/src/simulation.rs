@@ -400,7 +400,7 @@ impl<'a> Simulation<'a> {
         if self.stage.has_faults() && self.chance(50) {
             while self.cluster.trace.running().count() > self.size / 2 + 1 {
                 let node = self.random_node();
-                // Stop the node for good, and record after how many steps that happened.
+                // Stop the node permanently, and record after how many steps that happened.
                 self.cluster.trace.stopped[node.0] = Some(self.cluster.trace.steps().len());
             }
         }

@@ -59,7 +59,7 @@ pub fn rule_enum(rules: &[Mutant]) -> String {
         .filter(|rule| !rule.section.is_empty())
         .collect();
 
-    // Concatenates one piece of generated code per mutant.
+    // Concatenates the generated code of all mutants.
     let list =
         |part: &dyn Fn(&Mutant) -> String| rules.iter().map(|rule| part(rule)).collect::<String>();
     let kinds = list(&|rule| {

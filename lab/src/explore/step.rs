@@ -285,7 +285,7 @@ impl StepResult {
                 .retain(|(other, _)| *other != *meta),
             // The node has recovered from log corruption.
             Output::Trusted => host.disk.condition = Condition::Clean,
-            // A node fences itself by stopping for good. Only a failed disk justifies that.
+            // A node fences itself by stopping permanently. Only a failed disk justifies that.
             Output::Fenced(Fence::Storage) if host.failed => {}
             Output::Fenced(reason) => {
                 let detail = format!("{} fenced itself: {reason:?}", host.raft.view().id());

@@ -114,7 +114,7 @@ impl World {
             group
                 .checks
                 .on_drained(&group.nodes, &self.machines, node_index);
-        // A core *fences* itself, that is, stops for good, after a write error.
+        // A core *fences* itself, that is, stops permanently, after a write error.
         let is_fenced = |raft: &Raft| raft.view().fenced().is_some();
         if self.nodes[node_index].has_failed_write
             && self.node(node_index).raft().is_some_and(is_fenced)
@@ -177,7 +177,7 @@ impl World {
                     group.check_disks_from(from.0);
                 }
             }
-            // A core stops for good (*fences* itself) after a write error, or on learning that it
+            // A core stops permanently (*fences* itself) after a write error, or on learning that it
             // lost its data. Both are expected if that fault was injected.
             Output::Fenced(Fence::Storage) if node.has_failed_write => {}
             Output::Fenced(Fence::Forgot) if node.has_lost_disk => {}
