@@ -14,7 +14,7 @@ pub const COMMAND: &str = "cargo xtask sim";
 #[derive(Clone, Parser)]
 #[command(name = "sim", bin_name = COMMAND, args_override_self = true)]
 pub struct Options {
-    /// The profile to run, or `total` [default: classic and ranges]
+    /// The profile to run, or `all` [default: classic and ranges]
     #[arg(long, alias = "course", value_name = "NAME", value_parser = profiles(), hide_possible_values = true)]
     pub profile: Option<String>,
     /// Describe the profiles and their plug-ins
