@@ -2,13 +2,13 @@
 //!
 //! After the handshake, any malformed frame or frame from another sender closes the connection. An
 //! AppendEntries with a corrupt command is only dropped, because the leader's next copy may be
-//! intact. Two election timeouts of silence also close the connection, since the dialer pings twice
-//! per timeout.
+//! intact. Silence also closes the connection, since the dialer pings regularly (see `keepalive`).
 
 use crate::handshake::{
     CLOSE_REJECTED, ProtocolError, close_code, decode_handshake, handle_close, handshake_for,
     truncate_reason, validate_sender,
 };
+use crate::keepalive::silence_timeout;
 use crate::limits::{PEER_CONNECT, PEER_CONNECTIONS};
 use crate::{Peers, lock};
 use axum::extract::ws::{CloseFrame, Message as Ws, WebSocket};
@@ -20,7 +20,6 @@ use raftwerk_wire::entries::first_corrupt;
 use raftwerk_wire::frame::{self, Chunk, ChunkAck, Frame, Incoming, PeerHello};
 use raftwerk_wire::ranges::{LeaderReport, MAX_GROUPS};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 use tracing::{error, warn};
@@ -167,7 +166,7 @@ async fn receive_frames(
     mut registration: Registration<'_>,
     socket: &mut WebSocket,
 ) {
-    let idle_timeout = Duration::from_micros(peers.timing.election_max.0) * 2;
+    let idle_timeout = silence_timeout(peers.timing.election_max);
     let node = peer_hello.node.0;
     let mut receiver = Receiver::default();
     let reason = loop {

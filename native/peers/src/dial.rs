@@ -12,6 +12,7 @@
 use crate::handshake::{
     self, CLOSE_OTHER_DISK, CLOSE_REJECTED, close_code, decode_handshake, truncate_reason,
 };
+use crate::keepalive::ping_interval;
 use crate::limits::{PEER_CONNECT, PEER_REJECTED_BACKOFF, PEER_WRITE_BATCH};
 use crate::link::Link;
 use crate::queue::Outgoing;
@@ -285,7 +286,7 @@ async fn exchange_handshakes(
 /// Sends queued messages and pings until the connection fails.
 async fn run_connection(peers: &Peers, link: &Link, mut socket: Socket) -> Disconnect {
     let idle_timeout = duration(peers.timing.election_max);
-    let mut ping = tokio::time::interval(duration(peers.timing.election_min) / 2);
+    let mut ping = tokio::time::interval(ping_interval(peers.timing.election_min));
     let started_at = Instant::now();
     let mut last_response = started_at;
     loop {

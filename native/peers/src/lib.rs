@@ -49,6 +49,7 @@ mod dial;
 mod discovery;
 pub mod groups;
 mod handshake;
+mod keepalive;
 mod level;
 pub mod limits;
 mod link;
