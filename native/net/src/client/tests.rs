@@ -3,8 +3,18 @@
 use super::*;
 use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 
+/// For requests that must not time out, even on a busy host.
+fn long_limits() -> Limits {
+    Limits {
+        connect: Duration::from_secs(60),
+        total: Duration::from_secs(60),
+        ..short_limits()
+    }
+}
+
+/// For requests that may end with a timeout.
 fn short_limits() -> Limits {
     Limits {
         connect: Duration::from_millis(500),
@@ -40,11 +50,17 @@ const CLOSE_AFTER_RESPONSE: bool = true;
 const KEEP_OPEN: bool = false;
 
 async fn get(client: &Client, address: SocketAddr) -> Result<Response, ClientError> {
+    get_within(client, address, long_limits()).await
+}
+
+async fn get_within(
+    client: &Client,
+    address: SocketAddr,
+    limits: Limits,
+) -> Result<Response, ClientError> {
     let url = format!("http://{address}/x?y=1");
     let headers = HeaderMap::new();
-    client
-        .request(Method::GET, &url, headers, "", short_limits())
-        .await
+    client.request(Method::GET, &url, headers, "", limits).await
 }
 
 #[tokio::test]
@@ -63,11 +79,13 @@ async fn connection_is_reused() {
 
 #[tokio::test]
 async fn refused_connection_is_not_sent() {
-    let address = {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        listener.local_addr().unwrap()
-    };
-    let error = get(&Client::default(), address).await.unwrap_err();
+    // A socket that is bound but does not listen keeps other tests off its port.
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let address = socket.local_addr().unwrap();
+    let error = get_within(&Client::default(), address, short_limits())
+        .await
+        .unwrap_err();
     assert!(matches!(error, ClientError::NotSent(_)), "{error:?}");
 }
 
@@ -76,7 +94,9 @@ async fn missing_or_truncated_response_is_unknown() {
     for response in ["", "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhi"] {
         for close in [true, false] {
             let address = server(response, close).await;
-            let error = get(&Client::default(), address).await.unwrap_err();
+            let error = get_within(&Client::default(), address, short_limits())
+                .await
+                .unwrap_err();
             assert!(error.outcome_unknown(), "{response:?} {close} {error:?}");
         }
     }

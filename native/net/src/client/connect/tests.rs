@@ -2,6 +2,7 @@
 
 use super::*;
 use std::net::Ipv4Addr;
+use std::sync::Barrier;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use tokio::net::TcpListener;
 
@@ -27,8 +28,10 @@ async fn server() -> (TcpListener, u16) {
 /// The first attempt times out, but the next one gets the same lookup's result.
 #[tokio::test]
 async fn slow_lookup_continues_for_next_attempt() {
+    // A lookup finishes only when the test also waits here.
+    static FINISH: Barrier = Barrier::new(2);
     let resolver = resolver(|_| {
-        std::thread::sleep(Duration::from_millis(300));
+        FINISH.wait();
         Ok(vec![loopback(1)])
     });
     let (_listener, port) = server().await;
@@ -43,8 +46,10 @@ async fn slow_lookup_continues_for_next_attempt() {
         .unwrap_err()
         .to_string();
     assert!(message.contains("still in progress"), "{message}");
-    assert!(resolver.connect(&authority, TIMEOUTS).await.is_ok());
-    // The next lookup is just as slow, so the cached address is used.
+    let finish = async { FINISH.wait() };
+    let (connected, _) = tokio::join!(resolver.connect(&authority, TIMEOUTS), finish);
+    assert!(connected.is_ok());
+    // The next lookup never finishes, so the cached address is used.
     assert!(
         resolver
             .connect(&authority, short_dns_timeout)
