@@ -53,14 +53,19 @@ impl Cluster {
         for id in 1..=last {
             cluster.start_with(cluster.stable_options(id));
         }
-        cluster.wait_until_connected().await;
-        // Trigger the first election instead of waiting for the long timeout.
-        if cluster.status(last).await.leader.is_none() {
-            let time_out = format!(r#"{{"fault":"time_out","node":{last}}}"#);
-            cluster.chaos(last, &time_out).await;
-        }
-        cluster.leader().await;
+        cluster.trigger_first_election(last).await;
         cluster
+    }
+
+    /// Fires a node's election timer instead of waiting for a long timeout. Returns the leader, which
+    /// may be another node.
+    pub async fn trigger_first_election(&self, id: u64) -> u64 {
+        self.wait_until_connected().await;
+        if self.status(id).await.leader.is_none() {
+            let time_out = format!(r#"{{"fault":"time_out","node":{id}}}"#);
+            self.chaos(id, &time_out).await;
+        }
+        self.leader().await
     }
 
     /// Waits until every running node is connected to all members. Agreeing on a leader shows only

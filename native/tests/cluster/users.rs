@@ -7,7 +7,7 @@ mod routes;
 mod shared_leases;
 
 use crate::common::grpc::{pb, response};
-use crate::common::{Cluster, TIMEOUT, problem};
+use crate::common::{Cluster, TIMEOUT, problem, wait_for};
 use axum::http::{HeaderMap, header::AUTHORIZATION};
 use futures_util::StreamExt;
 use raftwerk_net::client::Response;
@@ -61,6 +61,28 @@ async fn three_nodes() -> (Cluster, [u64; 3]) {
     let cluster = Cluster::started(3).await;
     let leader = cluster.leader().await;
     (cluster, [leader, leader % 3 + 1, (leader + 1) % 3 + 1])
+}
+
+/// Starts three nodes. Returns the leader, and a follower whose long election timeout keeps it
+/// following that leader while it is cut off.
+async fn with_long_follower_timeout() -> (Cluster, u64, u64) {
+    let mut cluster = Cluster::new(3);
+    for (id, ms) in [(1, 1_500), (2, 1_500), (3, 30_000)] {
+        let mut options = cluster.options(id);
+        options.election_ms_min = Some(ms);
+        options.election_ms_max = Some(2 * ms);
+        cluster.start_with(options);
+    }
+    let leader = cluster.trigger_first_election(1).await;
+    (cluster, leader, 3)
+}
+
+/// Waits until each of `count` requests has either completed or is waiting in a node's Raft core.
+async fn wait_until_admitted(cluster: &Cluster, node: u64, count: u64, completed: &Cell<u64>) {
+    wait_for("the node has admitted all requests", async || {
+        completed.get() + cluster.metric(node, "open_requests").await >= count
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -217,16 +239,7 @@ async fn streams_end_when_permission_is_revoked() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lagging_node_rejects_anonymous_requests() {
-    // Node 3's long election timeout keeps it following its leader while it is cut off.
-    let mut cluster = Cluster::new(3);
-    for (id, ms) in [(1, 1_500), (2, 1_500), (3, 30_000)] {
-        let mut options = cluster.options(id);
-        options.election_ms_min = Some(ms);
-        options.election_ms_max = Some(2 * ms);
-        cluster.start_with(options);
-    }
-    let leader = cluster.leader().await;
-    let lagging = 3;
+    let (cluster, leader, lagging) = with_long_follower_timeout().await;
     send_ok(&cluster, lagging, "", "PUT /v1/kv/b").await;
     // Enable authentication while node 3 cannot hear of it.
     let cut = json!({"fault": "cut", "from": leader, "to": lagging});
@@ -244,11 +257,8 @@ async fn lagging_node_rejects_anonymous_requests() {
         completed.set(completed.get() + 1);
         response
     }));
-    // Heal only after the node has admitted every request, so that each has either completed or is
-    // waiting in its Raft core.
     let heal = async {
-        let all = late.len() as u64;
-        while completed.get() + cluster.metric(lagging, "open_requests").await < all {}
+        wait_until_admitted(&cluster, lagging, late.len() as u64, &completed).await;
         send_ok(&cluster, leader, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await
     };
     let (responses, _) = tokio::join!(responses, heal);
@@ -364,8 +374,7 @@ async fn a_lagging_follower_honors_current_permissions() {
             }));
         // Heal only after every request has been checked against the old settings.
         let heal = async {
-            let all = requests.len() as u64;
-            while completed.get() + cluster.metric(lagging, "open_requests").await < all {}
+            wait_until_admitted(&cluster, lagging, requests.len() as u64, &completed).await;
             send_ok(&cluster, leader, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await
         };
         assert_eq!(
@@ -378,16 +387,7 @@ async fn a_lagging_follower_honors_current_permissions() {
 
 /// Returns a cluster with authentication, its leader, and a follower that has cached Ada's login.
 async fn with_cached_login() -> (Cluster, u64, u64) {
-    // Node 3 keeps believing in its leader while it is cut off.
-    let mut cluster = Cluster::new(3);
-    for (id, ms) in [(1, 1_500), (2, 1_500), (3, 30_000)] {
-        let mut options = cluster.options(id);
-        options.election_ms_min = Some(ms);
-        options.election_ms_max = Some(2 * ms);
-        cluster.start_with(options);
-    }
-    let leader = cluster.leader().await;
-    let lagging = 3;
+    let (cluster, leader, lagging) = with_long_follower_timeout().await;
     enable_auth(&cluster, leader).await;
     send_ok(&cluster, lagging, ADA, KEY_REQUESTS[0]).await;
     (cluster, leader, lagging)
@@ -430,8 +430,7 @@ async fn range_stream_survives_stale_login_cache() {
         ..Default::default()
     };
     let mut stream = ada.grpc("etcdserverpb.KV/RangeStream", all).await;
-    let opened = async { while cluster.metric(lagging, "open_requests").await == 0 {} };
-    timeout(TIMEOUT, opened).await.unwrap();
+    wait_until_admitted(&cluster, lagging, 1, &Cell::new(0)).await;
     send_ok(&cluster, leader, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await;
     let mut keys = 0;
     while keys < batches * batch_size {

@@ -6,12 +6,20 @@ use std::time::{Duration, Instant};
 /// The longest that a test waits for anything.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
+const MAX_PAUSE: Duration = Duration::from_millis(100);
+
+/// The pause before the next probe. It grows with the time waited, because a probe such as
+/// `/metrics` costs milliseconds of CPU time in an unoptimized build.
+fn pause(start: Instant, min_ms: u64) -> Duration {
+    (start.elapsed() / 10).clamp(Duration::from_millis(min_ms), MAX_PAUSE)
+}
+
 /// Polls until `holds` returns true.
 pub async fn wait_for(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
+    let start = Instant::now();
     while !holds().await {
-        assert!(Instant::now() < deadline, "timed out: {what}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
+        assert!(start.elapsed() < TIMEOUT, "timed out: {what}");
+        tokio::time::sleep(pause(start, 5)).await;
     }
 }
 
@@ -20,14 +28,14 @@ pub async fn wait_until<T: Debug, F: Future<Output = T>>(
     probe: impl Fn() -> F,
     accept: impl Fn(&T) -> bool,
 ) -> T {
-    let deadline = Instant::now() + TIMEOUT;
+    let start = Instant::now();
     loop {
         let value = probe().await;
         if accept(&value) {
             return value;
         }
-        assert!(Instant::now() < deadline, "timed out at {value:?}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        assert!(start.elapsed() < TIMEOUT, "timed out at {value:?}");
+        tokio::time::sleep(pause(start, 20)).await;
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::common::{Cluster, Writers, wait_for};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
+use std::time::Duration;
 
 /// The value of the `role` metric for a leader.
 const LEADER: u64 = 3;
@@ -91,7 +92,7 @@ async fn a_flipped_bit_is_critical_until_the_replica_agrees_again() {
         assert_eq!(cluster.client(victim).get(&path).await.status, 200);
     }
     corrupt_memory(&cluster, victim, pattern);
-    let writers = Writers::start(&cluster);
+    let writers = Writers::with_pause(&cluster, Duration::from_millis(25));
     for id in cluster.ids() {
         wait_for("both groups are reported as diverged", async || {
             diverged(&cluster, id).await.len() == 2

@@ -1,6 +1,6 @@
 //! `GET /v1/watch`: what it sends, where it resumes, and when it ends.
 
-use crate::common::{Cluster, TIMEOUT, problem};
+use crate::common::{Cluster, TIMEOUT, problem, wait_for};
 use raftwerk_net::client::Response;
 use raftwerk_net::client::events::{EventReader, WatchEvent};
 use raftwerk_net::client::stream::ResponseStream;
@@ -222,10 +222,6 @@ async fn stale_watch_survives_partition_and_snapshot() {
     for revision in 3..=cluster.status(leader).await.revision {
         assert_eq!(stale.revision().await, Ok(revision));
     }
-    while cluster.metric(follower, "snapshots_installed_total").await == 0 {
-        assert!(
-            Instant::now() < deadline,
-            "the follower installs no snapshot"
-        );
-    }
+    let is_installed = async || cluster.metric(follower, "snapshots_installed_total").await > 0;
+    wait_for("the follower installs a snapshot", is_installed).await;
 }
