@@ -269,7 +269,8 @@ async fn bootstrap_waits_for_all_initial_members() {
         cluster.start(id);
     }
     cluster.leader().await;
-    assert_eq!(cluster.put(2, "x", b"1").await.status, 200);
+    // At these short election timeouts, a busy host may change the leader during the write.
+    cluster.put_with_retry(2, "x", "1").await;
 
     // Deliberately wiping all nodes while they are stopped creates a new cluster.
     for id in 1..=3 {

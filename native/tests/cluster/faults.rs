@@ -42,13 +42,9 @@ async fn partitioned_leader_rejects_writes_while_majority_continues() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn partitioned_follower_serves_pending_reads_after_heal() {
-    let mut cluster = Cluster::started(3).await;
+    let cluster = Cluster::started(3).await;
     let leader = cluster.leader().await;
     let isolated = leader % 3 + 1;
-    // Restart the follower to give it short election timeouts.
-    cluster.stop(isolated).await;
-    cluster.start(isolated);
-    cluster.leader().await;
     assert_eq!(cluster.put(leader, "x", b"1").await.status, 200);
     let rest: Vec<u64> = [1, 2, 3].into_iter().filter(|id| *id != isolated).collect();
     let json = format!("{{\"fault\":\"partition\",\"groups\":[[{isolated}],{rest:?}]}}");
@@ -59,8 +55,10 @@ async fn partitioned_follower_serves_pending_reads_after_heal() {
         cluster.get(isolated, "x?read=quorum"),
         cluster.get(isolated, "x?read=follower"),
         async {
-            // Wait long enough for both reads to be retried.
-            tokio::time::sleep(std::time::Duration::from_millis(900)).await;
+            // Both reads must outlast the follower's election timeout.
+            cluster
+                .wait_for_status(isolated, "no leader", |status| status.leader.is_none())
+                .await;
             for id in [1, 2, 3] {
                 cluster.chaos(id, "{\"fault\":\"heal\"}").await;
             }

@@ -4,8 +4,9 @@
 
 mod command_line;
 
-use crate::common::{Cluster, wait_for};
+use crate::common::{Cluster, wait_blocking, wait_for};
 pub use raftwerk_launcher::Cluster as Launcher;
+use rustix::process::Pid;
 use std::time::Duration;
 
 pub const PROGRAM: &str = env!("CARGO_BIN_EXE_raftwerk");
@@ -79,6 +80,19 @@ impl Cluster {
         .await;
         status.unwrap().disk
     }
+}
+
+/// Waits until SIGSTOP has stopped every thread of a process. Until then, it may still act.
+pub fn wait_until_stopped(pid: Pid) {
+    // A thread whose file cannot be read has exited.
+    let is_stopped = |thread: std::fs::DirEntry| {
+        let stat = std::fs::read_to_string(thread.path().join("stat"));
+        stat.ok().is_none_or(|stat| stat.contains(") T "))
+    };
+    wait_blocking("the process stops", || {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", pid.as_raw_pid())).unwrap();
+        threads.flatten().all(is_stopped).then_some(())
+    });
 }
 
 /// Waits until requests are queued at the paused process at `url`: `connections` of its sockets each

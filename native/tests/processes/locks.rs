@@ -46,6 +46,7 @@ async fn wait_for_watches(cluster: &Cluster, count: u64) {
 
 /// While lease 1 holds the lock, waiters on every transport hang up or reach their deadline.
 pub async fn waiters_give_up(client: &Contender) {
+    let mut lease: u8 = 10;
     for paths in [LOCK, CAMPAIGN] {
         for transport in TRANSPORTS {
             let call = client.begin(transport, paths, 2, "").await;
@@ -54,10 +55,17 @@ pub async fn waiters_give_up(client: &Contender) {
             client.wait_for_queue(&[HOLDER]).await;
         }
         for transport in [Transport::Grpc, Transport::Gateway] {
+            // On a busy host, the call's write may land after its deadline. A lease of its own, which
+            // is then revoked, keeps that write from affecting the next call.
+            lease += 1;
+            client
+                .post("lease/grant", json!({"ID": lease, "TTL": 600}))
+                .await;
             let with_deadline = client.with_header("grpc-timeout", "200m");
-            let call = with_deadline.begin(transport, paths, 2, "").await;
+            let call = with_deadline.begin(transport, paths, lease, "").await;
             assert_eq!(call.code().await, DEADLINE_EXCEEDED, "{transport:?}");
             client.wait_for_queue(&[HOLDER]).await;
+            client.post("lease/revoke", json!({"ID": lease})).await;
         }
     }
 }

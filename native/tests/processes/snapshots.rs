@@ -87,7 +87,11 @@ async fn lagging_and_new_nodes_catch_up_by_snapshot() {
     let lagging = leader % 3 + 1;
     let other = (leader + 1) % 3 + 1;
     fill(&cluster, leader, 0..30).await;
-    let session = cluster.client(leader).try_open_session().await.unwrap();
+    // At these short election timeouts, a busy host may change the leader during any request.
+    let client = cluster.client(leader);
+    let session = wait_until(|| client.try_open_session(), Option::is_some)
+        .await
+        .unwrap();
     let revision = write_in_session(&cluster, leader, session).await;
     cluster.kill(lagging);
     // About 14 MiB of writes to 600 keys.

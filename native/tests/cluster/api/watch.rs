@@ -192,14 +192,12 @@ async fn compaction_fails_a_slow_watcher_without_a_gap() {
 async fn stale_watch_survives_partition_and_snapshot() {
     let mut cluster = Cluster::new(3);
     for id in 1..=3 {
-        let mut options = cluster.options(id);
+        let mut options = cluster.stable_options(id);
         options.snapshot_entries = Some(10);
         options.snapshot_keep = Some(0);
-        options.election_ms_min = Some(600);
-        options.election_ms_max = Some(900);
         cluster.start_with(options);
     }
-    let leader = cluster.leader().await;
+    let leader = cluster.trigger_first_election(1).await;
     let follower = leader % 3 + 1;
     let mut fresh = Watch::open(&cluster, follower, "key=a").await;
     cluster.put(leader, "a", b"").await;

@@ -78,11 +78,7 @@ async fn start_with_proxied_leader(port: &Port) -> (Cluster, Arc<Proxy>) {
         let is_connected = async || cluster.try_metric(id, "peers_connected").await == Some(2);
         wait_for("peer connections", is_connected).await;
     }
-    let has_leader = async || {
-        cluster.chaos(1, r#"{"fault":"time_out","node":1}"#).await;
-        cluster.status(1).await.leader == Some(1)
-    };
-    wait_for("node 1 leads", has_leader).await;
+    cluster.elect(1).await;
     cluster.put_with_retry(3, "key", "value").await;
     (cluster, proxy)
 }

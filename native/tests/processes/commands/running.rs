@@ -1,6 +1,7 @@
 //! A command that keeps running while a test reads its lines.
 
 use crate::common::TIMEOUT;
+use crate::launcher::wait_until_stopped;
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -33,8 +34,12 @@ impl Running {
         Pid::from_child(&self.child)
     }
 
+    /// Sends a signal. After `STOP`, it returns only once the command has stopped.
     pub fn signal(&self, signal: Signal) {
         kill_process(self.id(), signal).unwrap();
+        if signal == Signal::STOP {
+            wait_until_stopped(self.id());
+        }
     }
 
     /// Waits for the command and its children to exit, and returns its exit code. Panics if it

@@ -4,7 +4,7 @@ use super::lock::started;
 use super::running::Running;
 use super::{command, stdout_of};
 use crate::common::{Cluster, wait_blocking};
-use crate::launcher::PROGRAM;
+use crate::launcher::{PROGRAM, wait_until_stopped};
 use rustix::fs::{Mode, OFlags};
 use rustix::process::{self, Pid, Signal};
 use rustix::pty::{self, OpenptFlags};
@@ -163,6 +163,7 @@ fn the_signal_that_ends_a_job_does_not_cancel_the_release() {
         // that the holder then learns of that exit and of the wrapper's signals at the same time.
         wrapper.signal(Signal::STOP);
         process::kill_process(holder, Signal::STOP).unwrap();
+        wait_until_stopped(holder);
         process::kill_process(pid(&script_pid), Signal::TERM).unwrap();
         wait_blocking("the job has exited", || {
             let stat = std::fs::read_to_string(format!("/proc/{script_pid}/stat")).unwrap();

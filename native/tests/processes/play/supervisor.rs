@@ -141,19 +141,6 @@ pub fn pid(number: u32) -> Pid {
     Pid::from_raw(i32::try_from(number).unwrap()).unwrap()
 }
 
-/// Waits until SIGSTOP has stopped every thread of a node. Until then, it may still serve requests.
-pub fn wait_until_stopped(number: u32) {
-    // A thread whose file cannot be read has exited.
-    let is_stopped = |thread: std::fs::DirEntry| {
-        let stat = std::fs::read_to_string(thread.path().join("stat"));
-        stat.ok().is_none_or(|stat| stat.contains(") T "))
-    };
-    wait_blocking("the node stops", || {
-        let threads = std::fs::read_dir(format!("/proc/{number}/task")).unwrap();
-        threads.flatten().all(is_stopped).then_some(())
-    });
-}
-
 /// Whether a process is alive. A zombie is not.
 pub fn is_running(number: u32) -> bool {
     let zombie = std::fs::read_to_string(format!("/proc/{number}/stat")).is_ok_and(|stat| {

@@ -1,7 +1,7 @@
 //! Proxied requests whose node stops responding.
 
-use super::supervisor::{Supervisor, pid, wait_until_stopped};
-use crate::launcher::wait_for_unread;
+use super::supervisor::{Supervisor, pid};
+use crate::launcher::{wait_for_unread, wait_until_stopped};
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION};
 use rustix::process::{Signal, kill_process};
 
@@ -13,7 +13,7 @@ async fn write_without_response_is_unknown() {
     // Stop the node without the supervisor's knowledge, so that it still gets the request.
     let node = play.pids().await[0];
     kill_process(pid(node), Signal::STOP).unwrap();
-    wait_until_stopped(node);
+    wait_until_stopped(pid(node));
     let (put, read) = std::thread::scope(|threads| {
         let put = threads.spawn(|| play.cli(&["put", "a", "2", "--json"]));
         let read = threads.spawn(|| play.cli(&["get", "a"]));
@@ -54,7 +54,7 @@ async fn request_to_frozen_node_ends_early() {
         (leader, term) = play.leader(3, min_term).await;
         let stopped = pid(process(leader).pid.unwrap());
         kill_process(stopped, Signal::STOP).unwrap();
-        wait_until_stopped(process(leader).pid.unwrap());
+        wait_until_stopped(stopped);
         let put = play.client().put("/v1/kv/a", "2").await;
         let reply = String::from_utf8_lossy(&put.body).into_owned();
         assert!(matches!(put.status.as_u16(), 200 | 504), "{put:?}");
@@ -105,7 +105,7 @@ async fn a_denied_retry_leaves_the_outcome_unknown() {
     // The followers cannot replace the leader until the request has reached it.
     (0..3).for_each(|index| signal(index, Signal::STOP));
     for process in &processes {
-        wait_until_stopped(process.pid.unwrap());
+        wait_until_stopped(pid(process.pid.unwrap()));
     }
     let session = [HEADER_SESSION, HEADER_SEQUENCE].map(|name| (name, "1".to_string()));
     let client = play.client().with_headers(&session);

@@ -1,8 +1,9 @@
 //! A lease behaves as one lease, whichever groups migrations and restores move its keys to.
 
-use crate::common::{Cluster, wait_for};
+use crate::common::{Cluster, TIMEOUT, wait_for};
 use axum::http::Method;
 use serde_json::{Value, json};
+use std::time::Duration;
 
 impl Cluster {
     /// Starts a single node and runs these commands on it.
@@ -136,9 +137,22 @@ async fn lease_with_missing_copy_is_not_renewed_but_keeps_keys() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rejected_renewals_neither_shorten_nor_extend_the_ttl() {
-    let old = Cluster::with_commands(&["lease grant 8 --id 7", "put n leased --lease 7"]).await;
+    let old = Cluster::with_commands(&["lease grant 8 --id 7"]).await;
+    // Keep the lease alive until it is in the backup, however long that takes.
+    let client = old.client(1);
+    let renewals = tokio::spawn(async move {
+        for _ in 0..TIMEOUT.as_secs() {
+            let _ = client.try_post("/v1/leases/7", "").await;
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    });
     let file = old.scratch_file().display().to_string();
-    old.run_all(&["range add high m..", &format!("backup {file}")]);
+    old.run_all(&[
+        "put n leased --lease 7",
+        "range add high m..",
+        &format!("backup {file}"),
+    ]);
+    renewals.abort();
 
     // `main` lacks its copy, and one node has no replica of `high`.
     let new = Cluster::start(4, &[]);

@@ -4,6 +4,7 @@ use crate::common::{Cluster, wait_until};
 use raftwerk_disk::inspect::Inspection;
 use raftwerk_disk::inspect::inspect;
 use raftwerk_wire::record::HEADER_BYTES;
+use rustix::process::Signal;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -167,10 +168,15 @@ async fn corrupt_range_record_is_repaired_without_voting() {
     let mut cluster = with_a_range(&[]).await;
     let data = cluster.data(3);
     until_on_disk(&data, |found| found.log.last >= 3).await;
-    cluster.signal(3, rustix::process::Signal::TERM);
-    cluster.wait_for_exit(3).await;
+    // No node may reach a term that node 3 has not stored. Stopping node 3 first could transfer
+    // leadership, and killing a leader while another node runs would start an election.
+    for id in [1, 2] {
+        cluster.signal(id, Signal::STOP);
+    }
     cluster.kill(1);
     cluster.kill(2);
+    cluster.signal(3, Signal::TERM);
+    cluster.wait_for_exit(3).await;
     let before = inspect(&data, None).unwrap();
     flip_bit(&data.join("log").join(&before.log.files[0].0), "early", 0);
 
