@@ -18,6 +18,6 @@ mod writers;
 
 pub use client::{Client, number, problem};
 pub use cluster::Cluster;
-pub use wait::{TIMEOUT, wait_blocking, wait_for, wait_until};
+pub use wait::{TIMEOUT, poll_pause, wait_blocking, wait_for, wait_until};
 pub use workload::{Worker, Workload, random_delay};
 pub use writers::Writers;

@@ -2,11 +2,11 @@
 //!
 //! Commands run in the cluster's directory, and `@N` expands to the address of node N.
 
-use crate::common::{Cluster, TIMEOUT};
+use crate::common::{Cluster, TIMEOUT, poll_pause};
 use crate::launcher::PROGRAM;
 use raftwerk_launcher::Process;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 impl Cluster {
     /// Reserves the addresses `@1` to `@count`. The test launches its own nodes on them.
@@ -75,13 +75,13 @@ impl Cluster {
 }
 
 fn wait_for_text(expected: &str, probe: &dyn Fn() -> String) {
-    let deadline = Instant::now() + TIMEOUT;
+    let start = Instant::now();
     loop {
         let text = probe();
         if text.contains(expected) {
             return;
         }
-        assert!(Instant::now() < deadline, "no {expected:?} in: {text}");
-        std::thread::sleep(Duration::from_millis(100));
+        assert!(start.elapsed() < TIMEOUT, "no {expected:?} in: {text}");
+        std::thread::sleep(poll_pause(start, 100));
     }
 }
