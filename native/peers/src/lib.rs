@@ -36,6 +36,7 @@
 //! |------------------|-------------------------------------------------------------|
 //! | `dial`           | Outgoing connections: handshake, sending and backoff        |
 //! | `accept`         | Incoming connections                                        |
+//! | `keepalive`      | The ping interval, and the timeout for silent connections   |
 //! | `handshake`      | Validates a peer with `raftwerk_node::admission`            |
 //! | `discovery`      | Asks other nodes for the addresses of unreachable members   |
 //! | `seeds`          | Resolves the values of `--join`                             |
