@@ -14,7 +14,7 @@ use raftwerk_wire::access::{AccessChange, AccessList, KeyPermission};
 use raftwerk_wire::problem::ErrorKind;
 use serde_json::json;
 use std::fs::File;
-use std::io::{BufRead, BufReader, IsTerminal};
+use std::io::{BufRead, IsTerminal, Read};
 use std::path::Path;
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ const PATH: &str = "/v1/access";
 /// While a range is unavailable, a node with the default timing delays its response to `enable` this long.
 const ENABLE_WAIT: Duration = Duration::from_secs(11);
 
-/// The maximum length of a password line.
+/// The maximum length of a password line or file.
 const MAX_LINE_BYTES: usize = 4_096;
 
 /// The subcommands of `access`.
@@ -96,13 +96,30 @@ fn complete_login(
                        --password-file is set";
         return Err(Failure::new("usage", message));
     };
-    let unusable = |reason: String| {
+    let password = read_password_file(path)?;
+    Ok(Some(format!("{user}:{password}")))
+}
+
+/// The first line of a password file.
+fn read_password_file(path: &Path) -> Result<String, Failure> {
+    let unusable = |reason: &str| {
         let message = format!("cannot use the password file {}: {reason}", path.display());
         Failure::new("input", message)
     };
-    let file = File::open(path).map_err(|err| unusable(err.to_string()))?;
-    let password = password_from(BufReader::new(file)).map_err(|err| unusable(err.detail))?;
-    Ok(Some(format!("{user}:{password}")))
+    let mut bytes = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(MAX_LINE_BYTES as u64).read_to_end(&mut bytes))
+        .map_err(|err| unusable(&err.to_string()))?;
+    if bytes.len() == MAX_LINE_BYTES {
+        return Err(unusable(&format!(
+            "it must be smaller than {MAX_LINE_BYTES} bytes"
+        )));
+    }
+    // Without a byte order mark, ASCII text in UTF-16 is valid UTF-8 with NUL bytes in between.
+    if matches!(bytes[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) || bytes.contains(&0) {
+        return Err(unusable("it is UTF-16 or binary; save it as UTF-8"));
+    }
+    password_from(bytes.as_slice()).map_err(|err| unusable(&err.detail))
 }
 
 /// `access [CHANGE]`.
@@ -167,7 +184,11 @@ fn password_from(input: impl BufRead) -> Result<String, Failure> {
     let length = input.read_line(&mut line);
     let mut lines = line.trim_start_matches('\u{feff}').split(['\r', '\n']);
     match (length, lines.next()) {
-        (Ok(..MAX_LINE_BYTES), Some(password)) if !password.is_empty() => Ok(password.to_string()),
+        (Ok(..MAX_LINE_BYTES), Some("")) => Err(Failure::new(
+            "input",
+            "the password must be on the first line, which is empty",
+        )),
+        (Ok(..MAX_LINE_BYTES), Some(password)) => Ok(password.to_string()),
         _ => {
             let message = format!(
                 "the password must be a line of UTF-8 text, shorter than {MAX_LINE_BYTES} bytes"
@@ -238,6 +259,28 @@ mod tests {
         let failure = complete_login("ada", missing, file).unwrap_err();
         assert!(failure.detail.contains("missing"), "{failure:?}");
         assert!(complete_login("ada", None, None).is_err());
+    }
+
+    #[test]
+    fn unusable_password_file_names_the_cause() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("password");
+        let large = "short line\n".repeat(MAX_LINE_BYTES);
+        let cases: [(&[u8], &str); 8] = [
+            (b"", "empty"),
+            (b"\xef\xbb\xbf\r\n", "empty"),
+            (b"\xff\xfea\0b\0", "UTF-16"),
+            (b"\xfe\xff\x5b\xc6", "UTF-16"),
+            (b"a\0b\0\r\0\n\0", "UTF-16"),
+            (b"\0a\0b", "UTF-16"),
+            (b"Z\xfcrich\n", "line of UTF-8"),
+            (large.as_bytes(), "smaller than 4096 bytes"),
+        ];
+        for (content, cause) in cases {
+            std::fs::write(&file, content).unwrap();
+            let failure = read_password_file(&file).unwrap_err();
+            assert!(failure.detail.contains(cause), "{failure:?}");
+        }
     }
 
     #[test]

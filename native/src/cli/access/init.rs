@@ -1,7 +1,7 @@
 //! `access init`: enables authentication in one step that is safe to repeat, so that a container
 //! without a shell can run it at every deployment.
 
-use super::{ENABLE_WAIT, PATH, password_from};
+use super::{ENABLE_WAIT, PATH, read_password_file};
 use crate::cli::endpoints::{Endpoints, parse_json};
 use crate::cli::output::{Failure, Output};
 use hyper::body::Bytes;
@@ -9,8 +9,6 @@ use hyper::http::Method;
 use raftwerk_wire::access::{AccessChange, AccessList};
 use raftwerk_wire::problem::ErrorKind;
 use serde_json::json;
-use std::fs::File;
-use std::io::BufReader;
 use std::path::Path;
 
 /// The name of both the administrator and its role.
@@ -18,9 +16,7 @@ const ROOT: &str = "root";
 
 /// Creates `root` with the password in `file`, and enables authentication unless it is enabled.
 pub async fn run(endpoints: &Endpoints, file: &Path) -> Result<Output, Failure> {
-    let opened = File::open(file)
-        .map_err(|err| Failure::new("input", format!("cannot read {}: {err}", file.display())))?;
-    let password = password_from(BufReader::new(opened))?;
+    let password = read_password_file(file)?;
     let changes = match endpoints.request(Method::GET, PATH, Bytes::new()).await {
         Ok((_, response)) => missing_changes(&parse_json::<AccessList>(&response)?, password),
         Err(failure) if requires_login(&failure) => Vec::new(),
