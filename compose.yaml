@@ -24,37 +24,37 @@ x-node: &node
   stop_grace_period: 30s
 
 # A profile would hide these nodes from `stop` and `down`, so they are scaled to zero instead.
-x-optional-node: &optional-node
+x-extra-node: &extra-node
   <<: *node
   extends: { file: deploy/compose/sizes.yaml, service: "size-${NODES:-3}" }
 
-# Ports are published on loopback only. The cluster keeps the zone `optional` a minority of every
+# Ports are published on loopback only. The cluster keeps preemptible nodes a minority of every
 # Raft group, so nodes 4 and 5 can be removed at any time.
 services:
   node1:
     <<: *node
     build: .
-    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node1:7878", RAFTWERK_ZONE: a }
+    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node1:7878" }
     ports: ["127.0.0.1:7901:7878", "127.0.0.1:7878:7878"]
     volumes: ["node1:/data"]
   node2:
     <<: *node
-    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node2:7878", RAFTWERK_ZONE: b }
+    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node2:7878" }
     ports: ["127.0.0.1:7902:7878"]
     volumes: ["node2:/data"]
   node3:
     <<: *node
-    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node3:7878", RAFTWERK_ZONE: c }
+    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node3:7878" }
     ports: ["127.0.0.1:7903:7878"]
     volumes: ["node3:/data"]
   node4:
-    <<: *optional-node
-    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node4:7878", RAFTWERK_ZONE: optional }
+    <<: *extra-node
+    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node4:7878", RAFTWERK_PREEMPTIBLE: "true" }
     ports: ["127.0.0.1:7904:7878"]
     volumes: ["node4:/data"]
   node5:
-    <<: *optional-node
-    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node5:7878", RAFTWERK_ZONE: optional }
+    <<: *extra-node
+    environment: { <<: *settings, RAFTWERK_ADVERTISE: "node5:7878", RAFTWERK_PREEMPTIBLE: "true" }
     ports: ["127.0.0.1:7905:7878"]
     volumes: ["node5:/data"]
 

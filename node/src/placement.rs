@@ -117,6 +117,7 @@ impl Placement {
         !self.view.map.is_unused()
             || options.min_nodes.is_some()
             || !options.zone.is_empty()
+            || options.preemptible
             || !options.ranges.is_empty()
             || self.leaving.is_some()
     }

@@ -118,6 +118,23 @@ def test_lost_volume(options: argparse.Namespace) -> None:
         settle(project, load, 3)
 
 
+def test_lost_volume_in_outage(options: argparse.Namespace) -> None:
+    """Shrinking keeps the quorum after a node was wiped and replaced while another was down."""
+    with Project(".", options.image) as project, Load(project) as load:
+        up(project, 5)
+        settle(project, load, 5)
+        project.compose("stop node3")
+        time.sleep(DEAD_SECONDS)
+        project.compose("rm --stop --force node2")
+        subprocess.run(["docker", "volume", "rm", f"{NAME}_node2"], check=True)
+        up(project, 5, "node2")
+        wait_until("a new member votes", lambda: project.members().get(6) == "voter")
+        time.sleep(DEAD_SECONDS)
+        project.compose("stop node4 node5")
+        up(project, 3)
+        settle(project, load, 3)
+
+
 def test_random(options: argparse.Namespace) -> None:
     """After any commands, `up` restores the quorum and no acknowledged write is lost."""
     rng = random.Random(options.seed)
@@ -230,6 +247,7 @@ TESTS = {
     "stale-size": test_stale_size,
     "sharded-scaling": test_sharded_scaling,
     "lost-volume": test_lost_volume,
+    "lost-volume-in-outage": test_lost_volume_in_outage,
     "random": test_random,
     "secure": test_secure,
     "poll": test_poll,

@@ -53,8 +53,6 @@ pub const MAX_GROUPS: usize = 4_096;
 pub const REPLICAS: usize = 3;
 /// The header that names the range of a request or response.
 pub const HEADER_RANGE: &str = "raftwerk-range";
-/// The zone of the nodes that an operator may take away together, without notice.
-const OPTIONAL_ZONE: &str = "optional";
 
 /// All ranges and their replica placement.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,7 +62,7 @@ pub struct RangeMap {
     pub generation: u64,
     /// Ranges in key order.
     pub ranges: Vec<KeyRange>,
-    /// Nodes that have a zone, have a full disk, or are being drained.
+    /// Nodes that have a zone, have a full disk, are preemptible, or are being drained.
     pub labels: Vec<NodeLabel>,
     /// Recent changes with their reasons, oldest first.
     pub decisions: Vec<String>,
@@ -164,6 +162,10 @@ pub struct NodeLabel {
     pub leaving: bool,
     /// Whether the node's disk is full. Such a node is never considered steady.
     pub full: bool,
+    /// Whether the node may be taken away without notice. Such nodes stay a minority of every group.
+    // Needs no feature level: if an older node drops it, the node sets its label again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub preemptible: bool,
 }
 
 /// A member of `main`.
@@ -338,12 +340,6 @@ impl NodeLabel {
     #[must_use]
     pub fn accepts_replicas(&self) -> bool {
         !self.draining && !self.leaving
-    }
-
-    /// Whether the node is in [`OPTIONAL_ZONE`]. Self-healing keeps such nodes a minority of every
-    /// group's voters.
-    fn is_optional(&self) -> bool {
-        self.zone == OPTIONAL_ZONE
     }
 }
 

@@ -29,7 +29,7 @@ spec:
   ports:
     - { name: api, port: 7878 }
 ---
-# The settings of each pod. The cluster keeps the zone `optional` a minority of every Raft group, so
+# The settings of each pod. The cluster keeps preemptible nodes a minority of every Raft group, so
 # the StatefulSet can be scaled down to three at any time. Every further pod needs an entry.
 apiVersion: v1
 kind: ConfigMap
@@ -39,10 +39,10 @@ data:
   raftwerk-0.toml: ""
   raftwerk-1.toml: ""
   raftwerk-2.toml: ""
-  raftwerk-3.toml: zone = "optional"
-  raftwerk-4.toml: zone = "optional"
-  raftwerk-5.toml: zone = "optional"
-  raftwerk-6.toml: zone = "optional"
+  raftwerk-3.toml: preemptible = true
+  raftwerk-4.toml: preemptible = true
+  raftwerk-5.toml: preemptible = true
+  raftwerk-6.toml: preemptible = true
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -99,7 +99,7 @@ spec:
             - { name: RAFTWERK_DATA, value: /data/node }
             # Accepts both IPv4 and IPv6.
             - { name: RAFTWERK_LISTEN, value: "[::]:7878" }
-            # Only the first three pods, so that no optional pod becomes an initial member.
+            # Only the first three pods, so that no preemptible pod becomes an initial member.
             - name: RAFTWERK_JOIN
               value: raftwerk-0.raftwerk-nodes:7878,raftwerk-1.raftwerk-nodes:7878,raftwerk-2.raftwerk-nodes:7878
             - { name: RAFTWERK_EXPECT, value: "3" }

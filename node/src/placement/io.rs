@@ -12,6 +12,8 @@ pub struct PlacementConfig {
     pub id: u64,
     /// The node's zone, or empty.
     pub zone: String,
+    /// Whether the node may be taken away without notice.
+    pub preemptible: bool,
     /// The minimum cluster size, if autoscaling is enabled.
     pub min_nodes: Option<usize>,
     /// Ranges to add if they are missing, once this node leads `main`.

@@ -338,13 +338,14 @@ impl Placement {
     }
 
     /// The decision that updates this node's label, if it is out of date. A label is a node's entry
-    /// in the range map: its zone, whether its disk is full, and whether it is leaving.
+    /// in the range map: its zone, and whether it is preemptible, has a full disk or is leaving.
     fn relabel(&self) -> Option<Decision> {
         let id = self.options.id;
         let zone = &self.options.zone;
         let old = self.view.map.label(id);
         let new = NodeLabel {
             zone: zone.clone(),
+            preemptible: self.options.preemptible,
             full: self.is_disk_full,
             // Only the `Leave` job sets this flag. It is cleared here if it is left over from an
             // earlier run, because the node was restarted before its removal.
@@ -354,6 +355,7 @@ impl Placement {
         (new != old).then(|| Decision {
             reason: match zone.as_str() {
                 _ if new.full => reason!("placement.unavailable", node = id),
+                "" if new.preemptible => reason!("placement.preemptible", node = id),
                 "" => reason!("placement.available", node = id),
                 zone => reason!("placement.zone", node = id, zone),
             },

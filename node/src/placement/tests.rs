@@ -136,6 +136,19 @@ fn full_disk_transfers_are_rate_limited() {
     assert!(harness.map.label(1).full);
 }
 
+/// An older release drops `preemptible` when it writes the settings, without a new generation.
+#[test]
+fn preemptible_label_is_restored_after_an_older_node_drops_it() {
+    let mut harness = Harness::new(Vec::new());
+    harness.node.options.preemptible = true;
+    for generation in [1, 2] {
+        (0..3).for_each(|_| harness.round());
+        assert!(harness.map.label(1).preemptible);
+        assert_eq!(harness.map.generation, generation);
+        harness.map.labels[0].preemptible = false;
+    }
+}
+
 /// A newer map arrives after the job has read the members, so it must read them again before
 /// deciding.
 #[test]

@@ -24,7 +24,11 @@ impl Placement {
 
     /// Sets the map that the local replica of `main` has applied. Older generations are ignored.
     pub fn set_map(&mut self, map: &RangeMap) {
-        if map.generation <= self.view.map.generation {
+        let current = &self.view.map;
+        // An older release drops the label fields that it does not know whenever it writes the
+        // settings, and keeps the generation. This node has to notice that to restore its label.
+        let is_unchanged = map.generation == current.generation && map.labels == current.labels;
+        if map.generation < current.generation || is_unchanged {
             return;
         }
         if !self.is_active() {

@@ -131,7 +131,11 @@ impl RangeMap {
             Action::Label(ref label) => {
                 // The map stores only labels that differ from the default.
                 self.labels.retain(|old| old.node != label.node);
-                if !label.accepts_replicas() || label.full || !label.zone.is_empty() {
+                let default = NodeLabel {
+                    node: label.node,
+                    ..NodeLabel::default()
+                };
+                if *label != default {
                     self.labels.push(label.clone());
                 }
             }

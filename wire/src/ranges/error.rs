@@ -49,6 +49,11 @@ pub enum RangeChangeError {
     UnusableNode(u64),
     #[error("too few replicas would be reachable after the move")]
     TooFewReplicas,
+    #[error(
+        "the quorum of range {0} would depend on preemptible nodes; choose a node that runs \
+         without --preemptible"
+    )]
+    NeedsPreemptible(String),
     #[error("there is no member {0}")]
     NoSuchMember(u64),
     #[error("too few other nodes could hold its replicas; add a node first")]

@@ -6,6 +6,7 @@
 //! | trim           | a range has too many replicas                          |
 //! | evacuate       | a replica is on a node that is dead, or being drained  |
 //! | replenish      | a range has too few replicas                           |
+//! | secure quorum  | two replicas are on preemptible nodes                  |
 //! | separate       | two replicas share a zone, and another zone has none   |
 //! | balance        | a node holds two replicas more than another            |
 //! | spread leaders | a node leads two ranges more than another              |
@@ -59,6 +60,7 @@ impl RangesView {
             Planner::remove_excess_replica,
             Planner::evacuate,
             Planner::replenish,
+            Planner::secure_quorum,
             Planner::separate_zones,
             Planner::balance,
             Planner::spread_leaders,
@@ -179,11 +181,12 @@ impl<'a> Planner<'a> {
         }
         let nodes = range.replicas.iter().map(|replica| replica.node);
         // `Health` is ordered from best to worst. Among equals, pick a node that is draining or
-        // leaving.
+        // leaving, and then a preemptible one.
         let least_healthy = nodes.max_by_key(|node| {
             (
                 self.view.health(*node),
                 !self.view.map.label(*node).accepts_replicas(),
+                self.view.map.label(*node).preemptible,
             )
         });
         self.plan_move(
@@ -207,13 +210,11 @@ impl<'a> Planner<'a> {
                 Some(_) => return None,
             };
             let may_return = host.is_some_and(|host| host.label.accepts_replicas());
-            // With two replicas in the zone `optional`, the range would stop when those nodes are
-            // taken away. Waiting for the dead node is safer.
-            let is_second_optional = |to: &NodeLoad| {
-                to.label.is_optional() && self.same_zone_count(range, Some(from), to) > 0
-            };
             let to = self.best_target(range, Some(from), Health::Alive);
-            let to = to.filter(|to| !(may_return && is_second_optional(to)));
+            // With two replicas on preemptible nodes, the range would stop when those are taken
+            // away. Waiting for the dead node is safer.
+            let to =
+                to.filter(|to| !(may_return && self.is_second_preemptible(range, Some(from), to)));
             // Without a live target, the replica could only be dropped. Wait instead if its node is
             // merely dead and may return, or if a node that is currently unreachable could take it.
             let unreachable_target = || self.best_target(range, Some(from), Health::Silent);
@@ -256,6 +257,23 @@ impl<'a> Planner<'a> {
         self.hosts.iter().filter(eligible).take(REPLICAS).count() == REPLICAS
     }
 
+    /// Moves a replica to a permanent node if two are on preemptible nodes, even in a pinned range.
+    /// That happens when no other node was available, or a node became preemptible later.
+    fn secure_quorum(&self, range: &KeyRange) -> Option<Decision> {
+        let surplus = self
+            .hosts_of(range)
+            .filter(|host| self.is_second_preemptible(range, Some(host.label.node), host));
+        let from = Some(surplus.max_by_key(|host| host.health)?.label.node);
+        let to = self.best_target(range, from, Health::Steady);
+        let to = to.filter(|to| !to.label.preemptible)?;
+        self.plan_move(
+            range,
+            from,
+            Some(to),
+            reason!("placement.needs_preemptible"),
+        )
+    }
+
     /// Moves a replica out of a zone that has another replica of the same range.
     fn separate_zones(&self, range: &KeyRange) -> Option<Decision> {
         self.movable_hosts(range)?.into_iter().find_map(|host| {
@@ -264,20 +282,24 @@ impl<'a> Planner<'a> {
                 return None;
             }
             let to = self.best_target(range, from, Health::Steady);
-            let to = to.filter(|to| self.same_zone_count(range, from, to) == 0)?;
+            let to = to.filter(|to| {
+                self.same_zone_count(range, from, to) == 0
+                    && !self.is_second_preemptible(range, from, to)
+            })?;
             let cause = reason!("placement.same_zone", zone = host.label.zone);
             self.plan_move(range, from, Some(to), cause)
         })
     }
 
     /// Moves a replica to a node that hosts at least two replicas fewer, unless that would put more
-    /// of the range's replicas in one zone.
+    /// of the range's replicas in one zone, or a second one on a preemptible node.
     fn balance(&self, range: &KeyRange) -> Option<Decision> {
         let pairs = self.movable_hosts(range)?.into_iter().filter_map(|host| {
             let from = Some(host.label.node);
             let to = self.best_target(range, from, Health::Steady)?;
-            let as_safe =
-                self.same_zone_count(range, from, to) <= self.same_zone_count(range, from, host);
+            let as_safe = self.same_zone_count(range, from, to)
+                <= self.same_zone_count(range, from, host)
+                && !self.is_second_preemptible(range, from, to);
             (as_safe && host.replicas >= to.replicas + 2).then_some((host, to))
         });
         let (from, to) = pairs.max_by_key(|(from, to)| from.replicas - to.replicas)?;
@@ -367,16 +389,25 @@ impl<'a> Planner<'a> {
                 && host.label.accepts_replicas()
                 && range.replica_on(host.label.node).is_none()
         });
-        // In order of priority: free disk space, a different zone, a voter of `main` if nodes are
-        // scarce, and the fewest replicas.
+        // In order of priority: at most one preemptible node, free disk space, a different zone, a
+        // voter of `main` if nodes are scarce, and the fewest replicas.
         free.min_by_key(|host| {
             (
+                self.is_second_preemptible(range, from, host),
                 host.label.full,
                 self.same_zone_count(range, from, host),
                 !is_enough && !host.is_voter,
                 host.replicas,
             )
         })
+    }
+
+    /// Whether a node is preemptible, and so is the node of a replica other than the one on `from`.
+    fn is_second_preemptible(&self, range: &KeyRange, from: Option<u64>, host: &NodeLoad) -> bool {
+        host.label.preemptible
+            && self
+                .hosts_of(range)
+                .any(|other| other.label.preemptible && Some(other.label.node) != from)
     }
 
     /// The number of replicas in a node's zone, excluding the one on `from`.

@@ -171,6 +171,12 @@ impl RangesView {
         if !self.health(to).is_alive() || !self.map.label(to).accepts_replicas() {
             return Err(RangeChangeError::UnusableNode(to));
         }
+        let is_preemptible = |node: u64| self.map.label(node).preemptible;
+        let nodes = range.replicas.iter().map(|replica| replica.node);
+        let permanent = nodes.filter(|node| *node != from && !is_preemptible(*node));
+        if is_preemptible(to) && 2 * permanent.count() <= range.replicas.len() {
+            return Err(RangeChangeError::NeedsPreemptible(name.into()));
+        }
         let planner = Planner::new(self);
         let decision = planner.plan_move(
             range,

@@ -2,8 +2,9 @@
 //! are learners.
 //!
 //! A majority of the voters is alive after each change. A node is removed only once it hosts no
-//! replica, so a range that has lost its majority can still regain it. The nodes in the zone
-//! `optional` stay a minority of the voters, so the others have a quorum without them.
+//! replica, so a range that has lost its majority can still regain it. Preemptible nodes stay a
+//! minority of the voters, so the others have a quorum without them. An unresponsive voter may have
+//! lost its data, so no change relies on it for that quorum.
 
 use super::{Action, Decision, Health, MAIN, NodeLabel, NodeState, RangesView};
 use crate::client::MemberChange;
@@ -17,6 +18,7 @@ impl RangesView {
     /// ask to leave are removed.
     pub(super) fn scale(&self, min_nodes: Option<usize>) -> Option<Decision> {
         self.transfer_from_departing()
+            .or_else(|| min_nodes.and_then(|_| self.outvote_preemptible()))
             .or_else(|| self.adjust_voters(min_nodes?))
             .or_else(|| self.remove(min_nodes))
             .or_else(|| self.remove_stale_label())
@@ -68,6 +70,25 @@ impl RangesView {
             .with_reason(summary.due_to(reason!("placement.disk_full", node = full)))
     }
 
+    /// Promotes a permanent learner while the quorum depends on preemptible voters. This may exceed
+    /// the wanted voter count, because no voter can be demoted safely until then.
+    fn outvote_preemptible(&self) -> Option<Decision> {
+        let voters = self.voters().len();
+        let has_majority = 2 * self.reliable_voters().count() > voters;
+        if self.preemptible_voters() == 0 || has_majority || voters > MAX_VOTERS {
+            return None;
+        }
+        let id = self
+            .not_leaving()
+            .find(|node| {
+                !node.voter && node.health == Health::Steady && !self.is_preemptible(node.id)
+            })?
+            .id;
+        let summary = reason!("placement.promote", node = id);
+        Action::Members(MemberChange::Promote { id })
+            .with_reason(summary.due_to(reason!("placement.needs_preemptible")))
+    }
+
     /// Promotes or demotes one node, toward the largest odd voter count that the nodes allow.
     fn adjust_voters(&self, min_nodes: usize) -> Option<Decision> {
         let stays =
@@ -76,10 +97,12 @@ impl RangesView {
 
         // A learner counts only once it has been reachable for a while (`Steady`).
         let counted = || staying().filter(|node| node.voter || node.health == Health::Steady);
-        let optional = counted().filter(|node| self.is_optional(node.id)).count();
-        let permanent = counted().count() - optional;
-        // Optional nodes count only as far as they remain a minority.
-        let present = permanent + optional.min(permanent.saturating_sub(1));
+        let preemptible = counted()
+            .filter(|node| self.is_preemptible(node.id))
+            .count();
+        let permanent = counted().count() - preemptible;
+        // Preemptible nodes count only as far as they remain a minority.
+        let present = permanent + preemptible.min(permanent.saturating_sub(1));
         // `min_nodes` keeps the number of voters from shrinking while nodes are missing.
         let possible = present.max(min_nodes).clamp(1, MAX_VOTERS);
         // An even number of voters tolerates no more failures than one voter fewer, so round down.
@@ -101,8 +124,8 @@ impl RangesView {
                 .iter()
                 .filter(|node| node.voter && Some(node.id) != self.leader)
                 .filter(|node| self.may_demote(node.id));
-            let node =
-                others.max_by_key(|node| (!stays(node), node.health, self.is_optional(node.id)))?;
+            let node = others
+                .max_by_key(|node| (!stays(node), node.health, self.is_preemptible(node.id)))?;
             let id = node.id;
             let cause = match node.health {
                 _ if self.map.label(id).leaving => reason!("placement.voter_leaving"),
@@ -118,32 +141,44 @@ impl RangesView {
 
         // If there are too few voters, promote a learner that has been reachable for a while.
         let id = staying()
-            .find(|node| !node.voter && node.health == Health::Steady && self.may_promote(node.id))?
+            .find(|node| {
+                !node.voter && node.health == Health::Steady && self.may_promote(node.id, wanted)
+            })?
             .id;
         let too_few = staying().filter(|node| node.voter).count() < wanted;
         let change = too_few.then_some(MemberChange::Promote { id })?;
         Action::Members(change).with_reason(reason!("placement.promote", node = id).due_to(cause))
     }
 
-    /// False if promoting this learner would give optional nodes half of the votes.
-    fn may_promote(&self, id: u64) -> bool {
+    /// False if promoting this learner would make the quorum depend on preemptible nodes. Any
+    /// voters above the `wanted` count are demoted next.
+    fn may_promote(&self, id: u64, wanted: usize) -> bool {
         let voters_after = self.voters().len() + 1;
-        !self.is_optional(id) || 2 * (self.optional_voters() + 1) < voters_after
+        let is_minority = 2 * (self.preemptible_voters() + 1) < voters_after;
+        let keeps_quorum = 2 * self.reliable_voters().count() > voters_after.min(wanted);
+        !self.is_preemptible(id) || (is_minority && keeps_quorum)
     }
 
-    /// False if demoting this voter would leave optional nodes with half of the votes.
+    /// False if the quorum would depend on preemptible nodes after demoting this voter.
     fn may_demote(&self, id: u64) -> bool {
         let voters_after = self.voters().len() - 1;
-        self.is_optional(id) || 2 * self.optional_voters() < voters_after
+        let reliable = self.reliable_voters().filter(|node| node.id != id).count();
+        self.is_preemptible(id) || self.preemptible_voters() == 0 || 2 * reliable > voters_after
     }
 
-    fn optional_voters(&self) -> usize {
+    /// The voters that are responsive, and neither leaving nor preemptible.
+    fn reliable_voters(&self) -> impl Iterator<Item = &NodeState> {
+        self.not_leaving()
+            .filter(|node| node.voter && node.health.is_alive() && !self.is_preemptible(node.id))
+    }
+
+    fn preemptible_voters(&self) -> usize {
         let voters = self.nodes.iter().filter(|node| node.voter);
-        voters.filter(|node| self.is_optional(node.id)).count()
+        voters.filter(|node| self.is_preemptible(node.id)).count()
     }
 
-    fn is_optional(&self, id: u64) -> bool {
-        self.map.label(id).is_optional()
+    fn is_preemptible(&self, id: u64) -> bool {
+        self.map.label(id).preemptible
     }
 
     /// Removes a leaving or dead node from `main`, once it hosts no replica.

@@ -1,7 +1,7 @@
 //! The placement rules, with groups that follow the map instantly. The simulator tests them with
 //! real groups.
 
-mod optional;
+mod preemptible;
 mod recovery;
 
 use super::*;

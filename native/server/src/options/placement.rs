@@ -27,9 +27,13 @@ pub struct PlacementOptions {
     #[arg(long)]
     pub leave: bool,
     /// Failure domain of this node, such as a rack or site. A range's replicas are spread across
-    /// zones. Use the name "optional" for nodes that may be taken away together.
+    /// zones.
     #[arg(long, value_name = "NAME", value_parser = name)]
     pub zone: Option<String>,
+    /// This node may be taken away without notice, as in a scale-down. Such nodes are kept a
+    /// minority of each range's replicas and, with --expect, of the voters.
+    #[arg(long)]
+    pub preemptible: bool,
     /// Ranges to create if they do not exist, such as `low=a..n,high=n..`.
     #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = range)]
     pub ranges: Vec<RangeChange>,
@@ -66,6 +70,7 @@ impl NodeOptions {
         PlacementConfig {
             id: self.id,
             zone: self.placement.zone.clone().unwrap_or_default(),
+            preemptible: self.placement.preemptible,
             min_nodes: self.placement.expect.map(usize::from),
             ranges: self.placement.ranges.clone(),
             migrates_new_ranges: true,
