@@ -29,9 +29,10 @@ fn main() -> ExitCode {
     // `cargo bench` adds a flag of its own.
     let args: Vec<String> = std::env::args().skip(1).collect();
     let args: Vec<String> = args.into_iter().filter(|arg| arg != "--bench").collect();
-    let peers: &[&str] = &["--features", "peers"];
-    let features = if run(peers, "build", &[]) {
-        peers
+    // The `peers` feature adds the other Raft crates to the comparison.
+    let with_other_crates: &[&str] = &["--features", "peers"];
+    let features = if run(with_other_crates, "build", &[]) {
+        with_other_crates
     } else {
         println!("the other crates cannot be built here (see above): the core runs alone");
         &[]

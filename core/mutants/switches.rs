@@ -34,12 +34,13 @@ impl Hash for Broken {
 
 thread_local!(static BROKEN: Cell<Option<Rule>> = const { Cell::new(None) });
 
-/// Keeps a node's mutant active on this thread until it is dropped.
+/// A guard that keeps a node's mutant active on this thread. Dropping it restores the previous one.
 pub(crate) struct Breaking {
     previous: Option<Rule>,
 }
 
-/// The patcher inserts a call to this at the start of each public method of `Raft`.
+/// Activates the mutant that a node is configured with (`sabotage`). The patcher inserts a call to
+/// this at the start of each public method of `Raft`, so nodes on one thread can differ.
 pub(crate) fn breaking(config: &Config) -> Breaking {
     Breaking {
         previous: BROKEN.replace(config.sabotage.0),

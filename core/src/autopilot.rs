@@ -100,7 +100,7 @@ pub struct Autopilot {
     last: Option<(Time, Decision)>,
     /// The safety condition that a test has disabled.
     #[cfg(test)]
-    broken: Option<Guard>,
+    disabled_guard: Option<Guard>,
 }
 
 impl Autopilot {
@@ -115,7 +115,7 @@ impl Autopilot {
             health: BTreeMap::new(),
             last: None,
             #[cfg(test)]
-            broken: None,
+            disabled_guard: None,
         }
     }
 
@@ -140,8 +140,9 @@ impl Autopilot {
     pub fn look(&mut self, now: Time, observation: &Observation<'_>) -> Option<Decision> {
         self.update_health(now, observation);
 
-        // Decide nothing while another change or a transfer is running (not `free`), or soon after
-        // a change. The guards are always enabled, except in tests.
+        // Decide nothing while another membership change or a leadership transfer is running (not
+        // `free`), or soon after a change. `is_enabled` is always true, except in tests that
+        // disable a safety condition.
         if (!observation.free && self.is_enabled(Guard::Free))
             || (now < self.paused_until && self.is_enabled(Guard::Pause))
         {
@@ -184,8 +185,9 @@ impl Autopilot {
             let previous = before.get(&peer.node).copied().unwrap_or_default();
             let is_live = peer.is_live(now, &policy);
             let keeps_up = peer.matched.0.saturating_add(policy.slack) >= observation.commit.0;
-            // A member is steady while it is live, caught up and not corrupt. Both timers start at
-            // the observation that first saw the condition, not when the condition began.
+            // A member is steady while it is live, caught up and not corrupt. `steady` and `silent`
+            // hold the time of the first observation at which the condition held, and are cleared
+            // when it ends.
             let health = Health {
                 steady: (is_live && keeps_up && !peer.suspect)
                     .then(|| previous.steady.unwrap_or(now)),
@@ -195,7 +197,8 @@ impl Autopilot {
         }
     }
 
-    /// For how long a learner has been steady, if that is long enough.
+    /// For how long a learner has been live and caught up (steady), if that is long enough for a
+    /// promotion. Only tests disable the guard.
     fn steady_for(&self, now: Time, node: NodeId) -> Option<Span> {
         let span = now.since(self.health.get(&node)?.steady?);
         let enough = span >= self.policy.stable_after || !self.is_enabled(Guard::Steady);
@@ -239,8 +242,8 @@ impl Autopilot {
                 let peers = observation.peers.iter();
                 let peers = peers.filter(|peer| members.is_voter(peer.node));
                 let key = |peer: &&PeerObservation| {
-                    let is_live = peer.may_elect(now, &self.policy);
-                    (is_live, peer.matched, Reverse(peer.node))
+                    let can_vote = peer.can_vote(now, &self.policy);
+                    (can_vote, peer.matched, Reverse(peer.node))
                 };
                 peers.min_by_key(key)?.node
             }
@@ -300,13 +303,13 @@ impl Autopilot {
         Some(Decision { target, reason })
     }
 
-    /// Whether the live voters are a majority before and after the change, and fault tolerance
-    /// stays at least at its current level or that of the target size.
+    /// Whether it is safe to change the members to `target`. The live voters must be a majority
+    /// before and after the change. The change must also not reduce how many more voters can fail,
+    /// except down to the number that the policy's cluster size tolerates.
     fn is_safe(&self, observation: &Observation<'_>, target: &Members, now: Time) -> bool {
         let is_live = |node: &NodeId| {
             let seen = observation.peers.iter().find(|peer| peer.node == *node);
-            *node == observation.leader
-                || seen.is_some_and(|peer| peer.may_elect(now, &self.policy))
+            *node == observation.leader || seen.is_some_and(|peer| peer.can_vote(now, &self.policy))
         };
         // How many more live voters can fail before the quorum is lost, or `None` if it already is.
         let fault_tolerance = |voters: &[NodeId]| {
@@ -322,6 +325,7 @@ impl Autopilot {
         safe || !self.is_enabled(Guard::Margin)
     }
 
+    /// Whether a safety condition is checked. Only tests can disable one.
     #[cfg(not(test))]
     #[allow(clippy::unused_self)]
     fn is_enabled(&self, _: Guard) -> bool {
@@ -330,7 +334,7 @@ impl Autopilot {
 
     #[cfg(test)]
     fn is_enabled(&self, guard: Guard) -> bool {
-        self.broken != Some(guard)
+        self.disabled_guard != Some(guard)
     }
 }
 
@@ -341,7 +345,7 @@ impl PeerObservation {
     }
 
     /// Whether the peer is live and able to vote.
-    fn may_elect(&self, now: Time, policy: &Policy) -> bool {
+    fn can_vote(&self, now: Time, policy: &Policy) -> bool {
         self.is_live(now, policy) && !self.suspect
     }
 }

@@ -84,7 +84,7 @@ impl Raft {
             entries,
             condition,
         } = durable;
-        let suspect = suspicion(condition, hard_state.term)?;
+        let suspect = recorded_corruption(condition, hard_state.term)?;
         let was_member = mentions_member(config.id, snapshot.as_ref(), &entries);
         let first = entries.first().map(|entry| entry.id.index);
         let log = Log::restore(snapshot.as_ref(), entries).map_err(invalid_log)?;
@@ -95,9 +95,11 @@ impl Raft {
             }));
         }
         let last = log.last().index;
-        // If the stored entries end before the snapshot, `restore` has left the log in memory
-        // empty. They would leave a gap on disk, so the first write deletes them.
-        let truncate_from = first.filter(|first| log.base().index == last && *first < last);
+        // If all stored entries precede the snapshot's end, `restore` has dropped them from memory.
+        // New entries follow the snapshot, and would leave a gap after the old ones on disk, so the
+        // first write deletes the old ones.
+        let is_log_empty = log.base().index == last;
+        let truncate_from = first.filter(|first| is_log_empty && *first < last);
         // Figure 2, State: `commitIndex` and `lastApplied` start at 0, or at the end of the
         // snapshot.
         let snapshot_index = snapshot.as_ref().map_or(Index(0), |meta| meta.last.index);
@@ -190,7 +192,7 @@ impl Raft {
 }
 
 /// Extracts and validates the record of log corruption, if there is one.
-fn suspicion(condition: Condition, term: Term) -> Result<Option<Suspicion>, BootError> {
+fn recorded_corruption(condition: Condition, term: Term) -> Result<Option<Suspicion>, BootError> {
     match condition {
         Condition::Suspect(suspicion) => {
             suspicion.check(term).map_err(invalid_log)?;

@@ -13,19 +13,21 @@ use crate::time::{Span, Time};
 use crate::trace::Kind;
 use crate::types::Index;
 
-/// The current round of a new voter.
+/// The progress of a new voter that is catching up with the log (thesis 4.2.1). In each round, it
+/// must receive all entries that the leader had when the round began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct CatchUp {
     pub round: u64,
     /// The leader's last index at the start of the round.
     pub goal: Index,
     pub since: Time,
+    /// A round took less than an election timeout, so the node has caught up.
     pub done: bool,
 }
 
 impl CatchUp {
     /// When the change is aborted unless the peer replies.
-    fn silent_due(&self, peer: &Progress, timeout: Span) -> Time {
+    fn reply_deadline(&self, peer: &Progress, timeout: Span) -> Time {
         peer.last_reply_at.unwrap_or_default().max(self.since) + timeout
     }
 }
@@ -68,7 +70,7 @@ impl Raft {
                     round.since = now;
                 }
             }
-            if !round.done && now >= round.silent_due(peer, timeout) {
+            if !round.done && now >= round.reply_deadline(peer, timeout) {
                 failed_learner = Some(*node);
             }
         }
@@ -80,7 +82,8 @@ impl Raft {
         }
     }
 
-    /// How long a new voter may be silent.
+    /// How long a new voter may go without replying: one election timeout for each catch-up round
+    /// that it is allowed.
     fn catch_up_timeout(&self) -> Span {
         let rounds = self.config.limits.catch_up_rounds;
         Span(self.config.timing.election_max.0.saturating_mul(rounds))
@@ -102,7 +105,7 @@ impl Raft {
         let joining = joining.into_iter().filter(|(_, round)| !round.done);
         let joining = joining.filter_map(|(node, round)| {
             let peer = leading.peers.get(node)?;
-            Some(round.silent_due(peer, timeout))
+            Some(round.reply_deadline(peer, timeout))
         });
         removed.chain(joining).min().unwrap_or(Time::NEVER)
     }

@@ -99,6 +99,7 @@ impl Raft {
         let State::Leader(leading) = &mut self.state else {
             unreachable!("only a leader counts");
         };
+        // The entry commits only together with this leader's own first entry, its no-op.
         let own = leading.noop;
         if leading.withheld < at.index {
             leading.withheld = at.index;

@@ -107,7 +107,9 @@ impl Raft {
         self.must_sync() || self.durability.trim.is_some()
     }
 
-    /// Whether `persisted` or `applied` can lead to an output even if it changed nothing else.
+    /// Whether `poll` may have outputs to build after a call of `persisted` or `applied` that
+    /// changed nothing else. This is so if more than replication is going on, or if committed
+    /// entries are waiting to be applied.
     pub(crate) fn needs_drain(&self) -> bool {
         !self.steady.0 || self.applying < self.commit_index
     }
@@ -178,7 +180,8 @@ impl Raft {
     }
 
     /// Figure 2, Leaders: respond to a client after its entry is applied. This queues the outcome
-    /// under the request's ticket (its ID).
+    /// of each proposal whose entry has been handed to the host in an `Apply` (up to `applying`).
+    /// The ticket is the host's ID for the proposal.
     #[inline(always)]
     fn settle_committed(&mut self) {
         let applying = self.applying;
@@ -220,7 +223,7 @@ impl Raft {
         self.drain_settled();
         let reads = &self.reads;
         let finished = !reads.ready.is_empty() || !reads.failed.is_empty();
-        if finished || !self.quorum_reads.waiting.is_empty() {
+        if finished || !self.quorum_reads.awaiting_apply.is_empty() {
             self.drain_reads(applying);
         }
     }
@@ -266,7 +269,9 @@ impl Raft {
             let committed = membership.index() <= self.commit_index;
             let report = (membership.index(), committed);
             let new_members = self.reported_members != report;
-            // A node can only become removed when the leader or the membership changes.
+            // Report a removal once it is committed. A removed leader reports it only after
+            // stepping down, so check after a change of leader as well as after a change of
+            // membership.
             let is_removed = (new_leader || new_members)
                 && self.was_member
                 && committed
@@ -280,6 +285,7 @@ impl Raft {
                     membership,
                     committed,
                 });
+                // Index 0 stands for initial members that no log entry holds.
                 if committed && id.index > Index(0) {
                     self.trace(|_| Kind::MembershipCommitted { id });
                 }

@@ -70,12 +70,14 @@ impl Durability {
         self.pending.front().map(|write| write.at)
     }
 
-    /// Records that the in-memory log was truncated from `at` on.
+    /// Records that the in-memory log was truncated from `at` on. The deleted entries no longer
+    /// count as durable, even if a pending write contains them.
     pub fn cut(&mut self, at: Index) {
         self.index = self.index.min(at.prev());
         for write in &mut self.pending {
             write.covers = write.covers.min(at.prev());
         }
+        // The disk needs a truncation only if a write has already included a deleted entry.
         if at < self.unwritten {
             self.unwritten = at;
             self.cut = Some(self.cut.map_or(at, |cut| cut.min(at)));
@@ -88,8 +90,9 @@ impl Durability {
         self.trim = Some(to);
     }
 
-    /// Records that a snapshot has replaced the in-memory log. Until that is written, the disk
-    /// holds the old log, which is valid only up to `committed`.
+    /// Records that a received snapshot has replaced the in-memory log. Until the snapshot is
+    /// written, the disk still holds the old log. The old entries after `committed` may conflict
+    /// with the snapshot, so they no longer count as durable, even if a pending write completes.
     pub fn install(&mut self, meta: SnapshotMeta, committed: Index) {
         self.index = self.index.min(committed);
         for write in &mut self.pending {

@@ -40,16 +40,17 @@ impl Raft {
         self.cause = Cause::Timer(Timer::Election);
         let waited = self.now.since(self.election.set);
         self.reset_election_timer();
-        // If this node has promised not to vote (`Silent`), postpone the election: a leader's lease
-        // may depend on it not voting, even for itself (thesis 6.4.1). Only a manually fired timer
-        // can expire before the promise ends.
+        // With lease reads, this node may have promised not to vote for a while, because a leader's
+        // lease relies on that (thesis 6.4.1). The promise includes a vote for itself, so postpone
+        // the election. This happens only if the timer was fired manually.
         if let Some(VoteRefusal::Silent { why, left }) = self.active_promise_refusal() {
             self.election.due = self.election.due.max(self.no_vote_period.until);
             return self.trace(|_| Kind::ElectionPutOff { why, left });
         }
 
-        // A learner may campaign if its newer log has made it reject a candidate. Clearing that
-        // flag (`blocks_election`) limits it to one attempt.
+        // A learner that has rejected a candidate with an older log may campaign itself, since
+        // otherwise no node might win. Clearing `blocks_election` limits the learner to one
+        // attempt.
         let may_campaign = self.may_campaign();
         self.blocks_election.0 = false;
         if !may_campaign {
@@ -73,8 +74,8 @@ impl Raft {
     ///   only one that can win (thesis 4.2.2). It does not count its own vote.
     /// - A learner whose log blocks an election (see `learner_campaign`).
     ///
-    /// Its disk must also be responsive, and its log neither corrupt nor about to be replaced by a
-    /// snapshot.
+    /// In addition, the node's disk must be responsive, and its log must be neither corrupt
+    /// (suspect) nor about to be replaced by a snapshot.
     pub(crate) fn may_campaign(&self) -> bool {
         let stalled = self.disk_stalled_due().is_some_and(|due| self.now >= due);
 
@@ -252,7 +253,8 @@ impl Raft {
         let term = self.hard_state.term;
         let mine = self.log.last();
         // Find the first reason to reject the pre-vote. `heard` is the time since contact with the
-        // leader. A suspect node is one with a corrupt log.
+        // leader, and a suspect node is one with a corrupt log. With lease reads, this node may
+        // also have promised not to vote for a while.
         let refusal = if let Some((leader, heard)) = self.live_leader() {
             Some(VoteRefusal::LeaderAlive { leader, heard })
         } else if let Some(promise_refusal) = self.active_promise_refusal() {
@@ -275,7 +277,7 @@ impl Raft {
         } else {
             None
         };
-        self.note_vote_refusal(refusal);
+        self.note_if_blocking_election(refusal);
         self.trace(|_| match refusal {
             Some(reason) => Kind::RefusedVote {
                 to,
@@ -299,8 +301,9 @@ impl Raft {
             },
         );
         if refusal.is_none() {
-            // During a fast failover, delay this node's own pre-vote so that the candidate can win.
-            self.yield_to(to, theirs);
+            // If this node is about to start an early pre-vote because its leader has stopped, give
+            // the candidate time to win first.
+            self.delay_early_pre_vote_for(to, theirs);
         }
     }
 
@@ -325,7 +328,7 @@ impl Raft {
             _ if behind => Some(VoteRefusal::LogBehind { theirs, mine }),
             _ => None,
         };
-        self.note_vote_refusal(refusal);
+        self.note_if_blocking_election(refusal);
         if let Some(reason) = refusal {
             self.trace(|_| Kind::RefusedVote {
                 to,
@@ -336,7 +339,9 @@ impl Raft {
             return self.send(to, Body::VoteReply { granted: false });
         }
         self.hard_state.vote = Some(to);
-        // The reply is withheld until `votedFor` is durable. `on_hard_state_durable` sends it.
+        // Figure 2, State: persistent state is updated on stable storage before responding. The
+        // reply is therefore withheld until `votedFor` is durable, and `on_hard_state_durable`
+        // sends it.
         self.held_vote = Some(to);
         self.reset_election_timer();
         self.promise_not_to_vote(Silence::Voted);
@@ -358,9 +363,10 @@ impl Raft {
 
     /// Ends this node's own pre-vote after it has voted for another candidate.
     ///
-    /// Otherwise two leaders could hold leases at once: S1 starts a pre-vote and then votes for S2,
-    /// whose lease relies on S1. A late pre-vote reply from S3 lets S1 campaign, and nodes that
-    /// promised S2 nothing elect it.
+    /// Without this, two leaders could hold leases at once. Suppose that S1 starts a pre-vote and
+    /// then votes for S2. S2 wins, and its lease relies on S1 not voting again. A late pre-vote
+    /// reply would now make S1 a candidate that votes for itself, and S1 could win with the votes
+    /// of the nodes that promised S2 nothing.
     pub(crate) fn abandon_pre_vote(&mut self, to: NodeId) {
         if matches!(self.state, State::PreCandidate(_)) {
             let term = self.hard_state.term;
@@ -382,7 +388,9 @@ impl Raft {
             });
             self.send(to, Body::VoteReply { granted: true });
         }
-        // A candidate counts its own vote once that is durable, and only then sends RequestVote.
+        // Figure 2, Candidates: send RequestVote to all other voters. This happens once the
+        // candidate's own vote is durable. That vote is then added to `votes`, so the requests are
+        // sent only once.
         let own_id = self.id();
         if let State::Candidate {
             votes, transfer, ..
@@ -427,7 +435,8 @@ impl Raft {
     /// Figure 2, Candidates: on votes from a majority, become leader.
     pub(crate) fn count_vote(&mut self, from: NodeId, granted: bool) {
         let members = self.members();
-        // A non-voter also records its own vote, to mark it as durable, but the tally ignores it.
+        // A candidate may be a non-voter (see `may_campaign`). It still records its own vote,
+        // because that shows that the vote is durable, but the tally ignores the vote.
         if !members.is_voter(from) && from != self.id() {
             return self.ignore(from, IgnoreReason::NotMember);
         }
@@ -450,8 +459,9 @@ impl Raft {
             yes,
             need,
         });
-        // Wait until the node's own vote is durable, and then count again. A candidate that lost
-        // its term in a crash could otherwise lead the same term twice.
+        // A candidate may lead only once its term and vote are durable. Otherwise it could forget
+        // the term in a crash, and lead the same term twice. The votes are counted again when the
+        // write completes.
         let on_disk = self.durability.hard_state == self.hard_state;
         match (tally, pre) {
             (Tally::Won, true) => self.start_election(ElectionReason::PreVoteWon),

@@ -19,12 +19,13 @@ impl Raft {
     /// is true. It must not call this between [`Raft::snapshot_meta`] and [`Raft::snapshotted`].
     pub fn evict_applied(&mut self) -> bool {
         let limits = self.config.limits;
+        // Keep as many applied entries as the log could hold between two snapshots, or behind one.
         let entries = limits.snapshot_entries.max(limits.retained_entries);
-        let tail = self
-            .log
-            .index_before_suffix(self.last_applied, entries, limits.snapshot_bytes);
+        let before_kept_tail =
+            self.log
+                .index_before_suffix(self.last_applied, entries, limits.snapshot_bytes);
         // Only durable entries are evicted, and on a leader only those that every peer has.
-        let mut end = tail.min(self.durability.index);
+        let mut end = before_kept_tail.min(self.durability.index);
         if let State::Leader(leading) = &self.state {
             end = leading
                 .peers
@@ -34,6 +35,7 @@ impl Raft {
         if end <= self.log.base().index {
             return false;
         }
+        // Evict one bounded batch per call, and return whether more remains.
         let to = self.log.prefix_end_within(end, TRIM_ENTRIES, TRIM_BYTES);
         self.log.trim(to);
         self.snapshots.evicted.push_back(to);

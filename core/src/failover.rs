@@ -89,14 +89,15 @@ impl Raft {
 
     /// Sends a ReadIndex request, to which a live leader responds with a heartbeat round.
     fn probe_leader(&mut self, leader: NodeId) {
-        // No read may reuse this number, or the response could serve it with an outdated index.
+        // Use up a request number. If a later read shared this number, the response to the probe
+        // could give that read an outdated read index.
         let request = self.reads.request.wrapping_add(1);
         self.reads.request = request;
         self.send(leader, Body::ReadIndex { request });
     }
 
-    /// Cancels the early pre-vote when a voter reconnects, and gives the leader time to do the
-    /// same.
+    /// Cancels the early pre-vote when the connection to a voter is restored. The leader may be
+    /// reconnecting too, so no new early pre-vote starts until it has had time to do so.
     pub(crate) fn on_reconnect(&mut self, peer: NodeId) {
         if self
             .membership()
@@ -114,18 +115,22 @@ impl Raft {
         let Some(next) = self.failover.next.take_if(|next| self.now >= next.due) else {
             return;
         };
-        // A learner that blocks an election campaigns only once, at its election timeout.
+        // A learner may campaign in one special case (`blocks_election`), but never early.
         if self.may_campaign() && !self.blocks_election.0 {
             self.cause = Cause::Link(next.stopped);
-            // Voters reject this attempt if their own hint has not arrived yet.
+            // A voter rejects this pre-vote if it has not yet noticed that the leader has stopped,
+            // so schedule a retry.
             self.schedule_pre_vote(next.stopped, self.config.timing.heartbeat);
             self.start_pre_vote();
         }
     }
 
-    /// Gives a candidate time to win after granting it a pre-vote. If two pre-votes cross, the
-    /// newer log continues, or the lower ID if the logs are equal.
-    pub(crate) fn yield_to(&mut self, candidate: NodeId, last: LogId) {
+    /// Postpones this node's early pre-vote, if one is scheduled, after it has granted a pre-vote
+    /// to `candidate`, whose log ends at `last`.
+    ///
+    /// If both nodes are running a pre-vote, only one should continue, or the votes may split. This
+    /// node gives up if the candidate has a newer log, or an equal log and a lower ID.
+    pub(crate) fn delay_early_pre_vote_for(&mut self, candidate: NodeId, last: LogId) {
         let Some(next) = self.failover.next else {
             return;
         };

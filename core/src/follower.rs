@@ -53,12 +53,15 @@ impl Raft {
         }
         let received = last;
         let durable = self.durability.index;
-        // A request without entries needs a reply if it asks about an unacknowledged index. If it
-        // starts a heartbeat round, `note_contact` has already scheduled the reply. If it only
-        // reports a commit, it needs none, because the next heartbeat repeats the commit index.
+        // A request with entries always needs a reply. An empty request needs one here only if it
+        // matched an index that this node has not acknowledged yet. Other empty requests either
+        // start a heartbeat round, for which `note_contact` has scheduled the reply, or only
+        // announce a new commit index, which needs no reply.
         let needs_reply = entry_count > 0 || received > self.ack.acknowledged;
 
-        // New entries are acknowledged only once they are durable. Anything else is answered now.
+        // Figure 2, State: persistent state is updated on stable storage before responding. The
+        // reply to entries that are not durable yet is sent by `acknowledge` after the write. Any
+        // other reply is due now.
         if received > durable && entry_count > 0 {
             let what = Held::Acknowledgement {
                 to: from,
@@ -80,8 +83,8 @@ impl Raft {
         matches!(self.state, State::Leader(_)) || other_leader
     }
 
-    /// Records contact with the current leader and resets the election timer, even if the
-    /// consistency check then fails.
+    /// Figure 2, Followers: an AppendEntries from the current leader resets the election timer.
+    /// This also holds if the consistency check then fails.
     pub(crate) fn follow(&mut self, from: NodeId) {
         self.blocks_election.0 = false;
         if !matches!(self.state, State::Follower) {
@@ -101,8 +104,9 @@ impl Raft {
         self.reset_election_timer();
     }
 
-    /// Schedules an immediate reply to a new replication session (`lane`) or heartbeat round. The
-    /// reply only confirms that this node has no higher term, so it need not wait for the disk.
+    /// Schedules an immediate reply if the leader has started a new replication session (`lane`) or
+    /// a new heartbeat round. The reply only confirms that this node has no higher term, so it need
+    /// not wait for the disk.
     pub(crate) fn note_contact(&mut self, lane: Lane, round: Round) {
         if lane > self.ack.lane {
             self.ack.lane = lane;
@@ -200,9 +204,9 @@ impl Raft {
         }
     }
 
-    /// Deletes the entries from `at` on. `mine` and `theirs` are the conflicting terms at that
-    /// index. None of them may be committed, or already matched ("proved") against the current
-    /// leader's log.
+    /// Deletes the entries from index `at` on. At that index, this node's entry has term `mine` and
+    /// the leader's has term `theirs`. The deleted entries must not be committed, or already known
+    /// to match the current leader's log (`leader_match`).
     fn truncate_log(&mut self, at: Index, mine: Term, theirs: Term) {
         assert!(
             at > self.commit_index,
@@ -292,7 +296,8 @@ impl Raft {
         if !self.ack.reply_due && durable <= self.ack.acknowledged {
             return;
         }
-        // Trace the release of an acknowledgement that was waiting for the disk.
+        // If no reply was due, this one is sent because a write has completed. Trace that, except
+        // for the first acknowledgement of a replication session.
         if self.ack.acknowledged > Index(0) && !self.ack.reply_due {
             let what = Held::Acknowledgement {
                 to: leader,
@@ -303,11 +308,13 @@ impl Raft {
         }
         self.ack.reply_due = false;
         self.ack.acknowledged = self.ack.acknowledged.max(durable);
+        // `lane` and `round` echo the leader's replication session and heartbeat round. The leader
+        // echoes `token` in turn, which lets this node bound the age of its stale reads.
         let lane = self.ack.lane;
         let round = self.ack.round;
         let token = self.age_token();
-        // `Regaining` is the `Accepted` of a node that is recovering from log corruption. The lane
-        // identifies the replication session.
+        // A node that is recovering from log corruption (a suspect node) reports success as
+        // `Regaining`, so that the leader knows of the corruption.
         let received = proven;
         let result = if self.is_suspect() {
             AppendResult::Regaining { durable, received }

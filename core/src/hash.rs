@@ -16,7 +16,8 @@ pub struct StableHasher(u64);
 
 const PRIME: u64 = 0x0000_0100_0000_01b3;
 
-/// The upper half of an `i128` that carries a timing value. It spells "RWTIMING".
+/// A marker for values that `StableHasher` must skip. `Hasher` has no other way to pass one, so a
+/// timing value is written as an `i128` with this marker as its upper half. It spells "RWTIMING".
 const TIMING_TAG: i128 = 0x5257_5449_4d49_4e47;
 
 /// Hashes a value that depends only on timing. Ordinary hashers include it, so it works as a
@@ -135,6 +136,8 @@ mod tests {
             value.hash(&mut hasher);
             hasher.finish()
         }
+        // `make` builds a value from a timing number. The standard hasher must tell such values
+        // apart, and `StableHasher` must hash them as if they were absent.
         fn check<T: Hash>(make: impl Fn(u64) -> T) {
             assert_ne!(
                 hash::<DefaultHasher>(make(1)),

@@ -35,7 +35,8 @@ impl Raft {
             }
             self.heartbeat_if_due();
             if now >= self.membership_due() {
-                // The next drain handles the timeout (see `reconfigure`).
+                // A joining or leaving member has timed out. The next `poll` handles that in
+                // `advance_membership_change`, so only record the cause here.
                 self.cause = Cause::Timer(Timer::Member);
             }
         } else if now >= self.election.due {
@@ -111,8 +112,8 @@ impl Raft {
     /// # Panics
     /// If no write with this number has been issued.
     pub fn persisted(&mut self, now: Time, seq: WriteSeq) {
-        // `dirty` means that the next `poll` must build outputs. Every input sets it, and it is
-        // reset below if this one turns out to need none.
+        // Every input sets `dirty`, which makes the next `poll` build outputs (a drain). The end of
+        // this function clears the flag again if this input cannot lead to any output.
         let was_dirty = self.dirty;
         let previous_commit = self.commit_index;
         self.begin_replication_input(now, Cause::Disk(seq));
@@ -129,7 +130,8 @@ impl Raft {
             self.advance_commit();
         }
         self.continue_compaction();
-        // The leader's own write usually completes first and commits nothing, so skip the drain.
+        // A leader's own write usually completes before any follower has replied. It then commits
+        // nothing, so the next `poll` has nothing to do.
         let nothing_to_report =
             is_leader && self.commit_index == previous_commit && !self.has_unwritten();
         self.dirty = was_dirty || !nothing_to_report || self.needs_drain();
@@ -168,7 +170,8 @@ impl Raft {
         if self.snapshot_due() {
             self.leave_steady_state();
         }
-        // This runs after every `Apply`, and usually leaves nothing to drain.
+        // Every input sets `dirty`, which makes the next `poll` build outputs. This input is
+        // frequent and rarely leads to an output, so clear the flag again if possible.
         self.dirty = was_dirty || self.needs_drain();
         self.assert_drain_not_needed();
     }
@@ -188,6 +191,7 @@ impl Raft {
                 // A probe sent over the old connection may be lost, so allow another.
                 progress.probe_in_flight = false;
             } else {
+                // The requests in flight are probably lost, so resend from `matchIndex` on.
                 progress.start_probing(progress.match_index.next(), first);
             }
         }

@@ -89,7 +89,8 @@ impl Raft {
         let require = |holds, name, detail: &dyn Fn() -> String| self.require(holds, name, detail);
         let base = self.log.base();
         let snapshot = self.snapshots.last();
-        // Evicted entries are still on disk, so no snapshot has to cover them yet.
+        // `evict_applied` drops entries only from memory. They are still on disk, so no snapshot
+        // has to cover them yet.
         let is_evicted = self.snapshots.evicted.back() == Some(&base.index)
             && base.index <= durable.min(self.last_applied);
         require(
@@ -102,8 +103,9 @@ impl Raft {
             "a snapshot holds only what is committed",
             &|| format!("snapshot up to {snapshot}, commit {commit}"),
         )?;
-        // The state machine must be told to load a received snapshot only once the snapshot is
-        // durable, and then in the very next drain. `dirty` means that this drain is still to come.
+        // A received snapshot is first written to disk (`installing`), and then handed to the state
+        // machine (`loaded`). It must not be handed over before it is durable. Once it is durable,
+        // the handover may be outstanding only until the next `poll` (`dirty`).
         let installing = self.is_installing();
         let loaded = applying >= snapshot.index;
         require(
@@ -139,6 +141,7 @@ impl Raft {
             let detail = format!("for {to}: {in_memory:?}, disk {on_disk:?}");
             return broken("a vote is held while the disk lacks it", detail);
         }
+        // A candidate has voted for itself, and counts that vote if and only if it is durable.
         if let State::Candidate { votes, .. } = &self.state {
             let own_id = self.config.id;
             let counted = votes.contains_key(&self.config.id);
@@ -150,6 +153,7 @@ impl Raft {
                 );
             }
         }
+        // A follower sends replies that do not depend on a write at once, so none is left over.
         let follows = self.leader.is_some_and(|leader| leader != self.config.id);
         let ack = &self.ack;
         if follows && (ack.reply_due || ack.offer_reply_due) {
@@ -253,14 +257,16 @@ impl Raft {
             let detail = format!("{:?}", leading.peers);
             return broken("a leader serves exactly the members", detail);
         }
-        // A leader commits only entries that a quorum has. Entries from before its term or the
-        // latest membership may be on fewer of the current voters.
+        // A quorum must have the entry at `commitIndex`. This is checked only from the leader's
+        // no-op and the latest membership on. An earlier entry may have been committed by another
+        // leader or by other voters, which this leader's `matchIndex` values need not show.
         let own_durable = self.durability.index;
         let quorum_of = |index_of: fn(&Progress) -> Index| {
             let matched = |node: NodeId| leading.peers.get(&node).map_or(own_durable, index_of).0;
             Index(quorum::agreed(&membership.members, matched))
         };
-        // Acknowledgements from before a peer's corruption were valid at the time.
+        // A peer's `matchIndex` restarts at 0 when it reports a corrupt log, but commits that
+        // relied on its earlier acknowledgements stay valid.
         let allowed = quorum_of(|peer| peer.match_index.max(peer.match_before_corruption));
         let first_own_commit = leading.noop.max(membership.index());
         if self.commit_index >= first_own_commit && self.commit_index > allowed {

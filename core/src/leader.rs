@@ -95,8 +95,9 @@ impl Raft {
         self.append_noop(LogId { term, index: noop });
     }
 
-    /// Peers that were removed by an entry that is not known to be committed. The leader that
-    /// appended it may not have notified them.
+    /// The nodes that the latest membership, at index `newest`, has removed, unless that entry is
+    /// known to be committed. The previous leader may not have told them of their removal, so this
+    /// leader replicates to them.
     fn peers_to_notify(&self, members: &Members, newest: Index) -> BTreeMap<NodeId, RemovedPeer> {
         let Some(before) = self.log.membership_before() else {
             return BTreeMap::new();

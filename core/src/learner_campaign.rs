@@ -28,11 +28,14 @@
 //!
 //! # Liveness argument
 //!
-//! Assume that the connected nodes are healthy and hold a quorum of every membership that one of them
-//! uses. A candidate can then be blocked only by a node with a strictly newer log. If that node
-//! campaigns in turn, the chain ends at a node that wins. A non-voter can stay passive if the candidate
-//! lacks its newest membership entry: the candidate then also lacks a committed entry, so a connected
-//! voter has a newer log, or the entry is an uncommitted removal, which `may_campaign` covers.
+//! Assume that the connected nodes are healthy, and form a quorum of every membership that any of
+//! them uses. A candidate can then be blocked only by a node with a strictly newer log. If each
+//! blocking node campaigns in turn, the node with the newest log eventually wins.
+//!
+//! A blocking non-voter need not campaign if the candidate lacks the non-voter's newest membership
+//! entry. In that case, either the candidate also lacks a committed entry, so some connected voter
+//! has a newer log and campaigns. Or the missing entry is the uncommitted removal of the non-voter,
+//! and `may_campaign` already lets such a node campaign.
 
 use crate::raft::Raft;
 use crate::trace::VoteRefusal;
@@ -52,11 +55,13 @@ impl Hash for BlocksElection {
 }
 
 impl Raft {
-    /// Records whether the response to a vote or pre-vote request obliges this learner to campaign.
+    /// Makes this learner campaign at its next election timeout if it has just rejected a candidate
+    /// that needs its vote.
     ///
-    /// Candidates ask only their voters. One whose log is newer than the entry that makes this node a
-    /// learner must therefore hold a promotion that this node lacks.
-    pub(crate) fn note_vote_refusal(&mut self, refusal: Option<VoteRefusal>) {
+    /// A candidate requests votes only from the voters in its own log. Suppose that the candidate's
+    /// log goes beyond the entry that made this node a learner. The candidate must then have a
+    /// later entry that promotes this node, and this node lacks that entry.
+    pub(crate) fn note_if_blocking_election(&mut self, refusal: Option<VoteRefusal>) {
         if let Some(VoteRefusal::LogBehind { theirs, .. }) = refusal
             && let Some(membership) = self.membership()
             && membership.members.learners.contains(&self.id())

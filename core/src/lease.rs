@@ -57,6 +57,8 @@ impl Lease {
 
     /// Records the start of a heartbeat round.
     pub fn begin(&mut self, round: Round, now: Time, timing: &Timing) {
+        // Reads can start rounds at a high rate. To bound memory, a round that closely follows the
+        // last recorded one shares its start time, which can only shorten the lease.
         let min_interval = Span(timing.heartbeat.0 / 8);
         if self
             .rounds
@@ -76,7 +78,8 @@ impl Lease {
         }
     }
 
-    /// When a round began, or the recorded one before it; `None` if that is too long ago.
+    /// When `round` began. A round that was not recorded counts as starting with the recorded round
+    /// before it. Returns `None` if the round is so old that it has been forgotten.
     pub fn round_start(&self, round: Round) -> Option<Time> {
         began(&self.rounds, round)
     }
@@ -153,22 +156,23 @@ impl Raft {
         (start > Time(0)).then_some(start + span)
     }
 
-    /// Whether the target `T` of an earlier TimeoutNow in this term could still win an election
-    /// with it.
+    /// Whether the target of an aborted leadership transfer could still receive the TimeoutNow that
+    /// was sent to it, and win an election. Voters ignore their promise not to vote in such an
+    /// election, so the leader must not use its lease meanwhile.
     ///
-    /// `T` obeys the request only while its log ends at `L`, the leader's last index when it was
-    /// sent. The request becomes harmless in either of two cases:
+    /// Let `T` be the target, and `L` the leader's last index when it sent TimeoutNow. `T` obeys
+    /// the request only while its log ends at `L`. The request becomes harmless in either of two
+    /// cases:
     ///
-    /// - `T` has a durable entry beyond `L`. It obeys only while it follows this leader, so its log
-    ///   never ends at `L` again. A newer session is not enough, because `T` would forget it in a
-    ///   crash.
-    /// - An entry beyond `L` is committed. `T` may then campaign, but cannot win, even if it was
-    ///   removed. It needs a majority of `C`, the latest membership at `L`. The first committed
-    ///   entry beyond `L` is on a majority of `C` or of its successor, so the two majorities share
-    ///   a voter `V`. `V` did not vote for `T` before it stored that entry, or it would have left
-    ///   this term and rejected the entry. It does not vote for `T` afterward, because its log is
-    ///   longer (paper 5.4.1). So `T` is not the first to lead a newer term, and the voters'
-    ///   promises exclude all other nodes.
+    /// - `T` has a durable entry beyond `L`. `T` obeys only the leader that it follows, and while
+    ///   it follows this leader, its log never ends at `L` again. A newer replication session would
+    ///   not be enough, because `T` forgets that in a crash.
+    /// - An entry beyond `L` is committed. Call the first such entry `E`. `T` may then campaign,
+    ///   but cannot win, even if it was removed. `T` needs a majority of the membership at `L`, and
+    ///   `E` is on a majority of that membership or the next one, so the two share a voter. If that
+    ///   voter had voted for `T` first, it would have left this term and rejected `E`. Once it has
+    ///   `E`, it rejects `T`, whose log is shorter (paper 5.4.1). So `T` is not the first to lead a
+    ///   newer term, and the voters' promises exclude all other nodes.
     pub(crate) fn transfer_target_may_win(&self) -> bool {
         let State::Leader(leading) = &self.state else {
             return false;
@@ -266,16 +270,19 @@ mod tests {
     #[test]
     fn l6_echoes_count_from_the_round_start() {
         let timing = Config::demo(NodeId(1), ClusterId(1), 1).timing;
-        let mut lease = Lease::new(Time(1_000_000), Time(990_000), &[NodeId(2)]);
-        // The leader requested votes at 990 ms, and started round 1 at 1 s. `contact` holds each
-        // peer's last answered round, and the time from which its promise counts.
-        assert_eq!(lease.contact[&NodeId(2)], (Round(0), Time(990_000)));
+        let votes_requested_at = Time(990_000);
+        let elected_at = Time(1_000_000);
+        let mut lease = Lease::new(elected_at, votes_requested_at, &[NodeId(2)]);
+        // Round 1 starts at the election. `contact` holds each peer's last answered round, and the
+        // time from which its promise counts. S2 has only voted so far.
+        assert_eq!(lease.contact[&NodeId(2)], (Round(0), votes_requested_at));
         lease.note_echo(NodeId(2), Round(1));
-        assert_eq!(lease.contact[&NodeId(2)].1, Time(1_000_000));
+        assert_eq!(lease.contact[&NodeId(2)].1, elected_at);
         // A round this close to the previous one uses the previous start time.
         lease.begin(Round(2), Time(1_000_001), &timing);
         lease.note_echo(NodeId(2), Round(2));
-        assert_eq!(lease.contact[&NodeId(2)], (Round(2), Time(1_000_000)));
+        assert_eq!(lease.contact[&NodeId(2)], (Round(2), elected_at));
+        // Start one round per millisecond. One in seven is recorded, and kept for 300 ms.
         for round in 3..1_000 {
             lease.begin(Round(round), Time(1_000_000 + round * 1_000), &timing);
         }

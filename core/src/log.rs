@@ -75,8 +75,9 @@ impl Log {
         self.term_at(index).map(|term| LogId { term, index })
     }
 
-    /// The consistency check: whether the log contains this entry of the leader. Compacted entries
-    /// are committed, so they match every later leader (paper 5.4).
+    /// The AppendEntries consistency check: whether the log contains the leader's entry `id`. An
+    /// entry before `base`, the last compacted entry, always matches, because it is committed and
+    /// so every later leader has it (paper 5.4).
     #[inline]
     pub fn agrees(&self, id: LogId) -> bool {
         id.index < self.base.index || self.term_at(id.index) == Some(id.term)
@@ -95,7 +96,8 @@ impl Log {
         self.entries.range(from, to)
     }
 
-    /// The entries `from..=to` as a shared slice. They are not copied if they already form one run.
+    /// The entries `from..=to` as a shared slice. The log stores entries in such slices (runs), so
+    /// nothing is copied if the range is exactly one run.
     #[inline]
     pub fn run(&mut self, from: Index, to: Index) -> Entries {
         if to < from {
@@ -183,8 +185,9 @@ impl Log {
         removed
     }
 
-    /// The last index of the longest prefix that ends by `end` and fits both limits. It has at
-    /// least one entry.
+    /// Takes entries from the start of the log, up to index `end` and within the limits of
+    /// `entries` and `bytes`, and returns the index of the last one taken. The first entry is
+    /// always taken.
     pub fn prefix_end_within(&self, end: Index, entries: u64, bytes: u64) -> Index {
         let end = end.min(Index(self.base.index.0.saturating_add(entries)));
         let mut prefix_end = self.first();
@@ -199,7 +202,9 @@ impl Log {
         prefix_end
     }
 
-    /// The index before the longest suffix that ends at `end` and fits both limits.
+    /// Takes entries backward from index `end`, within the limits of `entries` and `bytes`, and
+    /// returns the index before the earliest one taken. For example, with `end` 10 and a limit of 3
+    /// entries, it takes 8 to 10 and returns 7.
     pub fn index_before_suffix(&self, end: Index, entries: u64, bytes: u64) -> Index {
         let first = self
             .first()
@@ -315,6 +320,8 @@ mod tests {
     #[test]
     fn r9_backtracking_skips_whole_terms() {
         let log = log(&[1, 1, 4, 4, 4]);
+        // The log holds terms 1, 1, 4, 4, 4. Each call finds the last entry that exceeds neither
+        // the given index nor the given term. `LogId::new` takes a term and an index.
         assert_eq!(log.last_possible_match(Index(9), Term(3)), LogId::new(1, 2));
         assert_eq!(log.last_possible_match(Index(4), Term(4)), LogId::new(4, 4));
         assert_eq!(log.last_possible_match(Index(4), Term(0)), LogId::ORIGIN);
@@ -380,6 +387,7 @@ mod tests {
     #[test]
     fn s6_truncation_reverts_to_the_base_membership() {
         let entries = vec![
+            // Each `membership_entry` is a term, an index and a number of voters.
             membership_entry(0, 1, 3),
             noop(1, 2),
             membership_entry(1, 3, 4),

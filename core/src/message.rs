@@ -85,8 +85,8 @@ pub enum Body {
         /// `leaderCommit`, capped at the peer's `matchIndex` unless
         /// [`Raft::set_uncapped_leader_commit`](crate::Raft::set_uncapped_leader_commit) is on.
         commit: Index,
-        /// Proof of recent leadership, from which a follower bounds the age of its stale reads.
-        /// Sent when it changes.
+        /// When a majority last confirmed this leader. A follower uses it to bound the age of its
+        /// stale reads. It is empty unless it has changed since the previous request.
         standing: Standing,
     },
     /// The result of AppendEntries.
@@ -97,7 +97,8 @@ pub enum Body {
         round: Round,
         /// `success`, with the details that the leader needs.
         result: AppendResult,
-        /// Lets a later `Append` refer to the time of this reply.
+        /// A number that the leader echoes in a later `Append`, to refer to the time of this reply
+        /// without a shared clock.
         token: AgeToken,
     },
     /// A follower asks for a read index on behalf of all its waiting reads.
@@ -273,8 +274,8 @@ impl Body {
 mod tests {
     use super::*;
 
-    /// A message of up to 128 bytes is moved without a `memcpy` call, which would cost a tenth of a
-    /// command's time.
+    /// The compiler moves a value of up to 128 bytes without calling `memcpy`. That call would add
+    /// about a tenth to the time that the core spends on a command.
     #[test]
     fn a_message_is_small() {
         assert_eq!(size_of::<Message>(), 128);

@@ -34,9 +34,11 @@ impl Outputs {
     }
 }
 
-/// A placeholder that owns nothing, so it need not be dropped.
+/// The placeholder that reserves a slot in the queue, so that the real output can be built in
+/// place. Any variant without heap data would do.
 const VACANT: Output = Output::Removed;
 
+/// Overwrites a `VACANT` slot. The placeholder owns nothing, so its destructor is skipped.
 #[inline(always)]
 fn fill(slot: &mut Output, output: Output) {
     std::mem::forget(std::mem::replace(slot, output));

@@ -36,8 +36,9 @@ pub(crate) struct Progress {
     pub matched_in: Round,
     /// The peer has rejected an entry that it had acknowledged, so it has lost data.
     pub lost_acked_entries: bool,
-    /// The highest `matchIndex` before the peer reported corruption. Entries committed with its
-    /// help stay safe, because it does not vote until it has recovered them.
+    /// The highest `matchIndex` before the peer reported a corrupt log. Entries that were committed
+    /// with the peer's acknowledgement stay safe, because the peer does not vote until it has
+    /// recovered them.
     pub match_before_corruption: Index,
     /// The peer reports a corrupt log that is not restored yet.
     pub suspect: bool,
@@ -49,13 +50,13 @@ pub(crate) struct Progress {
     pub probe_in_flight: bool,
     /// The highest heartbeat round that the peer has answered.
     pub echoed: Round,
-    /// The latest token on the peer's replies, which lets it date the leader's proofs of leadership
-    /// (see `staleness`).
+    /// The number on the peer's latest reply. The leader echoes it, so that the peer can work out
+    /// on its own clock when a majority last confirmed the leader (see `staleness`).
     pub age_token: AgeToken,
     /// When that token first arrived.
     pub age_token_at: Time,
-    /// The last proof of leadership sent to the peer: when a majority confirmed this leader, and
-    /// the token that the proof echoed.
+    /// The confirmation time and the token that were last sent to the peer, so that the same pair
+    /// is not sent twice.
     pub sent_proof: (Time, AgeToken),
     /// Highest round sent to the peer.
     pub sent_round: Round,
@@ -178,7 +179,7 @@ impl Progress {
 
     /// Whether the oldest request in flight is presumably lost: it was sent before `cutoff`, and
     /// the peer has since echoed a later round.
-    pub fn lost_before(&self, echoed: Round, cutoff: Time) -> bool {
+    pub fn is_oldest_request_lost(&self, echoed: Round, cutoff: Time) -> bool {
         self.in_flight
             .front()
             .is_some_and(|flight| flight.round < echoed && flight.sent < cutoff)
@@ -217,7 +218,8 @@ impl Progress {
     }
 
     /// Returns to probing at `first`, the start of the leader's log, after a snapshot could not be
-    /// delivered. The probe is marked as in flight, so none is sent before the peer's next reply.
+    /// delivered. The peer may be down, so setting `probe_in_flight` holds back the next probe
+    /// until the peer replies to a heartbeat.
     pub fn give_up_snapshot(&mut self, first: Index) {
         self.start_probing(first, first);
         self.probe_in_flight = true;
@@ -255,9 +257,12 @@ mod tests {
     #[test]
     fn r11_full_window_blocks_sends() {
         let mut peer = peer();
-        peer.note_sent(Index(1), 10, Round(5), Time(100));
-        assert!(peer.may_send(2, 11));
-        assert!(!peer.may_send(2, 10) && !peer.may_send(1, 11));
+        let sent_messages = 1;
+        let sent_bytes = 10;
+        peer.note_sent(Index(1), sent_bytes, Round(5), Time(100));
+        assert!(peer.may_send(sent_messages + 1, sent_bytes + 1));
+        assert!(!peer.may_send(sent_messages + 1, sent_bytes));
+        assert!(!peer.may_send(sent_messages, sent_bytes + 1));
     }
 
     /// A request counts as lost only after both a reply to a later heartbeat round and a timeout
@@ -265,10 +270,17 @@ mod tests {
     #[test]
     fn r11_loss_needs_a_later_round_and_a_timeout() {
         let mut peer = peer();
-        peer.note_sent(Index(1), 10, Round(5), Time(100));
-        assert!(peer.lost_before(Round(6), Time(101)));
-        assert!(!peer.lost_before(Round(5), Time(101)));
-        assert!(!peer.lost_before(Round(6), Time(100)));
+        let bytes = 10;
+        let sent_round = Round(5);
+        let sent_at = Time(100);
+        peer.note_sent(Index(1), bytes, sent_round, sent_at);
+
+        // A request has timed out if it was sent before the cutoff.
+        let later_round = Round(6);
+        let later_cutoff = Time(101);
+        assert!(peer.is_oldest_request_lost(later_round, later_cutoff));
+        assert!(!peer.is_oldest_request_lost(sent_round, later_cutoff));
+        assert!(!peer.is_oldest_request_lost(later_round, sent_at));
     }
 
     /// A lower index means lost entries only in a later heartbeat round, because replies within a
@@ -283,6 +295,7 @@ mod tests {
             !peer.note_received(Round(6), Index(9)),
             "an unchanged index is not a regression"
         );
+        // Index 9 was first reported in round 3, so round 5 is later.
         assert!(peer.note_received(Round(5), Index(5)));
         assert!(
             !peer.note_received(Round(7), Index(5)),

@@ -37,20 +37,20 @@ pub fn tally(members: &Members, mut vote: impl FnMut(NodeId) -> Option<bool>) ->
     }
     let mut result = Tally::Won;
     // `outgoing` is empty except during joint consensus.
-    for half in [&members.voters, &members.outgoing] {
-        if half.is_empty() {
+    for voter_set in [&members.voters, &members.outgoing] {
+        if voter_set.is_empty() {
             continue;
         }
         let mut yes = 0;
         let mut open = 0;
-        for node in half {
+        for node in voter_set {
             match vote(*node) {
                 Some(true) => yes += 1,
                 Some(false) => {}
                 None => open += 1,
             }
         }
-        let need = majority(half.len());
+        let need = majority(voter_set.len());
         if yes + open < need {
             return Tally::Lost;
         }
@@ -68,11 +68,11 @@ pub fn tally(members: &Members, mut vote: impl FnMut(NodeId) -> Option<bool>) ->
 /// round) and for check-quorum (value: time of last contact).
 pub fn agreed(members: &Members, mut value: impl FnMut(NodeId) -> u64) -> u64 {
     let mut lowest = None;
-    for half in [&members.voters, &members.outgoing] {
-        if half.is_empty() {
+    for voter_set in [&members.voters, &members.outgoing] {
+        if voter_set.is_empty() {
             continue;
         }
-        let majority_value = match half[..] {
+        let majority_value = match voter_set[..] {
             // Fast path for three voters, because this runs for every acknowledgement.
             [a, b, c] => {
                 let [a, b, c] = [value(a), value(b), value(c)];
@@ -81,7 +81,7 @@ pub fn agreed(members: &Members, mut value: impl FnMut(NodeId) -> u64) -> u64 {
                 // The three values in ascending order, of which a majority reaches the middle one.
                 [low.min(c), c.clamp(low, high), high.max(c)][3 - majority(3)]
             }
-            _ => agreed_by(half, &mut value),
+            _ => agreed_by(voter_set, &mut value),
         };
         lowest = Some(lowest.map_or(majority_value, |low: u64| low.min(majority_value)));
     }
@@ -90,23 +90,23 @@ pub fn agreed(members: &Members, mut value: impl FnMut(NodeId) -> u64) -> u64 {
 
 /// The largest value that a majority of one set of voters has reached.
 #[inline(never)]
-fn agreed_by(half: &[NodeId], mut value: impl FnMut(NodeId) -> u64) -> u64 {
+fn agreed_by(voter_set: &[NodeId], mut value: impl FnMut(NodeId) -> u64) -> u64 {
     // Avoid an allocation unless there are more than 16 voters.
     let mut on_stack = [0; 16];
     let mut on_heap = Vec::new();
-    let values = match on_stack.get_mut(..half.len()) {
+    let values = match on_stack.get_mut(..voter_set.len()) {
         Some(values) => values,
         None => {
-            on_heap.resize(half.len(), 0);
+            on_heap.resize(voter_set.len(), 0);
             &mut on_heap[..]
         }
     };
-    for (slot, node) in values.iter_mut().zip(half) {
+    for (slot, node) in values.iter_mut().zip(voter_set) {
         *slot = value(*node);
     }
     values.sort_unstable();
     // In ascending order, a majority of the values is at or above this one.
-    values[half.len() - majority(half.len())]
+    values[voter_set.len() - majority(voter_set.len())]
 }
 
 #[cfg(test)]
@@ -121,10 +121,13 @@ mod tests {
             .collect()
     }
 
-    /// Whether the bit mask `yes` has more than half of the voter set `half`. An empty set agrees.
-    fn is_majority(half: &[NodeId], yes: u32) -> bool {
-        let count = half.iter().filter(|node| yes & (1 << node.0) != 0).count();
-        half.is_empty() || count * 2 > half.len()
+    /// Whether the bit mask `yes` has more than half of the voter set `voter_set`. An empty set agrees.
+    fn is_majority(voter_set: &[NodeId], yes: u32) -> bool {
+        let count = voter_set
+            .iter()
+            .filter(|node| yes & (1 << node.0) != 0)
+            .count();
+        voter_set.is_empty() || count * 2 > voter_set.len()
     }
 
     /// `reached` and `agreed` match brute force for every joint membership of five nodes (pitfall

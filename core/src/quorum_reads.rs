@@ -25,14 +25,14 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct QuorumReads {
     /// Reads that share the next round.
-    pub queued: Vec<WaitingRead>,
+    pub queued: Vec<QuorumRead>,
     /// No round starts before this time. It is set when reads had to fall back to ReadIndex, but no
     /// leader was known.
     paused_until: Time,
     /// The round that is in flight, if any.
     pub round: Option<QuorumRound>,
     /// Reads whose read index is known and not applied yet.
-    pub waiting: Vec<PendingRead>,
+    pub awaiting_apply: Vec<ReadAwaitingApply>,
     /// The last request ID. It starts at a random value, so that a reply from before a restart
     /// cannot match a new request.
     pub request: u64,
@@ -40,7 +40,7 @@ pub(crate) struct QuorumReads {
 
 /// A quorum read and its deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct WaitingRead {
+pub(crate) struct QuorumRead {
     ticket: Ticket,
     deadline: Time,
 }
@@ -49,53 +49,61 @@ pub(crate) struct WaitingRead {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct QuorumRound {
     pub request: u64,
-    pub reads: Vec<WaitingRead>,
-    /// The latest membership known to be committed when it began.
-    pub basis: Membership,
+    pub reads: Vec<QuorumRead>,
+    /// The membership whose voters were asked: the latest that was known to be committed when the
+    /// round began.
+    pub committed: Membership,
     /// The voters that replied, with their last indexes.
-    pub marks: BTreeMap<NodeId, Index>,
+    pub last_indexes: BTreeMap<NodeId, Index>,
     retry: Time,
 }
 
-/// A read with its read index.
+/// A quorum read whose read index is known, but has not been applied yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct PendingRead {
-    read: WaitingRead,
+pub(crate) struct ReadAwaitingApply {
+    read: QuorumRead,
     pub index: Index,
     /// When to try ReadIndex as well, because the entry at `index` may never commit.
-    ask_leader: Time,
+    fallback_at: Time,
     /// The request to the leader that covers this read, if there is one.
     leader_request: Option<u64>,
 }
 
 impl QuorumReads {
     /// Reads that wait for a round or for the replies to one.
-    pub fn awaiting_marks(&self) -> usize {
+    pub fn awaiting_replies(&self) -> usize {
         self.queued.len() + self.round.as_ref().map_or(0, |round| round.reads.len())
     }
 
     fn count(&self) -> usize {
-        self.awaiting_marks() + self.waiting.len()
+        self.awaiting_replies() + self.awaiting_apply.len()
     }
 
-    /// The earliest time at which a read times out, a round is started or retried, or a read also
-    /// tries ReadIndex. An `ask_leader` time in the past is skipped: that read has already asked
-    /// the leader, or is waiting for one to be known.
+    /// The next time at which a quorum read needs attention.
     pub fn due(&self, now: Time) -> Time {
-        let round = self.round.iter();
-        let in_round = round.clone().flat_map(|round| &round.reads);
-        let waiting = self.waiting.iter().map(|pending| &pending.read);
-        let reads = self.queued.iter().chain(in_round).chain(waiting);
-        // Reads that will also try ReadIndex, because their index may never commit.
-        let escalations = self
-            .waiting
+        // A read times out in any stage.
+        let in_round = self.round.iter().flat_map(|round| &round.reads);
+        let with_index = self.awaiting_apply.iter().map(|pending| &pending.read);
+        let reads = self.queued.iter().chain(in_round).chain(with_index);
+        let timeouts = reads.map(|read| read.deadline);
+
+        // The round in flight is retransmitted, or a postponed round starts.
+        let retransmission = self.round.as_ref().map(|round| round.retry);
+        let is_postponed = self.round.is_none() && !self.queued.is_empty();
+        let postponed_start = is_postponed.then_some(self.paused_until);
+
+        // A read whose index is slow to commit also tries ReadIndex. If that time has passed, the
+        // read needs no timer: it has already asked the leader, or is waiting for one to be known.
+        let fallbacks = self
+            .awaiting_apply
             .iter()
-            .filter(|pending| pending.ask_leader > now);
-        let is_paused = self.round.is_none() && !self.queued.is_empty();
-        let times = reads.map(|read| read.deadline);
-        let times = times.chain(round.map(|round| round.retry));
-        let times = times.chain(escalations.map(|pending| pending.ask_leader));
-        let times = times.chain(is_paused.then_some(self.paused_until));
+            .map(|pending| pending.fallback_at);
+        let fallbacks = fallbacks.filter(|at| *at > now);
+
+        let times = timeouts
+            .chain(retransmission)
+            .chain(postponed_start)
+            .chain(fallbacks);
         times.min().unwrap_or(Time::NEVER)
     }
 }
@@ -116,7 +124,7 @@ impl Raft {
         let own_id = self.id();
         if self
             .committed_membership()
-            .is_some_and(|basis| !basis.members.contains(own_id))
+            .is_some_and(|committed| !committed.members.contains(own_id))
         {
             return Err(Refusal::UnknownMember);
         }
@@ -125,7 +133,7 @@ impl Raft {
         let deadline = self.now + limit;
         self.quorum_reads
             .queued
-            .push(WaitingRead { ticket, deadline });
+            .push(QuorumRead { ticket, deadline });
         self.trace(|_| Kind::ReadQueued { ticket, path });
         Ok(())
     }
@@ -136,39 +144,44 @@ impl Raft {
         self.log.membership_at(self.commit_index)
     }
 
-    /// Starts one round for all queued reads, unless one is in flight. It must run before the
-    /// ReadIndex steps of a drain, which it may fall back to.
+    /// Asks the voters for their last log indexes, in one round for all queued quorum reads, unless
+    /// a round is in flight. The reads may fall back to ReadIndex, so `drain_all` must call this
+    /// before it sends ReadIndex requests.
     pub(crate) fn start_quorum_round(&mut self) {
         let reads = &self.quorum_reads;
         if reads.queued.is_empty() || reads.round.is_some() || self.now < reads.paused_until {
             return;
         }
         let reads = std::mem::take(&mut self.quorum_reads.queued);
-        // The round asks the voters of the committed membership (`basis`). If the log has a newer
-        // membership, those voters may not have seen every write, so fall back to ReadIndex.
-        let basis = self.committed_membership().cloned();
+        // The round asks the voters of the committed membership. If the log has a newer membership,
+        // those voters may not have seen every write, so fall back to ReadIndex.
+        let committed = self.committed_membership().cloned();
         let newest = self.membership().map(|newest| newest.id);
-        let Some(basis) = basis.filter(|basis| self.is_newest(newest, basis.id)) else {
-            return self.fall_back(reads, self.id(), newest);
+        let Some(committed) = committed.filter(|committed| self.is_newest(newest, committed.id))
+        else {
+            return self.fall_back_to_read_index(reads, self.id(), newest);
         };
         self.quorum_reads.request = self.quorum_reads.request.wrapping_add(1);
         let request = self.quorum_reads.request;
         let own_id = self.id();
-        let membership = basis.id;
+        let membership = committed.id;
         let count = reads.len();
         let last = self.log.last().index;
-        let voters = basis.members.all().into_iter();
+        let voters = committed.members.all().into_iter();
         let mut voters: Vec<NodeId> = voters
-            .filter(|node| basis.members.is_voter(*node))
+            .filter(|node| committed.members.is_voter(*node))
             .collect();
-        // This node's own last index (its mark) counts only if it is a voter with an intact log.
-        let votes = voters.contains(&own_id) && !self.is_suspect();
+        // This node's own last index counts only if the node is a voter with an intact log.
+        let counts_itself = voters.contains(&own_id) && !self.is_suspect();
         voters.retain(|voter| *voter != own_id);
         self.quorum_reads.round = Some(QuorumRound {
             request,
             reads,
-            basis,
-            marks: votes.then_some((own_id, last)).into_iter().collect(),
+            committed,
+            last_indexes: counts_itself
+                .then_some((own_id, last))
+                .into_iter()
+                .collect(),
             retry: self.now + self.two_heartbeats(),
         });
         self.trace(|_| Kind::AskedMarks {
@@ -179,14 +192,16 @@ impl Raft {
         for voter in voters {
             self.send(voter, Body::ReadMark { request });
         }
-        self.tally_marks();
+        self.finish_round_on_quorum();
     }
 
-    /// Whether the membership `basis` is still the newest, given that some node's latest membership
-    /// is `named`. The term is compared first, because a deposed leader's longer log may contain a
-    /// membership that never committed.
-    fn is_newest(&self, named: Option<LogId>, basis: LogId) -> bool {
-        named.is_none_or(|named| named <= basis)
+    /// Whether the `committed` membership is at least as new as `latest`, the last membership entry
+    /// in some node's log.
+    ///
+    /// IDs are compared by term first. A deposed leader may have a membership at a higher index
+    /// that never committed, and its older term shows that it is obsolete.
+    fn is_newest(&self, latest: Option<LogId>, committed: LogId) -> bool {
+        latest.is_none_or(|latest| latest <= committed)
     }
 
     /// Records a voter's last index (its mark), or falls back to ReadIndex if the voter knows a
@@ -204,46 +219,48 @@ impl Raft {
         if round.request != request {
             return self.ignore(from, IgnoreReason::TooLate);
         }
-        if !round.basis.members.is_voter(from) {
+        if !round.committed.members.is_voter(from) {
             return self.ignore(from, IgnoreReason::NotMember);
         }
-        let basis = round.basis.id;
+        let committed = round.committed.id;
         // Either of two duplicate replies is valid, since both follow the request.
-        round.marks.entry(from).or_insert(last);
-        if !self.is_newest(Some(membership), basis)
+        round.last_indexes.entry(from).or_insert(last);
+        if !self.is_newest(Some(membership), committed)
             && let Some(round) = self.quorum_reads.round.take()
         {
-            return self.fall_back(round.reads, from, Some(membership));
+            return self.fall_back_to_read_index(round.reads, from, Some(membership));
         }
-        self.tally_marks();
+        self.finish_round_on_quorum();
     }
 
-    /// Completes a quorum read round once a majority has reported their last log indexes (marks).
-    /// The read index is the largest one. The largest pair of term and index would be wrong: a
-    /// voter may follow a newer leader with which it shares only a short prefix so far.
-    fn tally_marks(&mut self) {
+    /// Completes the round once a quorum of voters has reported their last log indexes. The read
+    /// index is the largest of those indexes.
+    ///
+    /// It would be wrong to take the index of the most up-to-date log, comparing terms first. A
+    /// voter may follow a newer leader, but share only a short prefix with that leader so far.
+    fn finish_round_on_quorum(&mut self) {
         let Some(round) = &self.quorum_reads.round else {
             return;
         };
-        let answered = |node: NodeId| round.marks.contains_key(&node).then_some(true);
-        if quorum::tally(&round.basis.members, answered) != Tally::Won {
+        let answered = |node: NodeId| round.last_indexes.contains_key(&node).then_some(true);
+        if quorum::tally(&round.committed.members, answered) != Tally::Won {
             return;
         }
         let Some(round) = self.quorum_reads.round.take() else {
             return;
         };
 
-        // A newer membership may have arrived during the round. `basis` is the one whose voters
-        // were asked.
+        // If a newer membership has arrived during the round, the voters that were asked may have
+        // missed a write.
         let newest = self.membership().map(|newest| newest.id);
-        if !self.is_newest(newest, round.basis.id) {
-            return self.fall_back(round.reads, self.id(), newest);
+        if !self.is_newest(newest, round.committed.id) {
+            return self.fall_back_to_read_index(round.reads, self.id(), newest);
         }
-        let index = round.marks.values().copied().max();
+        let index = round.last_indexes.values().copied().max();
         let index = index.unwrap_or_default();
         let reads = round.reads.len();
-        let marks = round.marks;
-        let membership = round.basis.id;
+        let marks = round.last_indexes;
+        let membership = round.committed.id;
         self.trace(|_| Kind::ReadConfirmed {
             proof: ReadProof::Marks {
                 membership,
@@ -255,19 +272,25 @@ impl Raft {
 
         // The entry at the read index may never commit, so try ReadIndex too after a heartbeat
         // interval.
-        let ask_leader = self.now + self.config.timing.heartbeat;
-        let pending = round.reads.into_iter().map(|read| PendingRead {
+        let fallback_at = self.now + self.config.timing.heartbeat;
+        let pending = round.reads.into_iter().map(|read| ReadAwaitingApply {
             read,
             index,
-            ask_leader,
+            fallback_at,
             leader_request: None,
         });
-        self.quorum_reads.waiting.extend(pending);
+        self.quorum_reads.awaiting_apply.extend(pending);
     }
 
-    /// Falls back to ReadIndex because the membership may be changing. Without a leader, the reads
-    /// are retried later.
-    fn fall_back(&mut self, reads: Vec<WaitingRead>, named_by: NodeId, membership: Option<LogId>) {
+    /// Turns quorum reads into ReadIndex reads, because the voters may be changing: the log of node
+    /// `named_by` has a `membership` that is not known to be committed. If no leader is known, the
+    /// reads stay quorum reads and are retried later.
+    fn fall_back_to_read_index(
+        &mut self,
+        reads: Vec<QuorumRead>,
+        named_by: NodeId,
+        membership: Option<LogId>,
+    ) {
         let why = FallBack::NewerMembership {
             named_by,
             membership,
@@ -285,18 +308,21 @@ impl Raft {
         }
     }
 
-    /// Adds quorum reads whose read index is still uncommitted after a heartbeat interval to a
-    /// ReadIndex request. Both indexes are valid, so the lower one is used. Returns whether there
-    /// were any such reads.
+    /// Makes the quorum reads that are stuck also try ReadIndex, and returns whether there were
+    /// any.
+    ///
+    /// A read is stuck if its read index is still uncommitted after a heartbeat interval. That
+    /// index may come from an entry that will never commit. A follower attaches such reads to its
+    /// next ReadIndex `request`, and a leader queues them for its own next heartbeat round.
     pub(crate) fn ask_leader_for_quorum_reads(&mut self, request: u64) -> bool {
         let now = self.now;
         let commit = self.commit_index;
-        let needs_leader = |pending: &PendingRead| {
-            pending.leader_request.is_none() && pending.ask_leader <= now && pending.index > commit
+        let needs_leader = |pending: &ReadAwaitingApply| {
+            pending.leader_request.is_none() && pending.fallback_at <= now && pending.index > commit
         };
         let count = self
             .quorum_reads
-            .waiting
+            .awaiting_apply
             .iter()
             .filter(|pending| needs_leader(pending))
             .count();
@@ -306,14 +332,14 @@ impl Raft {
         if let State::Leader(leading) = &mut self.state {
             let local_reads = self
                 .quorum_reads
-                .waiting
+                .awaiting_apply
                 .extract_if(.., |pending| needs_leader(pending));
             let local_reads = local_reads.map(|pending| Reader::Local(pending.read.ticket));
             leading.reads.queued.extend(local_reads);
         } else {
             for pending in self
                 .quorum_reads
-                .waiting
+                .awaiting_apply
                 .iter_mut()
                 .filter(|pending| needs_leader(pending))
             {
@@ -325,9 +351,11 @@ impl Raft {
         true
     }
 
-    /// Lowers the read indexes of the quorum reads that the leader's reply covers.
-    pub(crate) fn lower_quorum_reads(&mut self, request: u64, index: Index) {
-        let covered = self.quorum_reads.waiting.iter_mut();
+    /// Passes the leader's reply to a ReadIndex `request` to the quorum reads that were attached to
+    /// it. Each of them now has two valid read indexes, and uses the lower one, which is applied
+    /// first.
+    pub(crate) fn apply_leader_read_index(&mut self, request: u64, index: Index) {
+        let covered = self.quorum_reads.awaiting_apply.iter_mut();
         for pending in covered.filter(|pending| pending.leader_request == Some(request)) {
             pending.index = pending.index.min(index);
         }
@@ -336,15 +364,15 @@ impl Raft {
     /// Detaches reads from a ReadIndex request whose leader is gone, so that they ask the next
     /// leader.
     pub(crate) fn forget_leader_requests(&mut self) {
-        for pending in &mut self.quorum_reads.waiting {
+        for pending in &mut self.quorum_reads.awaiting_apply {
             pending.leader_request = None;
         }
     }
 
     /// Removes and returns the reads whose read index has been delivered in an `Apply`.
     pub(crate) fn take_applied_quorum_reads(&mut self, applying: Index) -> Vec<(Ticket, Index)> {
-        let ready = |pending: &mut PendingRead| pending.index <= applying;
-        let ready = self.quorum_reads.waiting.extract_if(.., ready);
+        let ready = |pending: &mut ReadAwaitingApply| pending.index <= applying;
+        let ready = self.quorum_reads.awaiting_apply.extract_if(.., ready);
         ready
             .map(|pending| (pending.read.ticket, pending.index))
             .collect()
@@ -359,8 +387,8 @@ impl Raft {
         let now = self.now;
         let own_id = self.id();
         // A read can time out in any stage: queued, in a round, or waiting for its index.
-        let is_expired = |read: &mut WaitingRead| read.deadline <= now;
-        let mut expired: Vec<WaitingRead> = self
+        let is_expired = |read: &mut QuorumRead| read.deadline <= now;
+        let mut expired: Vec<QuorumRead> = self
             .quorum_reads
             .queued
             .extract_if(.., is_expired)
@@ -368,16 +396,20 @@ impl Raft {
         if let Some(round) = &mut self.quorum_reads.round {
             expired.extend(round.reads.extract_if(.., is_expired));
         }
+        // Abandon the round if none of its reads is left.
         self.quorum_reads
             .round
             .take_if(|round| round.reads.is_empty());
-        let pending = |pending: &mut PendingRead| pending.read.deadline <= now;
-        let pending = self.quorum_reads.waiting.extract_if(.., pending);
+        let has_timed_out = |pending: &mut ReadAwaitingApply| pending.read.deadline <= now;
+        let pending = self
+            .quorum_reads
+            .awaiting_apply
+            .extract_if(.., has_timed_out);
         expired.extend(pending.map(|pending| pending.read));
         for read in expired {
             self.fail_read(read.ticket, Refusal::TimedOut);
         }
-        // Resend the request to the voters whose last index (mark) is still missing.
+        // Resend the request to the voters that have not reported their last index yet.
         let retry = now + self.two_heartbeats();
         let Some(round) = self
             .quorum_reads
@@ -389,9 +421,9 @@ impl Raft {
         };
         round.retry = retry;
         let request = round.request;
-        let members = &round.basis.members;
+        let members = &round.committed.members;
         let unresponsive =
-            |node: &NodeId| members.is_voter(*node) && !round.marks.contains_key(node);
+            |node: &NodeId| members.is_voter(*node) && !round.last_indexes.contains_key(node);
         let unresponsive = members.all().into_iter().filter(unresponsive);
         for voter in unresponsive
             .filter(|node| *node != own_id)
@@ -404,16 +436,18 @@ impl Raft {
     /// Fails every quorum read.
     pub(crate) fn fail_quorum_reads(&mut self, why: Refusal) {
         let reads = std::mem::take(&mut self.quorum_reads);
+        // Keep the request counter, so that a late reply cannot match a new request.
         self.quorum_reads.request = reads.request;
         let round = reads.round.map_or_else(Vec::new, |round| round.reads);
-        let waiting = reads.waiting.into_iter().map(|pending| pending.read);
+        let waiting = reads.awaiting_apply.into_iter().map(|pending| pending.read);
         for read in reads.queued.into_iter().chain(round).chain(waiting) {
             self.fail_read(read.ticket, why);
         }
     }
 
-    /// Answers a quorum read's request with the last index in memory. This is valid in any term,
-    /// because the log contains every committed entry that this node acknowledged.
+    /// Tells a node that is running a quorum read the last index of this node's log (its mark).
+    /// Terms need not match: in any term, the log contains every committed entry that this node has
+    /// acknowledged.
     pub(crate) fn on_read_mark(&mut self, to: NodeId, request: u64) {
         // A node that knows no members may be a voter that lost its disk.
         let Some(membership) = self.membership().map(|newest| newest.id) else {

@@ -34,9 +34,10 @@ pub struct Raft {
     pub(crate) config: Config,
     pub(crate) now: Time,
     pub(crate) rng: Rng,
-    /// `currentTerm` and `votedFor` in memory. `durability` tracks what is on disk.
+    /// Figure 2, State: `currentTerm` and `votedFor`, in memory. `durability` tracks what is on
+    /// disk.
     pub(crate) hard_state: HardState,
-    /// `log[]`
+    /// Figure 2, State: `log[]`.
     pub(crate) log: Log,
     pub(crate) durability: Durability,
     /// The role. A leader's `nextIndex[]` and `matchIndex[]` are in here.
@@ -51,15 +52,16 @@ pub struct Raft {
     pub(crate) leader_match: Match,
     /// The highest `leaderCommit` received. It is kept because the entries may arrive later.
     pub(crate) leader_commit: Index,
-    /// `commitIndex`
+    /// Figure 2, State: `commitIndex`.
     pub(crate) commit_index: Index,
     /// The last index delivered to the host in an `Apply`.
     pub(crate) applying: Index,
-    /// `lastApplied`, as reported by the host.
+    /// Figure 2, State: `lastApplied`, as reported by the host.
     pub(crate) last_applied: Index,
     /// The candidate whose vote response is waiting for `votedFor` to reach the disk.
     pub(crate) held_vote: Option<NodeId>,
-    /// Set on a learner that must campaign, because its newer log blocks every candidate.
+    /// Set on a learner that has rejected a candidate with an older log, and so must campaign
+    /// itself.
     pub(crate) blocks_election: BlocksElection,
     /// With lease reads, this node grants no vote until this period ends.
     pub(crate) no_vote_period: NoVotePromise,
@@ -73,18 +75,19 @@ pub struct Raft {
     pub(crate) snapshots: Snapshots,
     /// Set while a corrupt log is being recovered.
     pub(crate) suspect: Option<Suspicion>,
-    /// The log is restored, and the host has not been notified yet.
+    /// A corrupt log has been recovered, and the host has not been notified yet.
     pub(crate) recovery_finished: bool,
     /// Why the node has halted, if it has.
     pub(crate) fenced: Option<Fence>,
     /// Completed requests, to be reported at the next drain.
     pub(crate) settled: VecDeque<(Ticket, Outcome)>,
-    /// The values last reported to the host, so that each change is reported once.
+    /// The term and leader last reported to the host, so that each change is reported once.
     pub(crate) reported_leader: (Term, Option<NodeId>),
     /// The index of the reported membership, and whether it was reported as committed.
     pub(crate) reported_members: (Index, bool),
     /// This node has been a member, and its removal has not been reported yet.
     pub(crate) was_member: bool,
+    /// The host has been notified that the node has halted.
     pub(crate) reported_fence: bool,
     /// Outputs that the host has not polled yet. Inputs add only messages, and the next `poll`
     /// builds the rest (a *drain*).
@@ -104,7 +107,8 @@ impl Raft {
     pub fn receive(&mut self, now: Time, message: Message) {
         self.begin_replication_input(now, Cause::Message { from: message.from });
 
-        // Only replication messages of the current term can stay on the fast path.
+        // The next `poll` can take its fast path (the steady state) only if this message is an
+        // AppendEntries of the current term, or a reply to one.
         let is_replication = matches!(message.body, Body::Append { .. } | Body::AppendReply { .. });
         if !is_replication || message.term != self.hard_state.term {
             self.leave_steady_state();
@@ -125,7 +129,8 @@ impl Raft {
         if theirs.0 > max_term {
             return self.ignore(from, IgnoreReason::TermJump { theirs });
         }
-        // A removed node that still campaigns has missed its removal.
+        // If a removed node requests votes, it does not know of its removal, so the leader tells
+        // it.
         if matches!(message.body, Body::PreVote { .. } | Body::Vote { .. }) {
             self.notify_if_removed(from, theirs);
         }
@@ -160,7 +165,8 @@ impl Raft {
     }
 
     // Always inlined: a call would copy the body once more.
-    /// Passes a message from the current term to its handler.
+    /// Passes a message from the current term to its handler. This includes Figure 2, Followers:
+    /// respond to RPCs from candidates and leaders.
     #[inline(always)]
     fn dispatch(&mut self, from: NodeId, body: Body) {
         match body {
@@ -262,15 +268,18 @@ impl Raft {
         }
     }
 
-    /// Records the time and cause of an input, and requires a full drain after it.
+    /// Records the time and cause of an input, and makes the next `poll` run every step that can
+    /// build an output.
     pub(crate) fn begin_input(&mut self, now: Time, cause: Cause) {
         self.begin_replication_input(now, cause);
         self.leave_steady_state();
     }
 
-    /// Like `begin_input`, for replication inputs, which can stay on the fast path (see `steady`).
+    /// Records the time and cause of an input that only concerns replication. Unlike `begin_input`,
+    /// it lets the next `poll` skip all steps other than replication (see `steady`).
     pub(crate) fn begin_replication_input(&mut self, now: Time, cause: Cause) {
         assert!(
+            // `dirty` means that the host has not polled since the previous input.
             self.dirty || self.outputs.is_empty(),
             "drain every output before the next input"
         );

@@ -119,14 +119,14 @@ impl FollowerReads {
 }
 
 impl Raft {
-    /// Accepts a read: confirms it at once from a lease, or queues it for a heartbeat round or for
-    /// the leader.
+    /// Accepts a read. A leader with a lease confirms it at once, and any other leader queues it
+    /// for the next heartbeat round. A follower queues it for its next ReadIndex request.
     pub(crate) fn queue_read(&mut self, ticket: Ticket, path: ReadPath) -> Result<(), Refusal> {
         if path == ReadPath::Quorum {
             return self.queue_quorum_read(ticket);
         }
         let limit = self.config.limits.open_reads;
-        let refusal = self.not_leader();
+        let not_leader = self.not_leader();
         if self.reads.count() >= limit {
             return Err(Refusal::Overloaded);
         }
@@ -149,10 +149,10 @@ impl Raft {
                 }
                 leading.reads.queued.push(Reader::Local(ticket));
             }
-            (_, ReadPath::Leader | ReadPath::Lease) => return Err(refusal),
+            (_, ReadPath::Leader | ReadPath::Lease) => return Err(not_leader),
             (_, ReadPath::Follower | ReadPath::Quorum) => {
                 if self.leader.is_none() {
-                    return Err(refusal);
+                    return Err(not_leader);
                 }
                 self.reads.queued.push(ticket);
             }
@@ -180,14 +180,16 @@ impl Raft {
         });
     }
 
-    /// Starts a heartbeat round for the queued reads, unless one is in flight. It must run before
-    /// `build_appends` in a drain.
+    /// Starts the heartbeat round that confirms leadership for the queued reads (thesis 6.4),
+    /// unless one is in flight. It must run before `build_appends`, which sends the round's
+    /// heartbeats.
     pub(crate) fn start_read_round(&mut self) {
         if !matches!(self.state, State::Leader(_)) {
             return;
         }
-        if !self.quorum_reads.waiting.is_empty() {
-            // The request ID is unused, because the leader queues these reads locally.
+        if !self.quorum_reads.awaiting_apply.is_empty() {
+            // Quorum reads whose index is slow to commit fall back to ReadIndex. On the leader they
+            // join this round directly, so the request ID, 0, is not used.
             self.ask_leader_for_quorum_reads(0);
         }
         let commit = self.commit_index;
@@ -203,6 +205,9 @@ impl Raft {
         let Some(round) = leading.round.next() else {
             return self.fence(Fence::Overflow);
         };
+        // The reads get their read index now, and are confirmed once a quorum answers this round. A
+        // new leader's commit index may be too low until its no-op commits, so the read index is
+        // never below the no-op.
         leading.round = round;
         leading.lease.begin(round, self.now, &self.config.timing);
         let index = commit.max(leading.noop);
@@ -314,7 +319,7 @@ impl Raft {
 
     /// Sends one ReadIndex request for all queued reads, unless one is in flight.
     pub(crate) fn request_read_index(&mut self) {
-        let no_reads = self.reads.queued.is_empty() && self.quorum_reads.waiting.is_empty();
+        let no_reads = self.reads.queued.is_empty() && self.quorum_reads.awaiting_apply.is_empty();
         if no_reads || self.reads.pending.is_some() {
             return;
         }
@@ -322,6 +327,7 @@ impl Raft {
             return;
         };
         let request = self.reads.request.wrapping_add(1);
+        // Quorum reads whose index is slow to commit share this request as a fallback.
         let for_quorum_reads = self.ask_leader_for_quorum_reads(request);
         if self.reads.queued.is_empty() && !for_quorum_reads {
             return;
@@ -370,7 +376,7 @@ impl Raft {
                 .into_iter()
                 .map(|ticket| ConfirmedRead::new(ticket, index)),
         );
-        self.lower_quorum_reads(request, index);
+        self.apply_leader_read_index(request, index);
     }
 
     /// Fails the reads that depend on a leader that this node no longer follows.
@@ -385,8 +391,9 @@ impl Raft {
         for ticket in pending.into_iter().chain(queued) {
             self.fail_read(ticket, why);
         }
-        // The next leader may never commit a read index above `commitIndex`. A halted node serves
-        // no reads at all.
+        // Reads that already have a read index can go on if that index is committed. The next
+        // leader may never commit a higher index, so those reads fail. A halted (fenced) node fails
+        // all of them.
         let commit = self.commit_index;
         for read in std::mem::take(&mut self.reads.ready) {
             if why != Refusal::Fenced && read.index <= commit {

@@ -185,8 +185,9 @@ impl Raft {
         let (State::Leader(leading), Some(membership)) = (&self.state, self.membership()) else {
             return;
         };
-        // Wait until the last membership and an entry of this term are committed. Append nothing
-        // after TimeoutNow.
+        // Take the next step only once the latest membership and an entry of this term are
+        // committed. Also wait if a leadership transfer has sent TimeoutNow, because its target
+        // campaigns only if its log ends where the leader's did.
         let sent_timeout_now = leading.transfer.is_some_and(|transfer| transfer.sent);
         if !self.is_committed(membership.index())
             || !self.has_committed_in_term(leading)
@@ -194,6 +195,7 @@ impl Raft {
         {
             return;
         }
+        // The joint membership is committed, so move on to the new voters alone.
         if membership.members.is_joint() {
             let after = membership.members.after_joint();
             return self.append_step(after, Step::Leave);

@@ -30,9 +30,9 @@ use crate::types::{Index, Lane, NodeId, Round, Term};
 /// another non-member that requests votes (an outsider).
 const MAX_REMOVED_PEERS: usize = 16;
 
-/// Each outsider's replication session starts its `Lane::generation` this far above the previous
-/// outsider's. The gap keeps them distinct, although a session increments its generation each time
-/// its peer reports corruption.
+/// Replication sessions (lanes) are told apart by a generation number. Each session with an
+/// outsider starts this far above the previous one. A session increments its own number whenever
+/// its peer reports corruption, and the gap keeps it from reaching the next session's numbers.
 const GENERATIONS_PER_SESSION: u64 = 1 << 32;
 
 /// A peer that was removed and does not know it yet.
@@ -68,15 +68,15 @@ impl Raft {
             return;
         };
         let is_member = membership.members.contains(from);
-        let removed = membership.index();
+        let removal_index = membership.index();
         let (State::Leader(leading), Some(next)) = (&mut self.state, last.index.following()) else {
             return;
         };
         let is_peer = leading.peers.contains_key(&from);
         let full = leading.removed_peers.len() >= MAX_REMOVED_PEERS;
 
-        // A reply from a newer term would depose this leader, so a later leader notifies such a
-        // node.
+        // If the node has a newer term, its first reply would depose this leader. Leave it to a
+        // later leader to notify that node.
         if is_member || is_peer || full || theirs > term {
             return;
         }
@@ -90,13 +90,13 @@ impl Raft {
         leading.last_outsider_generation = generation;
         let lane = Lane {
             term,
-            membership: removed,
+            membership: removal_index,
             generation,
         };
         leading.peers.insert(from, Progress::new(lane, next));
         leading
             .removed_peers
-            .insert(from, RemovedPeer::new(removed));
+            .insert(from, RemovedPeer::new(removal_index));
         leading.heartbeat_pending = true;
         self.trace(|_| Kind::MetOutsider { peer: from });
     }
@@ -111,6 +111,7 @@ impl Raft {
         };
         let mut released = Vec::new();
         for (node, removed_peer) in &mut leading.removed_peers {
+            // A removed peer is released only after its removal is committed.
             let Some(peer) = leading
                 .peers
                 .get(node)
@@ -124,7 +125,9 @@ impl Raft {
                 previous_deadline.max(heard + timeout)
             });
             removed_peer.until = Some(until);
-            // An uncapped `leaderCommit` can cover entries that the peer does not have yet.
+            // Record the first heartbeat round in which the peer could see that its removal is
+            // committed. The peer commits only entries that it has, so the commit index that was
+            // sent counts only up to its `matchIndex`.
             let usable_commit = peer.sent_commit.min(peer.match_index);
             if removed_peer.commit_sent_in.is_none() && usable_commit >= removed_peer.removal {
                 removed_peer.commit_sent_in = Some(peer.sent_round);
@@ -132,10 +135,10 @@ impl Raft {
             // The peer knows of its removal once it answers a later heartbeat round, because every
             // later AppendEntries carries a commit index that covers the removal. Snapshot offers
             // carry no commit index, so their rounds do not count.
-            let notified = removed_peer
+            let must_answer_after = removed_peer
                 .commit_sent_in
                 .map(|round| round.max(peer.offer_round));
-            let notified = notified.is_some_and(|round| peer.echoed > round);
+            let notified = must_answer_after.is_some_and(|round| peer.echoed > round);
             if notified || now >= until {
                 released.push((*node, notified));
             }
@@ -145,9 +148,12 @@ impl Raft {
             leading.peers.remove(peer);
         }
 
-        // `told` is false if the leader gave up before the peer confirmed its removal.
-        for (peer, told) in released {
-            self.trace(|_| Kind::Parted { peer, told });
+        // `is_notified` is false if the leader gave up before the peer confirmed its removal.
+        for (peer, is_notified) in released {
+            self.trace(|_| Kind::Parted {
+                peer,
+                told: is_notified,
+            });
         }
     }
 }

@@ -60,7 +60,7 @@ impl Raft {
             leading.heartbeat_pending = true;
             self.abandon_unconfirmed_snapshots();
             self.run_autopilot();
-            self.prove_leadership();
+            self.record_quorum_confirmation();
         }
     }
 
@@ -99,7 +99,7 @@ impl Raft {
         };
         // `pace` is the peer's replication mode: probe, replicate (pipelining) or snapshot.
         let is_caught_up = |peer: &Progress| peer.pace == Pace::Replicate && peer.next_index > last;
-        let mut has_new_snapshots = false;
+        let mut has_snapshots_to_send = false;
         for (to, peer) in leading.peers.iter_mut() {
             let mut sent = false;
             // Figure 2, Leaders: if the last log index is at least `nextIndex`, send the entries
@@ -110,11 +110,16 @@ impl Raft {
                     .log
                     .id_at(peer.next_index.prev())
                     .expect("next follows something that is in the log");
-                // While the leader waits for the host to take a snapshot, the peer will reject the
-                // probe anyway. A limit of one byte keeps the request to a single entry.
-                let is_waiting = self.snapshots.is_needed && peer.pace == Pace::Probe;
+                // If the leader is waiting for the host to take a snapshot for a lagging peer, that
+                // peer rejects every probe. Keep probes small meanwhile: a batch always has at
+                // least one entry, so a limit of one byte means exactly one entry.
+                let awaits_snapshot = self.snapshots.is_needed && peer.pace == Pace::Probe;
 
-                let max_bytes = if is_waiting { 1 } else { limits.append_bytes };
+                let max_bytes = if awaits_snapshot {
+                    1
+                } else {
+                    limits.append_bytes
+                };
                 let (entries, bytes) = self.log.batch(peer.next_index, max_bytes);
                 match entries.last() {
                     Some(entry) => peer.note_sent(entry.id.index, bytes, round, now),
@@ -134,19 +139,21 @@ impl Raft {
             // announcement (offer) of a snapshot.
             let snapshot = peer.snapshot.as_ref();
             let offer_due = snapshot.is_some_and(|snapshot| !snapshot.requested);
-            has_new_snapshots |= offer_due;
-            // An offer of a snapshot carries no commit index.
+            has_snapshots_to_send |= offer_due;
+            // A peer that needs a snapshot gets `SnapshotOffer` instead of heartbeats, and that
+            // message carries no commit index.
             let commit_due = snapshot.is_none() && commit.min(peer.match_index) > peer.sent_commit;
             let has_update = round > peer.sent_round || commit_due || offer_due;
             if sent || !(heartbeat_due || has_update) {
                 continue;
             }
-            // The term of a compacted entry is unknown, so use index 0, which matches every log.
+            // A heartbeat uses `matchIndex` as `prevLogIndex`. If that entry has been compacted,
+            // its term is unknown, so use index 0, which matches every log.
             let prev = self.log.id_at(peer.match_index).unwrap_or(LogId::ORIGIN);
             self.outputs
                 .push(|| message(to, heartbeat(peer, header, prev)));
         }
-        if has_new_snapshots {
+        if has_snapshots_to_send {
             self.request_snapshot_transfers();
         }
     }
@@ -166,7 +173,8 @@ impl Raft {
         }
         let now = self.now;
         let peer = self.peer(from);
-        // The token's arrival time lets the peer bound the age of its stale reads.
+        // Remember when each new token arrived. The leader echoes the token with a time relative to
+        // that arrival, from which the peer bounds the age of its stale reads (see `staleness`).
         if peer.age_token != token {
             peer.age_token = token;
             peer.age_token_at = now;
@@ -213,7 +221,7 @@ impl Raft {
                     if round > peer.echoed {
                         peer.echoed = round;
                         self.extend_lease(from, round);
-                        self.prove_leadership();
+                        self.record_quorum_confirmation();
                     }
                     return true;
                 }
@@ -240,6 +248,7 @@ impl Raft {
             // A correct follower never acknowledges more than the leader has.
             return self.ignore(from, IgnoreReason::Malformed);
         }
+        // An unanswered request can count as lost once it is a heartbeat interval old.
         let lost_if_sent_before = self.now - self.config.timing.heartbeat;
         let first = self.log.first();
 
@@ -256,13 +265,14 @@ impl Raft {
         // Remove the acknowledged requests from the flow control window.
         peer.release_received(received);
         let regressed = peer.note_received(round, received);
-        let lost = peer.lost_before(round, lost_if_sent_before);
+        let lost = peer.is_oldest_request_lost(round, lost_if_sent_before);
 
         // Update the peer's replication mode (`pace`) and `nextIndex`.
         match pace {
             // The probe matched, so start pipelining.
             Pace::Probe if received >= peer.next_index.prev() => peer.replicate(received),
-            // A heartbeat got a reply but the probe did not, so resend the probe.
+            // This reply does not reach the probed index, so it answers a heartbeat. The probe may
+            // have been lost, so allow another.
             Pace::Probe => {
                 peer.probe_in_flight = false;
                 peer.next_index = peer.next_index.max(peer.match_index.next());
@@ -304,19 +314,21 @@ impl Raft {
         }
     }
 
-    /// Whether a rejection proves that the peer has lost entries that it acknowledged.
+    /// Detects a peer that has lost entries: it rejects `probe` (`prevLogIndex` and `prevLogTerm`)
+    /// although it had acknowledged that index. Returns whether that is the case.
     ///
-    /// Replies within a round can be reordered, so only a rejection from a later round is proof.
-    /// The leader does not backtrack, because further replies would be no more reliable. The peer
-    /// stops counting toward commits and should be replaced.
+    /// Replies within a heartbeat round can be reordered, so the rejection must come from a later
+    /// round than the acknowledgement. The leader does not resend the entries, because it cannot
+    /// trust the peer's further replies either. The peer stops counting toward commits, and should
+    /// be replaced.
     fn detect_lost_entries(&mut self, from: NodeId, round: Round, probe: LogId) -> bool {
         let peer = self.peer(from);
-        let broken = probe.index <= peer.match_index && round > peer.matched_in;
-        if broken {
+        let has_lost_entries = probe.index <= peer.match_index && round > peer.matched_in;
+        if has_lost_entries {
             peer.lost_acked_entries = true;
             self.ignore(from, IgnoreReason::BrokenPromise);
         }
-        broken
+        has_lost_entries
     }
 
     /// Figure 2, Leaders: if AppendEntries fails because of log inconsistency, decrease `nextIndex`
@@ -324,7 +336,8 @@ impl Raft {
     pub(crate) fn on_refused(&mut self, from: NodeId, probe: LogId, hint: LogId) {
         let peer = self.peer(from);
         let matched = peer.match_index;
-        // Ignore the rejection of any request other than the outstanding one.
+        // `probe` is the rejected `prevLogIndex` and `prevLogTerm`, and `hint` is the peer's last
+        // entry that may still match. Ignore a rejection that later replies have made obsolete.
         let relevant = match peer.pace {
             Pace::Probe => probe.index == peer.next_index.prev(),
             Pace::Replicate => probe.index > matched,
@@ -364,11 +377,12 @@ impl Raft {
     }
 }
 
-/// The fields shared by all AppendEntries of one drain.
+/// The values shared by all AppendEntries that one call of `build_appends` sends.
 #[derive(Clone, Copy)]
 struct AppendHeader {
     round: Round,
     commit: Index,
+    /// Whether `leaderCommit` may exceed the peer's `matchIndex`.
     uncapped: bool,
     proof: LeaderProof,
 }
@@ -397,6 +411,8 @@ fn offer(peer: &mut Progress, round: Round, meta: SnapshotMeta) -> Body {
 #[inline(always)]
 fn append(peer: &mut Progress, header: AppendHeader, prev: LogId, entries: Entries) -> Body {
     let round = header.round;
+    // By default, `leaderCommit` does not exceed the peer's `matchIndex`. See
+    // `Raft::set_uncapped_leader_commit`.
     let cap = if header.uncapped {
         Index::LAST
     } else {
@@ -411,6 +427,7 @@ fn append(peer: &mut Progress, header: AppendHeader, prev: LogId, entries: Entri
         prev,
         entries,
         commit,
+        // When a majority last confirmed this leader, if that is news to the peer.
         standing: header.proof.standing_for(peer),
     }
 }

@@ -31,10 +31,11 @@ pub(crate) struct Snapshots {
     /// A compaction that is spread over several writes: the index at which it ends, and the lagging
     /// peer, if any, that keeps it from going further.
     trimming: Option<(Index, Option<NodeId>)>,
-    /// An eviction drops applied entries from memory but leaves them on disk. This is the last
-    /// index of each such batch, oldest first.
+    /// `Raft::evict_applied` drops batches of applied entries from memory, but leaves them on disk.
+    /// This holds the last index of each batch that is still on disk, oldest first.
     pub evicted: VecDeque<Index>,
-    /// A peer lacks evicted entries that `latest` does not cover.
+    /// A peer needs entries that are neither in memory nor covered by `latest`, so the host must
+    /// take a new snapshot.
     pub is_needed: bool,
     /// A received snapshot, stored apart from the log, that is neither installed nor discarded yet.
     pub staged: Option<StagedSnapshot>,
@@ -189,14 +190,17 @@ impl Raft {
         self.begin_input(now, Cause::Snapshot(last));
         let old_limit = std::mem::replace(&mut self.config.limits.snapshot_bytes, bytes);
 
-        // The threshold was set to the byte count at the time plus the limit. Swap in the new limit.
+        // The next snapshot is due at a byte count that includes the old limit, so replace that
+        // part by the new limit.
         let threshold = &mut self.snapshots.due.bytes;
         *threshold = threshold.saturating_sub(old_limit).saturating_add(bytes);
 
-        // A lower limit also retains fewer entries behind the snapshot. There are none to drop if
-        // the log starts at its end, or while a received snapshot is still being installed.
-        let has_tail = (self.log.first()..=self.last_applied).contains(&last.index);
-        if bytes < old_limit && has_tail && self.fenced.is_none() {
+        // A lower limit also shrinks the tail of entries that is retained behind the snapshot.
+        // There is no such tail if the log starts right after the snapshot, or if the snapshot came
+        // from the leader and has not been applied yet.
+        let retains_entries_behind_snapshot =
+            (self.log.first()..=self.last_applied).contains(&last.index);
+        if bytes < old_limit && retains_entries_behind_snapshot && self.fenced.is_none() {
             self.trim_log();
         }
     }
@@ -256,16 +260,20 @@ impl Raft {
     /// Compacts the next bounded part of the log. It runs once per completed write, so compaction
     /// never outruns the disk.
     pub(crate) fn continue_compaction(&mut self) {
+        // Entries that have already been dropped from memory are deleted from disk first.
         if self.trim_evicted() {
             return;
         }
         let base = self.log.base().index;
+        // The compaction in progress goes up to `end`. `kept_for` is the lagging peer, if any, that
+        // keeps it from going further.
         let trimming = self.snapshots.trimming.take();
         let Some((end, kept_for)) = trimming.filter(|(end, _)| *end > base) else {
             return;
         };
         self.leave_steady_state();
         let to = self.log.prefix_end_within(end, TRIM_ENTRIES, TRIM_BYTES);
+        // If this step does not reach `end`, the next completed write continues the compaction.
         self.snapshots.trimming = trimming.filter(|_| to < end);
         let removed = self.log.trim(to);
         self.durability.trim(to);

@@ -45,8 +45,9 @@ impl Raft {
         }
         self.follow(from);
 
-        // Record the replication session (`lane`) and heartbeat round. The `SnapshotReply` echoes
-        // both, so they must not trigger an AppendEntries result as well.
+        // Record the replication session (`lane`) and heartbeat round. If either is new,
+        // `note_contact` schedules an AppendEntries result. Undo that, because the `SnapshotReply`
+        // echoes both.
         let reply_was_due = self.ack.reply_due;
         self.note_contact(lane, round);
         self.ack.reply_due = reply_was_due;
@@ -76,13 +77,15 @@ impl Raft {
             self.snapshots.discarded.push(meta);
             return self.ignore(from, IgnoreReason::Malformed);
         }
-        // A duplicate of the snapshot that is being installed. Hosts key staged snapshots by `meta`,
-        // so a `Discard` could delete the copy that the pending write needs.
+        // Ignore a duplicate of the snapshot that is being installed, and do not tell the host to
+        // discard it. The host identifies received snapshots by `meta`, so it could delete the copy
+        // that the pending write needs.
         if self.is_installing() && self.snapshots.latest.as_ref() == Some(&meta) {
             return;
         }
-        // A `Discard` that is still queued for an earlier copy would make the host delete this one.
+        // For the same reason, cancel any queued `Discard` of an earlier copy of this snapshot.
         self.snapshots.discarded.retain(|queued| *queued != meta);
+        // Only the latest arrival is kept, so discard a different snapshot that is still waiting.
         let old = self.snapshots.staged.replace(StagedSnapshot { lane, meta });
         let new = self.snapshots.staged.as_ref().map(|staged| &staged.meta);
         if let Some(old) = old.filter(|old| Some(&old.meta) != new) {
@@ -96,8 +99,9 @@ impl Raft {
         let Some(staged) = &self.snapshots.staged else {
             return;
         };
-        // Wait for the sender's term, or the log could end in a term above `currentTerm`. Also wait
-        // for any install in progress.
+        // The snapshot travels apart from messages, so it can arrive before this node has seen its
+        // sender's term. Installing it then could make the log end in a term above `currentTerm`,
+        // so wait. Also wait for any install in progress.
         if staged.lane.term > self.hard_state.term || self.is_installing() {
             return;
         }
@@ -208,7 +212,8 @@ impl Raft {
         }
     }
 
-    /// Whether the disk must still replace the log by a snapshot.
+    /// Whether a received snapshot has replaced the log in memory, but is not durable yet. Only
+    /// then does the in-memory log start beyond the last durable index.
     pub(crate) fn is_installing(&self) -> bool {
         self.durability.index < self.log.base().index
     }
@@ -265,10 +270,12 @@ impl Raft {
         self.outputs.push(|| Output::Install { meta });
     }
 
-    /// Whether entries may be applied. They may not while a snapshot is waiting to be installed or
-    /// loaded.
+    /// Whether more entries may be handed to the state machine.
     pub(crate) fn may_apply(&self) -> bool {
+        // An installed snapshot must be loaded before the entries that follow it.
         let awaits_load = self.applying < self.snapshots.last().index;
+        // A received (staged) snapshot can be installed only while the state machine is idle, so
+        // let the state machine finish the entries that it already has.
         let awaits_install = self.snapshots.staged.is_some() && self.last_applied < self.applying;
         !awaits_load && !awaits_install
     }

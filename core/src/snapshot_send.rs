@@ -23,8 +23,9 @@ impl Raft {
     pub(crate) fn send_snapshot(&mut self, to: NodeId) {
         let first = self.log.first();
         if self.snapshots.last().index < first.prev() {
-            // The entries between the snapshot and the start of the log were evicted from memory,
-            // so this snapshot would leave a gap. Keep probing until there is a newer one.
+            // The host has dropped applied entries from memory (`evict_applied`), so the log starts
+            // later than the snapshot ends. The peer could not continue from this snapshot. Request
+            // a newer one, and keep probing until it exists.
             self.snapshots.is_needed = true;
             return self.peer(to).give_up_snapshot(first);
         }
@@ -60,9 +61,9 @@ impl Raft {
         };
         let is_unstarted = |snapshot: &OutgoingSnapshot| !snapshot.requested;
         let peers = leading.peers.iter();
-        let renewed = peers.filter(|(_, peer)| peer.snapshot.as_ref().is_some_and(is_unstarted));
-        let renewed: Vec<NodeId> = renewed.map(|(id, _)| *id).collect();
-        for peer in renewed {
+        let unstarted = peers.filter(|(_, peer)| peer.snapshot.as_ref().is_some_and(is_unstarted));
+        let unstarted: Vec<NodeId> = unstarted.map(|(id, _)| *id).collect();
+        for peer in unstarted {
             self.send_snapshot(peer);
         }
     }
@@ -163,14 +164,16 @@ impl Raft {
     /// Returns the index up to which the log may be compacted, at most `to`, and the peer that
     /// limits it.
     ///
-    /// Entries are retained for a live peer that is catching up from a snapshot. They must fit in
-    /// `Limits::snapshot_bytes`, or be smaller than a [`LARGE_SNAPSHOT`] that would replace them.
+    /// A live peer that is catching up from a snapshot needs the entries after that snapshot.
+    /// Without them, the peer would need another snapshot, and might never catch up.
     pub(crate) fn compaction_limit_for_peers(&mut self, to: Index) -> (Index, Option<NodeId>) {
         let now = self.now;
         let timeout = self.config.timing.election_max;
-        let snapshot_bytes = self.snapshots.latest.as_ref().map_or(0, |meta| meta.bytes);
-        let resend_cost = if snapshot_bytes > LARGE_SNAPSHOT {
-            snapshot_bytes.min(MAX_KEPT_BYTES)
+        let snapshot_size = self.snapshots.latest.as_ref().map_or(0, |meta| meta.bytes);
+        // Normally up to `Limits::snapshot_bytes` of entries are retained for the peer. If the
+        // snapshot is large, retaining up to its size is still cheaper than sending another.
+        let resend_cost = if snapshot_size > LARGE_SNAPSHOT {
+            snapshot_size.min(MAX_KEPT_BYTES)
         } else {
             0
         };
@@ -181,19 +184,22 @@ impl Raft {
         };
         // Find the lowest index after which a peer still needs entries (`retain_after`), and that
         // peer.
-        let mut kept = (to, None);
+        let mut limit_and_peer = (to, None);
         for (id, peer) in leading.peers.iter_mut() {
-            let Some(keep) = peer.retain_after.map(|keep| keep.max(peer.match_index)) else {
+            let Some(needed_after) = peer
+                .retain_after
+                .map(|needed_after| needed_after.max(peer.match_index))
+            else {
                 continue;
             };
             let alive = peer
                 .last_reply_at
                 .is_some_and(|heard| now.since(heard) < timeout);
-            let is_compacted = keep < log.base().index;
+            let is_compacted = needed_after < log.base().index;
             if !alive
                 || is_compacted
-                || keep >= to
-                || log.size(keep.next(), to) > max_retained_bytes
+                || needed_after >= to
+                || log.size(needed_after.next(), to) > max_retained_bytes
             {
                 // This peer does not limit the compaction. Stop retaining entries for it, unless
                 // its snapshot is still being sent.
@@ -202,10 +208,10 @@ impl Raft {
                 }
                 continue;
             }
-            if keep < kept.0 {
-                kept = (keep, Some(*id));
+            if needed_after < limit_and_peer.0 {
+                limit_and_peer = (needed_after, Some(*id));
             }
         }
-        kept
+        limit_and_peer
     }
 }

@@ -55,7 +55,7 @@ pub(crate) struct Staleness {
     sent_in_round: Option<(Lane, Round)>,
     /// The oldest and the newest guarantee whose index is not applied yet. The oldest is kept
     /// because a node that always lags slightly would never reach the newest.
-    next: Option<Coverage>,
+    oldest: Option<Coverage>,
     newest: Option<Coverage>,
     /// The applied state includes every operation that finished before this time.
     since: Option<Time>,
@@ -68,27 +68,28 @@ impl Hash for Staleness {
 impl Staleness {
     /// Records that once `upto` is applied, the state includes every operation that finished before
     /// `since`.
-    fn learn(&mut self, upto: Index, since: Time, applied: Index) {
+    fn add_coverage(&mut self, upto: Index, since: Time, applied: Index) {
         let coverage = Some(Coverage { upto, since });
-        match self.next {
-            None => self.next = coverage,
+        match self.oldest {
+            None => self.oldest = coverage,
             Some(_) => self.newest = coverage,
         }
         self.applied(applied);
     }
 
-    /// Advances `since` for each coverage that is now applied.
+    /// Handles the state machine reaching index `applied`. Each pending guarantee (`Coverage`) up
+    /// to that index now holds, so the state is known to be current as of the guarantee's time.
     fn applied(&mut self, applied: Index) {
-        if self.next.is_none() {
+        if self.oldest.is_none() {
             return;
         }
-        for state in [&mut self.next, &mut self.newest] {
-            if let Some(covered) = state.take_if(|covered| covered.upto <= applied) {
+        for pending in [&mut self.oldest, &mut self.newest] {
+            if let Some(covered) = pending.take_if(|covered| covered.upto <= applied) {
                 self.since = self.since.max(Some(covered.since));
             }
         }
-        if self.next.is_none() {
-            self.next = self.newest.take();
+        if self.oldest.is_none() {
+            self.oldest = self.newest.take();
         }
     }
 }
@@ -102,6 +103,8 @@ impl Raft {
     #[must_use]
     pub fn staleness(&self, now: Time) -> Option<Span> {
         let now = now.max(self.now);
+        // A leader's state is current as of the last time that a majority confirmed it, provided
+        // that it has applied everything that had finished by then.
         let own_confirmation = self.confirmed_at(now);
         let own_confirmation = own_confirmation.filter(|_| self.covers() <= self.last_applied);
         let since = self.staleness.since.max(own_confirmation)?;
@@ -133,9 +136,9 @@ impl Raft {
         (proven > 0).then_some(Time(proven))
     }
 
-    /// Updates the time of the last quorum confirmation. It runs after each new echo, and on each
-    /// heartbeat for a sole voter.
-    pub(crate) fn prove_leadership(&mut self) {
+    /// Updates the time at which a quorum last confirmed this leader. It runs when a peer answers a
+    /// new heartbeat round, and also at each heartbeat, because a sole voter has no peers.
+    pub(crate) fn record_quorum_confirmation(&mut self) {
         let covers = self.covers();
         let applied = self.last_applied;
         if let Some(proven) = self.confirmed_at(self.now)
@@ -143,12 +146,16 @@ impl Raft {
             && proven > leading.proven_at
         {
             leading.proven_at = proven;
-            self.staleness.learn(covers, proven, applied);
+            self.staleness.add_coverage(covers, proven, applied);
         }
     }
 
-    /// The token for a reply to the leader. It changes at most once per round, and only after a
-    /// proof has echoed it. Otherwise a proof in flight would arrive for an outdated token.
+    /// The number to put on a reply to the leader. The leader echoes it when it reports that a
+    /// majority has confirmed it (a `Proof`), and this node dates that report by the time at which
+    /// it first sent the number.
+    ///
+    /// The number changes only after the leader has echoed it, or else every echo could arrive too
+    /// late to match. It also changes at most once per heartbeat round.
     pub(crate) fn age_token(&mut self) -> AgeToken {
         let sent_in_round = Some((self.ack.lane, self.ack.round));
         let state = &mut self.staleness;
@@ -173,12 +180,13 @@ impl Raft {
         let covers = proof.covers;
         let applied = self.last_applied;
         let state = &mut self.staleness;
-        // The leader was confirmed no earlier than `proof.before` ahead of the token's send time.
-        // Ignore the proof if that would be before time zero on this node's clock.
+        // A majority confirmed the leader at most `proof.before` before the token reached the
+        // leader. The token was sent earlier than it arrived, so the confirmation is no older than
+        // `sent_at - proof.before`. Ignore the proof if that subtraction would underflow.
         if let Some(sent_at) = state.sent_at.take()
             && proof.before.0 <= sent_at.0
         {
-            state.learn(covers, sent_at - proof.before, applied);
+            state.add_coverage(covers, sent_at - proof.before, applied);
         }
     }
 

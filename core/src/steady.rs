@@ -29,7 +29,8 @@ impl Raft {
         self.steady = Steady(false);
     }
 
-    /// Whether nothing but replication is in progress, and the host knows leader and members.
+    /// Whether nothing but replication is in progress, and the host has been notified of the
+    /// current leader and membership. In this steady state, `poll` can skip all other steps.
     pub(crate) fn is_steady(&self) -> bool {
         let Some(membership) = self.membership() else {
             return false;
@@ -47,18 +48,21 @@ impl Raft {
             }
             state => *state == State::Follower,
         };
+        let is_committed = true;
         only_replicates
             && self.reported_leader == (self.hard_state.term, self.leader)
-            && self.reported_members == (membership.index(), true)
+            && self.reported_members == (membership.index(), is_committed)
+            // The node has not halted, has an intact log, and is not handing over leadership.
             && self.fenced.is_none()
             && self.suspect.is_none()
             && self.awaited_successor.is_none()
+            // No received snapshot is waiting to be installed or loaded.
             && self.snapshots.staged.is_none()
             && self.applying >= self.snapshots.last().index
             && self.reads.queued.is_empty()
             && self.reads.ready.is_empty()
             && self.quorum_reads.queued.is_empty()
-            && self.quorum_reads.waiting.is_empty()
+            && self.quorum_reads.awaiting_apply.is_empty()
     }
 }
 
@@ -75,6 +79,7 @@ mod tests {
         assert!(raft.steady.0);
         let outputs = settle(&mut raft);
         assert!(matches!(outputs.last(), Some(Output::Settled { .. })));
+        // `dirty` would mean that the next `poll` has to build outputs.
         raft.applied(Time(0), Index(3));
         assert!(raft.steady.0 && !raft.dirty, "there is nothing to drain");
 

@@ -20,11 +20,12 @@
 //!
 //! The node therefore has `e` again in either case:
 //!
-//! 1. *Covered.* Since the restart, its durable log has matched a leader's up to `to`. It follows
-//!    only leaders of term `since` or later.
-//! 2. *Newer term.* Its last durable entry has a term above `since`. By Log Matching, its log is a
-//!    prefix of that term's leader's, in which `e` precedes all entries of that term. This needs
-//!    neither `to` nor a current leader.
+//! 1. *Covered.* Since the restart, the node's durable log has matched a leader's up to `to`, the
+//!    highest index that it may have acknowledged. That leader has `e`, because the node follows
+//!    only leaders of term `since` (its term when the corruption was found) or later.
+//! 2. *Newer term.* The node's last durable entry has a term above `since`. The leader of that term
+//!    had `e` before it appended any entry of its own, so by Log Matching the node has `e` too.
+//!    This needs neither `to` nor a current leader.
 //!
 //! An installed snapshot counts for both cases. A crash during recovery changes nothing, because
 //! the host passes in the same suspicion again.
@@ -149,8 +150,10 @@ impl Raft {
         }
     }
 
-    /// Handles a rejection from a suspect peer. If it had acknowledged that entry in this session,
-    /// more of its log has been corrupted since.
+    /// Handles a rejected AppendEntries from a peer with a corrupt log (a suspect peer). A new
+    /// replication session starts if this is the first report of the corruption. It also starts if
+    /// the peer rejects an index that it acknowledged in this session, because more of its log must
+    /// have been corrupted since.
     pub(crate) fn on_rejected_by_recovering_peer(
         &mut self,
         from: NodeId,
@@ -165,8 +168,8 @@ impl Raft {
         }
     }
 
-    /// Starts a new session with a suspect peer. Its contact time and echoed round stay valid, but
-    /// `matchIndex` restarts at 0.
+    /// Starts a new replication session (`lane`) with a peer whose log is corrupt, so that
+    /// `matchIndex` can restart at 0. The peer's last contact time and heartbeat round stay valid.
     fn restart_session(&mut self, node: NodeId) {
         let next = self.log.last().index.next();
         let peer = self.peer(node);
@@ -182,7 +185,8 @@ impl Raft {
             last_reply_at: peer.last_reply_at,
             ..Progress::new(lane, next)
         };
-        // It may also have lost the commit index that it was sent.
+        // If the peer is being notified of its removal, it may also have lost that entry, so the
+        // notification starts again.
         if let State::Leader(leading) = &mut self.state
             && let Some(removed_peer) = leading.removed_peers.get_mut(&node)
         {

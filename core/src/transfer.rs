@@ -31,7 +31,7 @@ pub(crate) struct Transfer {
     pub why: TransferReason,
     /// When it began and when it is aborted.
     pub limit: Deadline,
-    /// `TimeoutNow` was sent: nothing is appended any more.
+    /// Whether TimeoutNow has been sent. From then on, the leader appends no entries.
     pub sent: bool,
 }
 
@@ -207,11 +207,8 @@ impl Raft {
         let Some(transfer) = leading.transfer.take() else {
             return;
         };
-        if let Some(peer) = leading
-            .peers
-            .get_mut(&transfer.to)
-            .filter(|_| transfer.sent)
-        {
+        let sent_timeout_now = transfer.sent;
+        if sent_timeout_now && let Some(peer) = leading.peers.get_mut(&transfer.to) {
             // Start a new replication session (lane), so that the target can recognize a delayed
             // TimeoutNow as stale. Its `matchIndex` stays valid.
             peer.lane.generation += 1;
@@ -230,7 +227,8 @@ impl Raft {
         self.settled.extend(ended);
     }
 
-    /// Handles loss of leadership. After TimeoutNow this is expected, so wait to see who wins.
+    /// Handles the loss of leadership during a transfer. If TimeoutNow has been sent, the target is
+    /// probably campaigning, so the result is reported only once the next leader is known.
     pub(crate) fn leave_transfer(&mut self, transfer: Transfer) {
         let Transfer { to, limit, .. } = transfer;
         if !transfer.sent {
@@ -264,9 +262,11 @@ impl Raft {
         running.or(handover).unwrap_or(Time::NEVER)
     }
 
-    /// Handles TimeoutNow. A stale one has an older replication session (`lane`) or a different
-    /// last entry. A newer session is valid, because a repeated transfer can arrive before that
-    /// session's first AppendEntries.
+    /// Handles TimeoutNow, with which the leader asks this node to start an election at once.
+    ///
+    /// The request may be left over from an aborted transfer. The leader starts a new replication
+    /// session (`lane`) when it aborts, so a request from an older session is ignored. A request
+    /// from a newer session is valid, because it can overtake that session's first AppendEntries.
     pub(crate) fn on_timeout_now(&mut self, from: NodeId, last: LogId, lane: Lane) {
         let mine = self.log.last();
         let refusal = if self.leader != Some(from) {

@@ -254,8 +254,8 @@ impl<'a> View<'a> {
             _ => Vec::new(),
         }
     }
-    /// The send times from which a lease can start: a leader's heartbeat rounds, oldest first, or a
-    /// candidate's RequestVote.
+    /// The times from which a read lease can be counted. For a leader, these are the starts of its
+    /// recent heartbeat rounds, oldest first. For a candidate, it is when RequestVote was sent.
     #[must_use]
     pub fn sent(self) -> Vec<Time> {
         match &self.0.state {
@@ -264,7 +264,8 @@ impl<'a> View<'a> {
             _ => Vec::new(),
         }
     }
-    /// Until when this node has promised not to vote. This may be in the past.
+    /// With lease reads, until when this node has promised not to vote, so that a leader's lease
+    /// stays valid. This may be in the past.
     #[must_use]
     pub fn quiet(self) -> Option<Time> {
         let until = self.0.no_vote_period.until;

@@ -3,11 +3,14 @@
 use super::diff::{Edit, Mutant};
 use std::fmt::Write as _;
 
-/// The switch of a core mutant.
+/// The Rust expression that is true while the core mutant with this name is active.
 pub fn core_switch(rule: &str) -> String {
     match rule {
         "any-rule" => "crate::mutants::breaks_any()".to_string(),
-        _ => format!("crate::mutants::breaks(crate::Rule::{})", ident(rule)),
+        _ => format!(
+            "crate::mutants::breaks(crate::Rule::{})",
+            variant_name(rule)
+        ),
     }
 }
 
@@ -21,6 +24,7 @@ pub fn select_mutant_on_entry(file: &str, text: &str) -> String {
         patched += line;
         patched.push('\n');
         match line {
+            // The invariant checks must detect a mutant's effects, so they do not activate it.
             "impl Raft {" => in_raft_impl = file != "invariants.rs",
             "}" => in_raft_impl = false,
             _ => {}
@@ -28,6 +32,8 @@ pub fn select_mutant_on_entry(file: &str, text: &str) -> String {
         if in_raft_impl && (line.starts_with("    pub fn ") || !signature.is_empty()) {
             signature += line;
         }
+        // The signature is complete, so insert the first statement of the method. It activates the
+        // mutant named in the node's configuration until the method returns.
         if !signature.is_empty() && line.ends_with('{') {
             // A method reads `self.config`, and `boot` reads its `config` parameter.
             let receiver = if signature.contains("self") {
@@ -35,9 +41,9 @@ pub fn select_mutant_on_entry(file: &str, text: &str) -> String {
             } else {
                 ""
             };
-            let breaking = "let _breaking = crate::mutants::breaking";
+            let activate_mutant = "let _breaking = crate::mutants::breaking";
             // Writing to a string cannot fail.
-            let _ = writeln!(patched, "        {breaking}(&{receiver}config);");
+            let _ = writeln!(patched, "        {activate_mutant}(&{receiver}config);");
             signature.clear();
         }
     }
@@ -45,33 +51,35 @@ pub fn select_mutant_on_entry(file: &str, text: &str) -> String {
 }
 
 /// Converts a mutant's name to its enum variant, such as `e5-length` to `E5Length`.
-fn ident(name: &str) -> String {
+fn variant_name(name: &str) -> String {
     let words = name
         .split('-')
         .map(|word| word[..1].to_uppercase() + &word[1..]);
     words.collect()
 }
 
-/// Generates the `Rule` enum.
-pub fn rule_enum(rules: &[Mutant]) -> String {
-    let rules: Vec<&Mutant> = rules
+/// Generates the source of the `Rule` enum, which has one variant for each Raft rule that a mutant
+/// breaks.
+pub fn rule_enum(mutants: &[Mutant]) -> String {
+    // Only the pseudo-mutants `always` and `any-rule` cite no section of a paper.
+    let rules: Vec<&Mutant> = mutants
         .iter()
         .filter(|rule| !rule.section.is_empty())
         .collect();
 
     // Concatenates the generated code of all mutants.
-    let list =
+    let concat_all =
         |part: &dyn Fn(&Mutant) -> String| rules.iter().map(|rule| part(rule)).collect::<String>();
-    let kinds = list(&|rule| {
+    let variants = concat_all(&|rule| {
         let name = &rule.name;
-        let ident = ident(&rule.name);
-        format!("#[cfg_attr(feature = \"serde\", serde(rename = {name:?}))] {ident},\n")
+        let variant_name = variant_name(&rule.name);
+        format!("#[cfg_attr(feature = \"serde\", serde(rename = {name:?}))] {variant_name},\n")
     });
-    let all = list(&|rule| format!("Rule::{}, ", ident(&rule.name)));
-    let names = list(&|rule| format!("{:?}, ", rule.name));
-    let sections = list(&|rule| format!("{:?}, ", rule.section));
-    let behaviors = list(&|rule| format!("{:?}, ", rule.behavior));
-    let edits = list(&|rule| {
+    let all = concat_all(&|rule| format!("Rule::{}, ", variant_name(&rule.name)));
+    let names = concat_all(&|rule| format!("{:?}, ", rule.name));
+    let sections = concat_all(&|rule| format!("{:?}, ", rule.section));
+    let behaviors = concat_all(&|rule| format!("{:?}, ", rule.behavior));
+    let edits = concat_all(&|rule| {
         let edit = |edit: &Edit| {
             format!(
                 "Edit {{ file: {:?}, lines: &{:?} }}, ",
@@ -85,7 +93,7 @@ pub fn rule_enum(rules: &[Mutant]) -> String {
 /// A Raft rule that a mutant breaks. Most names start with the ID of a pitfall in `TRAPS.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = \"serde\", derive(serde::Serialize, serde::Deserialize))]
-pub enum Rule {{ {kinds} }}
+pub enum Rule {{ {variants} }}
 
 /// A place in the source of the core; each line begins with ` `, `-` or `+`.
 #[derive(Clone, Copy, Debug)]

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-/// A mutant.
+/// A deliberate bug: a set of edits to the source that can be switched on at run time.
 #[derive(Debug)]
 pub struct Mutant {
     pub name: String,
@@ -21,29 +21,33 @@ pub struct Edit {
     pub lines: Vec<String>,
 }
 
-/// Parses a diff file. `switch` turns a mutant's name into the condition of its branches.
-pub fn read(text: &str, switch: fn(&str) -> String) -> Result<Vec<Mutant>, String> {
-    let mut rules: Vec<Mutant> = Vec::new();
+/// Parses a diff file into its mutants.
+///
+/// The patched source runs a mutant's code inside `if SWITCH { .. }`. `switch_for` takes the
+/// mutant's name, and returns the Rust expression to use as `SWITCH`.
+pub fn read(text: &str, switch_for: fn(&str) -> String) -> Result<Vec<Mutant>, String> {
+    let mut mutants: Vec<Mutant> = Vec::new();
     for line in text.lines().filter(|line| !line.is_empty()) {
         // A mutant starts with `# NAME (SECTION): BEHAVIOR`, in which the section is optional.
         if let Some(title) = line.strip_prefix("# ") {
             let (name, behavior) = title
                 .split_once(": ")
                 .ok_or(format!("the title has no description: {line}"))?;
-            let (name, section) = name.split_once(" (").unwrap_or((name, ")"));
-            rules.push(Mutant {
+            let (name, section) = name.split_once(" (").unwrap_or((name, ""));
+            mutants.push(Mutant {
                 name: name.to_string(),
                 section: section.trim_end_matches(')').to_string(),
                 behavior: behavior.to_string(),
-                switch: switch(name),
+                switch: switch_for(name),
                 edits: Vec::new(),
             });
             continue;
         }
-        let edits = &mut rules
+        let edits = &mut mutants
             .last_mut()
             .ok_or(format!("no rule before {line:?}"))?
             .edits;
+        // `--- FILE` starts an edit of the latest mutant, and any other line continues that edit.
         if let Some(file) = line.strip_prefix("--- ") {
             let file = file.to_string();
             let lines = Vec::new();
@@ -53,21 +57,27 @@ pub fn read(text: &str, switch: fn(&str) -> String) -> Result<Vec<Mutant>, Strin
             edit.lines.push(line.to_string());
         }
     }
-    Ok(rules)
+    Ok(mutants)
 }
 
 impl Edit {
-    /// The trimmed lines that do not start with `other`: the old text for `+`, the new text for
-    /// `-`.
-    fn side(&self, other: char) -> Vec<&str> {
-        let lines = self.lines.iter().filter(|line| !line.starts_with(other));
+    /// The text before the edit: the context lines and the removed lines.
+    fn old_lines(&self) -> Vec<&str> {
+        let lines = self.lines.iter().filter(|line| !line.starts_with('+'));
         lines.map(|line| line[1..].trim()).collect()
     }
 
-    /// Where the edit applies: the lines that change, and the new ones.
+    /// The text after the edit: the context lines and the added lines.
+    fn new_lines(&self) -> Vec<&str> {
+        let lines = self.lines.iter().filter(|line| !line.starts_with('-'));
+        lines.map(|line| line[1..].trim()).collect()
+    }
+
+    /// Locates the edit in the `lines` of a source file. Returns the range of lines to replace, and
+    /// their replacement.
     pub fn find(&self, lines: &[&str]) -> Result<(Range<usize>, Vec<&str>), String> {
-        let old = self.side('+');
-        let new = self.side('-');
+        let old = self.old_lines();
+        let new = self.new_lines();
         let is_match = |window: &[&str]| {
             window
                 .iter()

@@ -40,46 +40,49 @@ const FILES: [&str; 8] = [
     "availability",
 ];
 
-/// The attribute that marks a patched module in the core, and in the other crates.
-const CORE_MARK: &str = "#[cfg(not(mutants))]";
-const MARK: &str = r#"#[cfg(not(feature = "mutants"))]"#;
-const PATCH: &str = "raftwerk_kv::mutants::Patch";
+/// The attribute in `lib.rs` that disables the original of a patched module. The core and the other
+/// crates use different ones.
+const CORE_MODULE_ATTRIBUTE: &str = "#[cfg(not(mutants))]";
+const MODULE_ATTRIBUTE: &str = r#"#[cfg(not(feature = "mutants"))]"#;
+/// The type with which the generated code describes a mutant.
+const PATCH_TYPE: &str = "raftwerk_kv::mutants::Patch";
 
 /// Writes the patched core into `out`, with the `mutants` module that selects a mutant.
 pub fn patch_core(core: &Path, out: &Path) -> Result<(), String> {
     let diffs = FILES.map(|name| core.join("mutants").join(name).with_extension("diff"));
     let mutants = read_diffs(core, &diffs, core_switch)?;
-    let mut root = patch_modules(core, out, &mutants, CORE_MARK)?;
-    root += "#[allow(missing_docs)]\nmod mutants;\npub use mutants::{Broken, Edit, Rule};\n";
-    let switches = text(&core.join("mutants/switches.rs"))? + &rule_enum(&mutants);
+    let mut root_source = patch_modules(core, out, &mutants, CORE_MODULE_ATTRIBUTE)?;
+    root_source += "#[allow(missing_docs)]\nmod mutants;\npub use mutants::{Broken, Edit, Rule};\n";
+    let switches = read_text(&core.join("mutants/switches.rs"))? + &rule_enum(&mutants);
     write(&out.join("mutants.rs"), &switches)?;
-    write(&out.join("mutated.rs"), &root)
+    write(&out.join("mutated.rs"), &root_source)
 }
 
 /// Writes any other patched crate into `out`, with a `MUTANTS` constant that lists its mutants.
 pub fn patch_crate(package: &Path, out: &Path) -> Result<(), String> {
-    let mut diffs = list(&package.join("mutants"))?;
+    let mut diffs = list_sorted(&package.join("mutants"))?;
     diffs.retain(|path| path.extension().is_some_and(|ext| ext == "diff"));
     let mutants = read_diffs(package, &diffs, |name| {
         format!("raftwerk_kv::mutants::is_active({name:?})")
     })?;
-    let mut root = patch_modules(package, out, &mutants, MARK)?;
+    let mut root_source = patch_modules(package, out, &mutants, MODULE_ATTRIBUTE)?;
     let directory = package.file_name().unwrap_or_default().display();
     let mut patches = String::new();
-    // The edits named `always` are unconditional, so they are not listed as a mutant.
+    // The edits of the pseudo-mutant `always` cannot be switched off, so they are not listed.
     for mutant in mutants.iter().filter(|mutant| mutant.name != "always") {
         let mut diff = String::new();
         for Edit { file, lines } in &mutant.edits {
             diff += &format!("--- {directory}/src/{file}\n{}\n", lines.join("\n"));
         }
         patches += &format!(
-            "{PATCH} {{ name: {:?}, section: {:?}, behavior: {:?}, diff: {diff:?} }},\n",
+            "{PATCH_TYPE} {{ name: {:?}, section: {:?}, behavior: {:?}, diff: {diff:?} }},\n",
             mutant.name, mutant.section, mutant.behavior
         );
     }
-    root +=
-        &format!("/// This crate's mutants.\npub const MUTANTS: &[{PATCH}] = &[\n{patches}];\n");
-    write(&out.join("mutated.rs"), &root)
+    root_source += &format!(
+        "/// This crate's mutants.\npub const MUTANTS: &[{PATCH_TYPE}] = &[\n{patches}];\n"
+    );
+    write(&out.join("mutated.rs"), &root_source)
 }
 
 /// Parses the diff files, and checks that the source files they name exist.
@@ -90,7 +93,7 @@ fn read_diffs(
 ) -> Result<Vec<Mutant>, String> {
     let mut mutants = Vec::new();
     for path in diffs {
-        let parsed = read(&text(path)?, switch);
+        let parsed = read(&read_text(path)?, switch);
         mutants.extend(parsed.map_err(|err| format!("{}: {err}", path.display()))?);
     }
     for edit in mutants.iter().flat_map(|mutant| &mutant.edits) {
@@ -101,33 +104,34 @@ fn read_diffs(
     Ok(mutants)
 }
 
-/// Writes the patched copy of `src`, and returns the declarations of the modules that carry `mark`.
+/// Writes the patched copy of `src` into `out`, and returns the `mod` declarations for that copy:
+/// one for each module that has the attribute `marker` in `lib.rs`.
 fn patch_modules(
     package: &Path,
     out: &Path,
     mutants: &[Mutant],
-    mark: &str,
+    marker: &str,
 ) -> Result<String, String> {
-    let lib = text(&package.join("src/lib.rs"))?;
-    let mut root = String::new();
+    let lib = read_text(&package.join("src/lib.rs"))?;
+    let mut root_source = String::new();
     for (attribute, module) in lib.lines().zip(lib.lines().skip(1)) {
-        if attribute == mark {
-            root += &format!("#[allow(warnings, clippy::all)]\n{module}\n");
+        if attribute == marker {
+            root_source += &format!("#[allow(warnings, clippy::all)]\n{module}\n");
         }
     }
     // An unmarked module would be compiled from the original source, and its mutants would do
     // nothing.
-    for file in copy(&package.join("src"), out, "", mutants)? {
+    for file in copy_patched(&package.join("src"), out, "", mutants)? {
         let module = file.split(['/', '.']).next().unwrap_or(&file);
-        if !root.contains(&format!("mod {module};")) {
-            return Err(format!("mark `mod {module};` in src/lib.rs with {mark}"));
+        if !root_source.contains(&format!("mod {module};")) {
+            return Err(format!("mark `mod {module};` in src/lib.rs with {marker}"));
         }
     }
-    Ok(root)
+    Ok(root_source)
 }
 
 /// Reads a file and normalizes its line endings.
-fn text(path: &Path) -> Result<String, String> {
+fn read_text(path: &Path) -> Result<String, String> {
     let text = fs::read_to_string(path).map(|text| text.replace("\r\n", "\n"));
     text.map_err(|err| format!("cannot read {}: {err}", path.display()))
 }
@@ -137,7 +141,7 @@ fn write(path: &Path, text: &str) -> Result<(), String> {
 }
 
 /// The sorted entries of a directory.
-fn list(directory: &Path) -> Result<Vec<PathBuf>, String> {
+fn list_sorted(directory: &Path) -> Result<Vec<PathBuf>, String> {
     let paths: io::Result<BTreeSet<_>> =
         fs::read_dir(directory).and_then(|all| all.map(|item| Ok(item?.path())).collect());
     paths
@@ -145,17 +149,23 @@ fn list(directory: &Path) -> Result<Vec<PathBuf>, String> {
         .map_err(|err| format!("cannot list {}: {err}", directory.display()))
 }
 
-/// Copies and patches the Rust files below `prefix`. Returns the names of those that changed.
-fn copy(from: &Path, to: &Path, prefix: &str, mutants: &[Mutant]) -> Result<Vec<String>, String> {
+/// Copies the Rust files in the subdirectory `prefix` of `from` to `to`, recursively, and applies
+/// the mutants to them. Returns the relative paths of the files that were changed.
+fn copy_patched(
+    from: &Path,
+    to: &Path,
+    prefix: &str,
+    mutants: &[Mutant],
+) -> Result<Vec<String>, String> {
     fs::create_dir_all(to.join(prefix))
         .map_err(|err| format!("cannot write {}: {err}", to.display()))?;
     let mut changed = Vec::new();
-    for path in list(&from.join(prefix))? {
+    for path in list_sorted(&from.join(prefix))? {
         let name = format!("{prefix}{}", path.file_name().unwrap_or_default().display());
         if path.is_dir() {
-            changed.extend(copy(from, to, &(name + "/"), mutants)?);
+            changed.extend(copy_patched(from, to, &(name + "/"), mutants)?);
         } else if name.ends_with(".rs") {
-            let original = text(&path)?;
+            let original = read_text(&path)?;
             let patched = apply(&name, &original, mutants)?;
             write(&to.join(&name), &patched)?;
             if patched.trim_end() != original.trim_end() {

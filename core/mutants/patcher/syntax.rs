@@ -17,6 +17,7 @@ pub fn indent(line: &str) -> usize {
     line.len() - line.trim_start().len()
 }
 
+/// Whether the line is neither blank nor a comment. The extra references suit `Iterator::find`.
 pub fn is_code(line: &&&str) -> bool {
     !line.trim().is_empty() && !line.trim().starts_with("//")
 }
@@ -54,16 +55,20 @@ fn is_boundary(lines: &[&str], at: usize, level: usize) -> bool {
         return false;
     };
 
-    // The previous line ends a statement if it opens the block, or ends with a terminator.
-    let ended = match indent(before) {
+    let previous_has_ended = match indent(before) {
+        // The previous line opens the block, so nothing precedes this position.
         less if less < level => true,
         same if same == level => before.ends_with([';', '}', ',']),
+        // A deeper line is the last line of a wrapped statement. There, `}` closes only an inner
+        // block.
         _ => before.ends_with([';', ',']),
     };
+    // A line that starts with a bracket or an operator continues the previous statement.
     let continues = after
         .trim()
         .starts_with(['}', ')', ']', '{', '.', '&', '|']);
-    indent(after) < level || (ended && indent(after) == level && !continues)
+    let is_block_end = indent(after) < level;
+    is_block_end || (previous_has_ended && indent(after) == level && !continues)
 }
 
 /// Splits `if CONDITION {` or `} else if CONDITION {` into its prefix and condition.
@@ -77,7 +82,9 @@ pub fn condition(line: &str) -> Option<(&str, &str)> {
         .then_some((start, condition))
 }
 
-/// The smallest span that contains the change and can be put in a branch.
+/// Widens the `changed` lines of a source file to the smallest range that can be wrapped in a
+/// generated `if`: whole statements, whole match arms, or the condition of an `if`. `new` is the
+/// text that replaces the changed lines.
 pub fn enclosing_span(
     lines: &[&str],
     changed: &Range<usize>,
@@ -90,11 +97,11 @@ pub fn enclosing_span(
     {
         return Some((changed.clone(), Kind::Condition));
     }
-    let around = changed.start.saturating_sub(1)..changed.end + 1;
-    let indents = lines[around].iter().filter(is_code);
+    let with_neighbors = changed.start.saturating_sub(1)..changed.end + 1;
+    let indents = lines[with_neighbors].iter().filter(is_code);
     let deepest = indents.map(|line| indent(line)).max()?;
-    // Try each indentation level from the innermost out, until the span holds whole statements or
-    // arms.
+    // Try each block from the innermost out, until the range holds whole statements or arms.
+    // rustfmt indents each block by four spaces.
     for level in (4..=deepest).rev().filter(|level| level % 4 == 0) {
         let is_boundary = |at: &usize| is_boundary(lines, *at, level);
         let start = (0..=changed.start).rev().find(is_boundary);
@@ -106,19 +113,25 @@ pub fn enclosing_span(
         let mut above = lines[..start].iter().rev().filter(is_code);
         // The line that opens the enclosing block tells whether it holds arms or statements.
         let opener = above.find(|line| indent(line) < level).copied()?;
-        let arms = opener.contains("match ") && opener.ends_with('{');
-        let text = [&lines[start..changed.start], new, &lines[changed.end..end]].concat();
+        let is_match_block = opener.contains("match ") && opener.ends_with('{');
+        let mutated = [&lines[start..changed.start], new, &lines[changed.end..end]].concat();
+        // The range must not leave the block, and the mutated text must close its own brackets.
         if inside.all(|line| indent(line) >= level)
-            && (arms || opens_statements(opener))
-            && is_balanced(&text.concat())
+            && (is_match_block || opens_statements(opener))
+            && is_balanced(&mutated.concat())
         {
-            let kind = if arms { Kind::Arms } else { Kind::Statements };
+            let kind = if is_match_block {
+                Kind::Arms
+            } else {
+                Kind::Statements
+            };
             return Some((start..end, kind));
         }
     }
     None
 }
 
+/// Whether the text closes every bracket that it opens, and no other.
 pub fn is_balanced(text: &str) -> bool {
     let mut open = 0;
     for letter in text.chars() {
@@ -130,26 +143,34 @@ pub fn is_balanced(text: &str) -> bool {
     open == 0
 }
 
-/// Splits `let NAME = VALUE;` before the value.
+/// Splits `let NAME = VALUE;` into `let NAME = ` and `VALUE`. Returns `None` for any other text.
 pub fn split_binding(statement: &str) -> Option<(&str, &str)> {
-    let comment = |line: &&str| line.trim().starts_with("//");
-    let start = statement
+    const EQUALS: &str = " = ";
+    const PARAMETERS_END: &str = "| ";
+
+    let is_comment = |line: &&str| line.trim().starts_with("//");
+    let leading_comments_len = statement
         .lines()
-        .take_while(comment)
+        .take_while(is_comment)
         .map(|line| line.len() + 1)
         .sum::<usize>();
-    let statement = statement.get(start..)?.trim().strip_suffix(';')?;
-    let (name, value) = statement.split_once(" = ")?;
-    // Two closures never have the same type, so the branches go inside the closure.
-    let inside = value
+    let statement = statement
+        .get(leading_comments_len..)?
+        .trim()
+        .strip_suffix(';')?;
+    let (declaration, value) = statement.split_once(EQUALS)?;
+
+    // The caller puts each version of the value in a branch of an `if`. Two closures never have the
+    // same type, so `let f = |x| BODY;` is split after `|x| `, and only the body gets branches.
+    let closure_parameters_len = value
         .strip_prefix('|')
-        .and_then(|rest| rest.find("| "))
-        .map_or(0, |end| end + 3);
-    let (name, value) = statement.split_at(name.len() + 3 + inside);
-    // One statement, and no `let ... else`.
+        .and_then(|rest| rest.find(PARAMETERS_END))
+        .map_or(0, |end| "|".len() + end + PARAMETERS_END.len());
+    let (prefix, value) =
+        statement.split_at(declaration.len() + EQUALS.len() + closure_parameters_len);
+
+    // A `;` inside the value starts a second statement, unless it belongs to a block.
     let is_single_statement = !value.contains(";\n") || value.ends_with('}');
-    (name.starts_with("let ")
-        && is_single_statement
-        && (value.starts_with("if ") || !value.contains(" else {")))
-    .then_some((name, value))
+    let is_let_else = value.contains(" else {") && !value.starts_with("if ");
+    (prefix.starts_with("let ") && is_single_statement && !is_let_else).then_some((prefix, value))
 }

@@ -11,7 +11,7 @@ fn ids(nodes: &[u64]) -> Vec<NodeId> {
     nodes.iter().copied().map(NodeId).collect()
 }
 
-fn members(voters: &[u64], learners: &[u64]) -> Members {
+fn voters_and_learners(voters: &[u64], learners: &[u64]) -> Members {
     Members {
         learners: ids(learners),
         ..Members::of_voters(ids(voters))
@@ -26,8 +26,8 @@ struct Fixture {
     /// No other membership change is running.
     free: bool,
     silent: BTreeSet<u64>,
-    behind: BTreeSet<u64>,
-    suspect: BTreeSet<u64>,
+    lagging: BTreeSet<u64>,
+    corrupt: BTreeSet<u64>,
     /// When each peer last replied.
     heard: BTreeMap<u64, Time>,
 }
@@ -40,8 +40,8 @@ impl Fixture {
             members,
             free: true,
             silent: BTreeSet::new(),
-            behind: BTreeSet::new(),
-            suspect: BTreeSet::new(),
+            lagging: BTreeSet::new(),
+            corrupt: BTreeSet::new(),
             heard: BTreeMap::new(),
         }
     }
@@ -55,7 +55,7 @@ impl Fixture {
             if !self.silent.contains(&node.0) {
                 self.heard.insert(node.0, self.now);
             }
-            let lag = if self.behind.contains(&node.0) {
+            let lag = if self.lagging.contains(&node.0) {
                 1_000
             } else {
                 0
@@ -64,7 +64,7 @@ impl Fixture {
                 node,
                 matched: Index(5_000 - lag),
                 heard: self.heard.get(&node.0).copied(),
-                suspect: self.suspect.contains(&node.0),
+                suspect: self.corrupt.contains(&node.0),
             });
         }
         let observation = Observation {
@@ -79,7 +79,7 @@ impl Fixture {
 
     /// Observes once per heartbeat for up to `span`. Returns the first decision and the time until
     /// it.
-    fn run(&mut self, span: Span) -> Option<(Span, Decision)> {
+    fn run_until_decision(&mut self, span: Span) -> Option<(Span, Decision)> {
         let began = self.now;
         while self.now < began + span {
             if let Some(decision) = self.observe() {
@@ -95,20 +95,21 @@ impl Fixture {
     }
 }
 
-fn demo() -> Policy {
+fn three_voter_policy() -> Policy {
     Policy::demo(3)
 }
 
 const ONE_MINUTE: Span = Span::millis(60_000);
 
 /// A learner that has kept up for `stable_after` is promoted while there are too few voters.
-/// `members` takes voters and learners.
 #[test]
 fn steady_learner_is_promoted() {
-    let mut fixture = Fixture::new(demo(), members(&[1, 2], &[4]));
-    let (took, decision) = fixture.run(ONE_MINUTE).expect("it is promoted");
-    assert_eq!(took, demo().stable_after);
-    assert_eq!(decision.target, members(&[1, 2, 4], &[]));
+    let mut fixture = Fixture::new(three_voter_policy(), voters_and_learners(&[1, 2], &[4]));
+    let (took, decision) = fixture
+        .run_until_decision(ONE_MINUTE)
+        .expect("it is promoted");
+    assert_eq!(took, three_voter_policy().stable_after);
+    assert_eq!(decision.target, voters_and_learners(&[1, 2, 4], &[]));
     let Reason::Promote {
         learner,
         voters,
@@ -120,57 +121,86 @@ fn steady_learner_is_promoted() {
     };
     assert_eq!((learner, voters, wanted), (NodeId(4), 2, 3));
     fixture.apply(&decision);
-    assert_eq!(fixture.run(ONE_MINUTE), None, "the target size is reached");
+    assert_eq!(
+        fixture.run_until_decision(ONE_MINUTE),
+        None,
+        "the target size is reached"
+    );
 }
 
 #[test]
 fn lagging_or_unreachable_learner_is_not_promoted() {
-    let mut fixture = Fixture::new(demo(), members(&[1, 2], &[4]));
-    fixture.behind.insert(4);
-    assert_eq!(fixture.run(ONE_MINUTE), None);
-    fixture.behind.clear();
-    assert_eq!(fixture.run(Span::millis(1_500)), None);
+    let mut fixture = Fixture::new(three_voter_policy(), voters_and_learners(&[1, 2], &[4]));
+    fixture.lagging.insert(4);
+    assert_eq!(fixture.run_until_decision(ONE_MINUTE), None);
+    fixture.lagging.clear();
+    assert_eq!(fixture.run_until_decision(Span::millis(1_500)), None);
     // An outage slightly longer than `contact` restarts the timer.
     fixture.silent.insert(4);
-    assert_eq!(fixture.run(Span::millis(400)), None);
+    assert_eq!(fixture.run_until_decision(Span::millis(400)), None);
     fixture.silent.clear();
-    let (took, _) = fixture.run(ONE_MINUTE).expect("it is promoted");
-    assert_eq!(took, demo().stable_after);
+    let (took, _) = fixture
+        .run_until_decision(ONE_MINUTE)
+        .expect("it is promoted");
+    assert_eq!(took, three_voter_policy().stable_after);
 }
 
-/// A corrupt member is live, so it is not replaced. It cannot vote, so it is not promoted.
+/// A member with a corrupt log still replies, so it is not replaced as dead. It cannot vote, so it
+/// is not promoted either.
 #[test]
 fn corrupt_member_is_neither_dead_nor_steady() {
-    let mut fixture = Fixture::new(demo(), members(&[1, 2], &[4]));
-    fixture.suspect.insert(4);
-    assert_eq!(fixture.run(ONE_MINUTE), None, "a learner is not promoted");
-    fixture.suspect.clear();
-    assert!(fixture.run(ONE_MINUTE).is_some());
-    let mut fixture = Fixture::new(demo(), members(&[1, 2, 3], &[4]));
-    fixture.suspect.insert(3);
-    assert_eq!(fixture.run(ONE_MINUTE), None, "a voter is not replaced");
+    let mut fixture = Fixture::new(three_voter_policy(), voters_and_learners(&[1, 2], &[4]));
+    fixture.corrupt.insert(4);
+    assert_eq!(
+        fixture.run_until_decision(ONE_MINUTE),
+        None,
+        "a learner is not promoted"
+    );
+    fixture.corrupt.clear();
+    assert!(fixture.run_until_decision(ONE_MINUTE).is_some());
+    let mut fixture = Fixture::new(three_voter_policy(), voters_and_learners(&[1, 2, 3], &[4]));
+    fixture.corrupt.insert(3);
+    assert_eq!(
+        fixture.run_until_decision(ONE_MINUTE),
+        None,
+        "a voter is not replaced"
+    );
     // With one voter too many, the corrupt one is demoted.
-    let mut fixture = Fixture::new(demo(), members(&[1, 2, 3, 4], &[]));
-    fixture.suspect.insert(2);
-    let (_, decision) = fixture.run(ONE_MINUTE).expect("a voter is demoted");
-    assert_eq!(decision.target, members(&[1, 3, 4], &[2]));
+    let mut fixture = Fixture::new(
+        three_voter_policy(),
+        voters_and_learners(&[1, 2, 3, 4], &[]),
+    );
+    fixture.corrupt.insert(2);
+    let (_, decision) = fixture
+        .run_until_decision(ONE_MINUTE)
+        .expect("a voter is demoted");
+    assert_eq!(decision.target, voters_and_learners(&[1, 3, 4], &[2]));
 }
 
 /// A voter that stays silent is swapped for a caught-up learner (a spare).
 #[test]
 fn dead_voter_is_replaced_by_a_spare() {
-    let mut fixture = Fixture::new(demo(), members(&[1, 2, 3], &[4, 5]));
-    assert_eq!(fixture.run(ONE_MINUTE), None, "nothing is wrong");
+    let mut fixture = Fixture::new(
+        three_voter_policy(),
+        voters_and_learners(&[1, 2, 3], &[4, 5]),
+    );
+    assert_eq!(
+        fixture.run_until_decision(ONE_MINUTE),
+        None,
+        "nothing is wrong"
+    );
     fixture.silent.insert(3);
-    let (took, decision) = fixture.run(ONE_MINUTE).expect("it is replaced");
+    let (took, decision) = fixture
+        .run_until_decision(ONE_MINUTE)
+        .expect("it is replaced");
     // It counts as silent after `contact`, and as dead after another `dead_after`.
-    let contact = demo().contact;
-    let dead = demo().dead_after;
+    let contact = three_voter_policy().contact;
+    let dead = three_voter_policy().dead_after;
     assert!(
         took >= dead && took.0 <= contact.0 + dead.0 + 2 * HEARTBEAT.0,
         "{took:?}"
     );
-    assert_eq!(decision.target, members(&[1, 2, 4], &[3, 5]));
+    assert_eq!(decision.target, voters_and_learners(&[1, 2, 4], &[3, 5]));
     assert!(matches!(
         decision.reason,
         Reason::Replace { dead: NodeId(3), spare: NodeId(4), silent, .. } if silent >= dead
@@ -178,18 +208,18 @@ fn dead_voter_is_replaced_by_a_spare() {
     // When it returns, it is a spare and replaces no voter.
     fixture.apply(&decision);
     fixture.silent.clear();
-    assert_eq!(fixture.run(ONE_MINUTE), None);
+    assert_eq!(fixture.run_until_decision(ONE_MINUTE), None);
 }
 
 #[test]
 fn dead_voter_stays_without_a_spare() {
-    let mut fixture = Fixture::new(demo(), members(&[1, 2, 3], &[]));
+    let mut fixture = Fixture::new(three_voter_policy(), voters_and_learners(&[1, 2, 3], &[]));
     fixture.silent.insert(3);
-    assert_eq!(fixture.run(ONE_MINUTE), None);
-    fixture.members = members(&[1, 2, 3], &[4]);
+    assert_eq!(fixture.run_until_decision(ONE_MINUTE), None);
+    fixture.members = voters_and_learners(&[1, 2, 3], &[4]);
     fixture.silent.insert(4);
     assert_eq!(
-        fixture.run(ONE_MINUTE),
+        fixture.run_until_decision(ONE_MINUTE),
         None,
         "a silent learner is no spare"
     );
@@ -199,21 +229,26 @@ fn dead_voter_stays_without_a_spare() {
 /// ones.
 #[test]
 fn shrink_demotes_the_least_healthy_voter() {
-    let mut fixture = Fixture::new(demo(), members(&[1, 2, 3, 4, 5], &[]));
+    let mut fixture = Fixture::new(
+        three_voter_policy(),
+        voters_and_learners(&[1, 2, 3, 4, 5], &[]),
+    );
     fixture.silent.insert(2);
-    let (_, first) = fixture.run(ONE_MINUTE).expect("too many");
+    let (_, first) = fixture.run_until_decision(ONE_MINUTE).expect("too many");
     assert_eq!(
         first.target,
-        members(&[1, 3, 4, 5], &[2]),
+        voters_and_learners(&[1, 3, 4, 5], &[2]),
         "the silent voter is demoted first"
     );
     fixture.apply(&first);
-    fixture.behind.insert(4);
-    let (took, second) = fixture.run(ONE_MINUTE).expect("still too many");
-    assert!(took >= demo().pause, "not at once: {took:?}");
+    fixture.lagging.insert(4);
+    let (took, second) = fixture
+        .run_until_decision(ONE_MINUTE)
+        .expect("still too many");
+    assert!(took >= three_voter_policy().pause, "not at once: {took:?}");
     assert_eq!(
         second.target,
-        members(&[1, 3, 5], &[2, 4]),
+        voters_and_learners(&[1, 3, 5], &[2, 4]),
         "the lagging voter is demoted next"
     );
     assert!(matches!(
@@ -226,15 +261,19 @@ fn shrink_demotes_the_least_healthy_voter() {
         }
     ));
     fixture.apply(&second);
-    assert_eq!(fixture.run(ONE_MINUTE), None);
+    assert_eq!(fixture.run_until_decision(ONE_MINUTE), None);
 
-    // Another change blocks decisions until S3 counts as dead, which the reason then reports.
-    let mut fixture = Fixture::new(demo(), members(&[1, 2, 3, 4], &[5]));
+    // While another membership change runs (not `free`), nothing is decided. By the time it ends,
+    // S3 has been silent for long enough to be reported as dead.
+    let mut fixture = Fixture::new(
+        three_voter_policy(),
+        voters_and_learners(&[1, 2, 3, 4], &[5]),
+    );
     fixture.free = false;
     fixture.silent.insert(3);
-    fixture.run(ONE_MINUTE);
+    fixture.run_until_decision(ONE_MINUTE);
     fixture.free = true;
-    let (_, decision) = fixture.run(ONE_MINUTE).expect("too many");
+    let (_, decision) = fixture.run_until_decision(ONE_MINUTE).expect("too many");
     assert!(matches!(
         decision.reason,
         Reason::Shrink {
@@ -247,11 +286,16 @@ fn shrink_demotes_the_least_healthy_voter() {
 
 #[test]
 fn long_dead_learner_is_removed() {
-    let mut fixture = Fixture::new(demo(), members(&[1, 2, 3], &[4]));
+    let mut fixture = Fixture::new(three_voter_policy(), voters_and_learners(&[1, 2, 3], &[4]));
     fixture.silent.insert(4);
-    assert_eq!(fixture.run(Span(demo().forget_after.0 - 1)), None);
-    let (_, decision) = fixture.run(ONE_MINUTE).expect("`forget_after` has elapsed");
-    assert_eq!(decision.target, members(&[1, 2, 3], &[]));
+    assert_eq!(
+        fixture.run_until_decision(Span(three_voter_policy().forget_after.0 - 1)),
+        None
+    );
+    let (_, decision) = fixture
+        .run_until_decision(ONE_MINUTE)
+        .expect("`forget_after` has elapsed");
+    assert_eq!(decision.target, voters_and_learners(&[1, 2, 3], &[]));
     assert!(matches!(
         decision.reason,
         Reason::Forget {
@@ -264,11 +308,14 @@ fn long_dead_learner_is_removed() {
 #[test]
 fn first_matching_rule_wins() {
     // Both shrink and replace apply. Shrink wins, and leaves nothing to replace.
-    let mut fixture = Fixture::new(demo(), members(&[1, 2, 3, 4], &[5]));
+    let mut fixture = Fixture::new(
+        three_voter_policy(),
+        voters_and_learners(&[1, 2, 3, 4], &[5]),
+    );
     fixture.silent.insert(2);
     let mut reasons = Vec::new();
     for _ in 0..4 {
-        if let Some((_, decision)) = fixture.run(ONE_MINUTE) {
+        if let Some((_, decision)) = fixture.run_until_decision(ONE_MINUTE) {
             reasons.push(decision.reason);
             fixture.apply(&decision);
         }
@@ -285,48 +332,59 @@ fn first_matching_rule_wins() {
 
 #[test]
 fn no_decision_without_a_live_majority() {
-    let mut fixture = Fixture::new(demo(), members(&[1, 2, 3], &[4, 5]));
-    assert_eq!(fixture.run(Span::millis(2_500)), None);
+    let mut fixture = Fixture::new(
+        three_voter_policy(),
+        voters_and_learners(&[1, 2, 3], &[4, 5]),
+    );
+    assert_eq!(fixture.run_until_decision(Span::millis(2_500)), None);
     fixture.silent.extend([2, 3]);
-    assert_eq!(fixture.run(ONE_MINUTE), None);
+    assert_eq!(fixture.run_until_decision(ONE_MINUTE), None);
 }
 
 #[test]
 fn paused_leader_restarts_health_timers() {
-    let mut fixture = Fixture::new(demo(), members(&[1, 2, 3], &[4]));
-    fixture.run(Span::millis(2_500));
+    let mut fixture = Fixture::new(three_voter_policy(), voters_and_learners(&[1, 2, 3], &[4]));
+    fixture.run_until_decision(Span::millis(2_500));
     fixture.silent.insert(3);
-    assert_eq!(fixture.run(Span::millis(2_000)), None);
+    assert_eq!(fixture.run_until_decision(Span::millis(2_000)), None);
     // The leader is paused for a minute, during which S3 may have been healthy.
     fixture.now = fixture.now + ONE_MINUTE;
-    let (took, _) = fixture.run(ONE_MINUTE).expect("it is replaced eventually");
-    assert!(took >= demo().dead_after, "{took:?}");
+    let (took, _) = fixture
+        .run_until_decision(ONE_MINUTE)
+        .expect("it is replaced eventually");
+    assert!(took >= three_voter_policy().dead_after, "{took:?}");
 }
 
 /// Whoever changed the members, the next decision is made [`Policy::pause`] later.
 #[test]
 fn decisions_wait_for_the_pause() {
-    let few = members(&[1, 2, 3], &[]);
-    let many = members(&[1, 2, 3, 4, 5], &[]);
-    let mut fixture = Fixture::new(demo(), few);
-    assert_eq!(fixture.run(ONE_MINUTE), None);
+    let few = voters_and_learners(&[1, 2, 3], &[]);
+    let many = voters_and_learners(&[1, 2, 3, 4, 5], &[]);
+    let mut fixture = Fixture::new(three_voter_policy(), few);
+    assert_eq!(fixture.run_until_decision(ONE_MINUTE), None);
     fixture.members = many;
     for _ in 0..3 {
         // The test does not apply the decision, so it is repeated.
         let (took, _) = fixture
-            .run(ONE_MINUTE)
+            .run_until_decision(ONE_MINUTE)
             .expect("five voters exceed the target of three");
-        assert_eq!(took, demo().pause);
+        assert_eq!(took, three_voter_policy().pause);
     }
 }
 
 #[test]
 fn short_gap_keeps_health_timers() {
-    let mut fixture = Fixture::new(demo(), members(&[1, 2], &[4]));
+    let mut fixture = Fixture::new(three_voter_policy(), voters_and_learners(&[1, 2], &[4]));
     assert_eq!(fixture.observe(), None);
-    fixture.now = fixture.now + demo().contact;
-    let (took, _) = fixture.run(ONE_MINUTE).expect("it is promoted");
-    assert_eq!(took.0 + demo().contact.0, demo().stable_after.0);
+    // A gap of exactly `contact` between observations still counts toward `stable_after`.
+    fixture.now = fixture.now + three_voter_policy().contact;
+    let (took, _) = fixture
+        .run_until_decision(ONE_MINUTE)
+        .expect("it is promoted");
+    assert_eq!(
+        took.0 + three_voter_policy().contact.0,
+        three_voter_policy().stable_after.0
+    );
 }
 
 /// Three, five and seven voters tolerate one, two and three failures (thesis 4.4).
@@ -353,6 +411,7 @@ fn invalid_policy_reports_each_problem() {
         "a host may be down for a day"
     );
     let none = Span(0);
+    // Every rule is violated, except that `stable_after` is at least `contact`.
     let invalid = Policy {
         target: 0,
         contact: none,
@@ -372,9 +431,9 @@ fn invalid_policy_reports_each_problem() {
 
 #[test]
 fn no_replacement_with_two_of_five_live() {
-    let mut fixture = Fixture::new(Policy::demo(5), members(&[1, 2, 3, 4, 5], &[6]));
+    let mut fixture = Fixture::new(Policy::demo(5), voters_and_learners(&[1, 2, 3, 4, 5], &[6]));
     fixture.silent.extend([3, 4, 5]);
-    assert_eq!(fixture.run(Span::millis(5_000)), None);
+    assert_eq!(fixture.run_until_decision(Span::millis(5_000)), None);
     fixture.silent.remove(&3);
     assert!(fixture.observe().is_some(), "three are a majority");
 }

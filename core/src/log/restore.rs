@@ -191,9 +191,12 @@ mod tests {
             ];
             Log::restore(Some(meta), entries)
         };
-        // `membership_entry` takes a term, an index and a number of voters. The snapshot records
-        // three voters, at first from index 1 and then from index 3.
+        // `membership_entry` takes a term, an index and a number of voters. The snapshot's
+        // membership is from index 1, so the log must not have another one at index 3.
         assert!(restore(&meta, membership_entry(2, 3, 4)).is_err());
+        // Now the snapshot records three voters from term 2, index 3. `restore` puts the given
+        // entry at that index, and `membership_entry` takes a term, an index and a number of
+        // voters.
         meta.membership.id = LogId::new(2, 3);
         assert!(
             restore(&meta, membership_entry(2, 3, 4)).is_err(),
@@ -215,6 +218,7 @@ mod tests {
         let corruptions: [fn(&mut SnapshotMeta); 4] = [
             |meta| meta.last = LogId::ORIGIN,
             |meta| meta.last.index = Index(u64::MAX),
+            // The membership is from index 6, after the snapshot's end at index 5.
             |meta| meta.membership.id = LogId::new(2, 6),
             |meta| meta.membership.members = Members::default(),
         ];

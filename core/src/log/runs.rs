@@ -103,12 +103,14 @@ fn slice_between(entries: &[Entry], from: Index, to: Index) -> &[Entry] {
 }
 
 impl Runs {
-    /// How many sealed runs end before an index.
+    /// How many runs (shared slices of entries) end before `index`. This is also the position of
+    /// the run that contains `index`, if any does.
     #[cold]
     fn runs_before(&self, index: Index) -> usize {
         // The index is usually in one of the newest runs, so try those before a binary search.
+        const RECENT_RUNS: usize = 4;
         let runs = self.sealed.len();
-        for at in (runs.saturating_sub(4)..runs).rev() {
+        for at in (runs.saturating_sub(RECENT_RUNS)..runs).rev() {
             let run = &self.sealed[at];
             if run.first <= index {
                 return if run.last < index { at + 1 } else { at };
@@ -119,7 +121,7 @@ impl Runs {
 
     /// The run that holds exactly these entries, if there is one.
     #[inline]
-    fn exactly(&self, from: Index, to: Index) -> Option<&Run> {
+    fn run_with_bounds(&self, from: Index, to: Index) -> Option<&Run> {
         // Usually it is the newest.
         let is_match = |run: &&Run| run.first == from && run.last == to;
         let newest = self.sealed.last().filter(is_match);
@@ -130,6 +132,7 @@ impl Runs {
     pub fn get(&self, index: Index) -> Option<&Entry> {
         let entries = match self.sealed.get(self.runs_before(index)) {
             Some(run) => &run.entries[..],
+            // The newest entries are not part of a run yet.
             None => &self.open[..],
         };
         slice_between(entries, index, index).first()
@@ -138,7 +141,7 @@ impl Runs {
     /// The stored entries with indexes in `from..=to`.
     #[inline]
     pub fn range(&self, from: Index, to: Index) -> Range<'_> {
-        if let Some(run) = self.exactly(from, to) {
+        if let Some(run) = self.run_with_bounds(from, to) {
             return Range {
                 first: run.entries.iter(),
                 ..Range::default()
@@ -173,7 +176,7 @@ impl Runs {
     #[inline(always)]
     pub fn share(&mut self, from: Index, to: Index) -> Entries {
         self.seal();
-        match self.exactly(from, to) {
+        match self.run_with_bounds(from, to) {
             Some(run) => run.entries.clone(),
             None => self.range(from, to).cloned().collect(),
         }
@@ -205,13 +208,14 @@ impl Runs {
     /// Size of the entries `from..=to`.
     #[inline]
     pub fn size(&self, from: Index, to: Index) -> u64 {
-        match self.exactly(from, to) {
+        match self.run_with_bounds(from, to) {
             Some(run) => run.bytes,
             None => self.range(from, to).map(Entry::size).sum(),
         }
     }
 
-    /// Turns the individually pushed entries into a run.
+    /// Moves the individually pushed entries (`open`) into a new run, an immutable slice that can
+    /// be shared without copying.
     pub fn seal(&mut self) {
         if !self.open.is_empty() {
             self.seal_open();
@@ -346,6 +350,7 @@ mod tests {
         fn behaves_like_a_vector(steps in proptest::collection::vec((0..5u8, 1..6u64), 0..40)) {
             let mut runs = Runs::default();
             let mut model = Vec::new();
+            // The last compacted index. `model[0]` is the entry after it.
             let mut base = 0;
             for (step, count) in steps {
                 let last = base + model.len() as u64;
@@ -383,13 +388,19 @@ mod tests {
                 let unsealed = Runs { sealed: Vec::new(), open: model.clone() };
                 prop_assert_eq!(hash(&runs), hash(&unsealed));
                 prop_assert_eq!(&runs, &unsealed);
+                // `model` is a plain vector of the entries after index `base`. Check every index,
+                // and also one beyond each end.
                 for index in base..=base + model.len() as u64 + 1 {
                     let expected = index.checked_sub(base + 1).and_then(|at| model.get(at as usize));
                     prop_assert_eq!(runs.get(Index(index)), expected);
+
+                    // The entries up to `index`, read forward.
                     let from = Index(base + 1);
                     let to = Index(index);
                     let count = (index - base).min(model.len() as u64) as usize;
                     prop_assert!(runs.range(from, to).eq(&model[..count]));
+
+                    // The entries from `index` on, read backward.
                     let tail = runs.range(to, Index(u64::MAX)).rev();
                     let skipped = index.saturating_sub(base + 1).min(model.len() as u64) as usize;
                     prop_assert!(tail.eq(model[skipped..].iter().rev()));

@@ -50,6 +50,7 @@ impl Kind {
                 CommitReason::Leader(_) => "P5.3",
                 CommitReason::Snapshot(_) => "P7",
             },
+            // Messages that wait for a disk write.
             Kind::HeldForDisk { .. } | Kind::Released { .. } | Kind::Persisted { .. } => {
                 "T3.8, T10.2.1"
             }

@@ -64,9 +64,9 @@ impl<'a> View<'a> {
     pub fn marking(self) -> Option<QuorumReadRound<'a>> {
         let round = self.0.quorum_reads.round.as_ref()?;
         Some(QuorumReadRound {
-            membership: &round.basis,
+            membership: &round.committed,
             marks: round
-                .marks
+                .last_indexes
                 .iter()
                 .map(|(node, last)| (*node, *last))
                 .collect(),
@@ -98,9 +98,13 @@ impl<'a> View<'a> {
         waiting.push(PendingReads {
             // Quorum reads that still wait for the voters' last indexes (marks).
             marks: true,
-            ..PendingReads::queued(raft.quorum_reads.awaiting_marks())
+            ..PendingReads::queued(raft.quorum_reads.awaiting_replies())
         });
-        let quorum_indexes = raft.quorum_reads.waiting.iter().map(|read| read.index);
+        let quorum_indexes = raft
+            .quorum_reads
+            .awaiting_apply
+            .iter()
+            .map(|read| read.index);
         waiting.extend(quorum_indexes.map(PendingReads::at));
         waiting.retain(|group| group.count > 0);
         waiting

@@ -10,11 +10,13 @@ use proptest::test_runner::{Config as Cases, RngAlgorithm, TestRng, TestRunner};
 enum Action {
     /// This many heartbeat intervals pass.
     Wait(u64),
-    /// The leader is paused for this many heartbeat intervals. The model assumes that every
-    /// member's health flipped meanwhile.
+    /// The leader is paused for this many heartbeat intervals. It cannot know how the members
+    /// behaved meanwhile, so the model restarts their health timers.
     Freeze(u64),
+    /// The node with this ID stops replying, until `Wake`.
     Silence(u64),
     Wake(u64),
+    /// The node with this ID falls behind the log, until `CatchUp`.
     Lag(u64),
     CatchUp(u64),
     /// Another membership change is running, until `Ready`.
@@ -38,7 +40,7 @@ fn action() -> impl Strategy<Value = Action> {
 
 /// A policy and a membership in which S1 votes, and each of S2 to S8 is a voter, a learner or
 /// absent.
-fn start() -> impl Strategy<Value = (Policy, Members)> {
+fn policy_and_members() -> impl Strategy<Value = (Policy, Members)> {
     // Roles 0 and 1 are voters, 2 is a learner, and 3 is absent.
     let role = prop::collection::vec(0..4u8, 7);
     (prop::sample::select(vec![3, 5, 7]), role).prop_map(|(target, roles)| {
@@ -55,7 +57,7 @@ fn start() -> impl Strategy<Value = (Policy, Members)> {
             pause: Span::millis(500),
             ..Policy::demo(target)
         };
-        (policy, members(&voters, &nodes_where(&[2])))
+        (policy, voters_and_learners(&voters, &nodes_where(&[2])))
     })
 }
 
@@ -88,10 +90,10 @@ fn run_model(
     policy: Policy,
     initial: &Members,
     actions: &[Action],
-    broken: Option<Guard>,
+    disabled_guard: Option<Guard>,
 ) -> Result<(), String> {
     let mut fixture = Fixture::new(policy, initial.clone());
-    fixture.pilot.broken = broken;
+    fixture.pilot.disabled_guard = disabled_guard;
     let mut actual: BTreeMap<u64, ActualHealth> = BTreeMap::new();
     // When the members last changed, and the decision that is being applied.
     let mut changed = fixture.now;
@@ -101,8 +103,8 @@ fn run_model(
         match action {
             Action::Silence(node) => drop(fixture.silent.insert(*node)),
             Action::Wake(node) => drop(fixture.silent.remove(node)),
-            Action::Lag(node) => drop(fixture.behind.insert(*node)),
-            Action::CatchUp(node) => drop(fixture.behind.remove(node)),
+            Action::Lag(node) => drop(fixture.lagging.insert(*node)),
+            Action::CatchUp(node) => drop(fixture.lagging.remove(node)),
             Action::Busy => busy = true,
             Action::Ready => busy = false,
             // The leader is paused, so the model restarts every node's health timers.
@@ -119,7 +121,7 @@ fn run_model(
             fixture.now = fixture.now + Span(step * HEARTBEAT.0);
             for node in 2..=8 {
                 let live = !fixture.silent.contains(&node);
-                let lags = fixture.behind.contains(&node);
+                let lags = fixture.lagging.contains(&node);
                 let health = actual.entry(node).or_default();
                 health.update(fixture.now, policy.contact, live, lags);
             }
@@ -243,7 +245,7 @@ proptest! {
 
     #[test]
     fn decisions_are_safe_and_justified(
-        (policy, initial) in start(), actions in prop::collection::vec(action(), 1..400)
+        (policy, initial) in policy_and_members(), actions in prop::collection::vec(action(), 1..400)
     ) {
         prop_assert_eq!(run_model(policy, &initial, &actions, None), Ok(()));
     }
@@ -252,7 +254,7 @@ proptest! {
     /// then stops.
     #[test]
     fn converges_to_the_target_size(
-        (policy, initial) in start(), silent in prop::collection::btree_set(2..=8u64, 0..3)
+        (policy, initial) in policy_and_members(), silent in prop::collection::btree_set(2..=8u64, 0..3)
     ) {
         let mut fixture = Fixture::new(policy, initial.clone());
         let down = |node: &NodeId| silent.contains(&node.0);
@@ -260,7 +262,7 @@ proptest! {
         prop_assume!(voters_up > initial.voters.len() / 2);
         fixture.silent.clone_from(&silent);
         let mut decisions = 0;
-        while let Some((_, decision)) = fixture.run(Span::millis(5_000)) {
+        while let Some((_, decision)) = fixture.run_until_decision(Span::millis(5_000)) {
             fixture.apply(&decision);
             decisions += 1;
             prop_assert!(decisions < 20, "the autopilot does not converge");
@@ -269,6 +271,8 @@ proptest! {
         let dead = fixture.members.voters.iter().filter(|node| down(node)).count();
         let voters = fixture.members.voters.len();
         let wanted = policy.target as usize;
+        // Surplus voters may remain only while one of them is down. If enough nodes are up, the
+        // voters must be exactly the target number, and all of them must be up.
         prop_assert!(voters <= wanted || dead > 0, "{:?}", fixture.members);
         if up >= wanted {
             prop_assert_eq!((voters, dead), (wanted, 0), "{:?}", fixture.members);
@@ -277,7 +281,7 @@ proptest! {
 
     #[test]
     fn decisions_are_deterministic(
-        (policy, initial) in start(), actions in prop::collection::vec(action(), 1..100)
+        (policy, initial) in policy_and_members(), actions in prop::collection::vec(action(), 1..100)
     ) {
         let mut left = Fixture::new(policy, initial.clone());
         let mut right = Fixture::new(policy, initial);
@@ -309,7 +313,10 @@ fn without_a_guard_the_property_fails() {
         let mut found = Vec::new();
         let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[7; 32]);
         let mut runner = TestRunner::new_with_rng(Cases::default(), rng);
-        let history = (start(), prop::collection::vec(action(), 300..400));
+        let history = (
+            policy_and_members(),
+            prop::collection::vec(action(), 300..400),
+        );
         for _ in 0..600 {
             let ((policy, initial), actions) =
                 history.new_tree(&mut runner).expect("drawn").current();
