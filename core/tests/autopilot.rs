@@ -141,6 +141,7 @@ fn dead_voter_is_replaced_and_traced() {
     });
     assert!(decision < started && started < joint);
     assert_eq!(events[decision].cause, Cause::Timer(Timer::Heartbeat));
+    // The trace cites section 4.4 of the thesis for the decision.
     assert_eq!(events[decision].kind.section(), "T4.4");
     let autopilot = cluster
         .view(S1)
@@ -268,6 +269,7 @@ fn view_reports_health_and_last_decision() {
         is_silent_by_node,
         [(2, false), (3, false), (4, false), (5, true)]
     );
+    // At the next heartbeat, the learner S4 has been healthy for long enough to be promoted.
     cluster.run_for(config(1).timing.heartbeat);
     let autopilot = cluster
         .view(S1)

@@ -65,7 +65,7 @@ fn new_leader_snapshots_for_a_peer_behind_evicted_entries() {
         }
         commit_and_evict(&mut cluster);
         // S1 fails. The new leader S2 has evicted the entries that S3 lacks.
-        cluster.nodes.remove(&S1);
+        cluster.stop(S1);
         cluster.blocked_links.clear();
         cluster.run_for(Span::millis(2_000));
         assert!(cluster.view(S2).needs_snapshot() && cluster.node(S3).installed.is_empty());

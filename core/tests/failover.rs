@@ -39,7 +39,7 @@ fn has_campaigned(cluster: &Cluster, node: u64) -> bool {
 fn the_first_follower_takes_over_within_a_heartbeat() {
     for size in [3, 5, 7] {
         let mut cluster = new_cluster(size, |_| {});
-        cluster.nodes.remove(&S1);
+        cluster.stop(S1);
         report_leader_stopped(&mut cluster, 2..=size);
         cluster.run_for(Span::millis(10));
         assert_leads(&cluster, S2, Term(2));
@@ -52,12 +52,12 @@ fn the_first_follower_takes_over_within_a_heartbeat() {
 /// wins, although its first pre-vote fails because the other follower has no hint yet.
 #[test]
 fn the_newest_log_wins_even_if_another_hint_is_late() {
-    for (ahead, behind) in [(2, 3), (3, 2)] {
+    for (ahead, behind) in [(S2, S3), (S3, S2)] {
         let mut cluster = new_cluster(3, |_| {});
         cluster.partition(&[S1], &[behind]);
         cluster.propose(S1, Ticket(1), "committed").unwrap();
         cluster.deliver_all();
-        cluster.nodes.remove(&S1);
+        cluster.stop(S1);
         report_leader_stopped(&mut cluster, [ahead]);
         cluster.run_for(Span::millis(30));
         assert!(has_campaigned(&cluster, ahead) && cluster.leaders().is_empty());
@@ -67,11 +67,13 @@ fn the_newest_log_wins_even_if_another_hint_is_late() {
     }
 }
 
+/// All followers get the hint and start their pre-votes before any message arrives. S2 must still
+/// win the first election.
 #[test]
 fn simultaneous_pre_votes_do_not_split_the_vote() {
     for size in [3, 5] {
         let mut cluster = new_cluster(size, |_| {});
-        cluster.nodes.remove(&S1);
+        cluster.stop(S1);
         report_leader_stopped(&mut cluster, 2..=size);
         cluster.advance_clock(Span::millis(50));
         assert!((2..=size).all(|node| cluster.view(node).role() == Role::PreCandidate));
@@ -83,7 +85,7 @@ fn simultaneous_pre_votes_do_not_split_the_vote() {
 #[test]
 fn retries_do_not_disrupt_a_candidate_with_a_slow_disk() {
     let mut cluster = new_cluster(3, |_| {});
-    cluster.nodes.remove(&S1);
+    cluster.stop(S1);
     cluster.slow_disks.insert(S2);
     report_leader_stopped(&mut cluster, [S2, S3]);
     cluster.run_for(Span::millis(500));
@@ -92,6 +94,8 @@ fn retries_do_not_disrupt_a_candidate_with_a_slow_disk() {
     assert_leads(&cluster, S2, Term(2));
 }
 
+/// A hint tells a follower that its leader's process has stopped, so that it campaigns early. Here
+/// the leader is still running.
 #[test]
 fn false_hints_at_a_minority_do_not_depose_the_leader() {
     for (size, minority) in [(2, &[2][..]), (3, &[2]), (5, &[2, 3])] {
@@ -127,7 +131,7 @@ fn false_hints_at_all_followers_do_not_depose_the_leader() {
 
 #[test]
 fn a_false_hint_and_a_restarted_voter_do_not_depose_the_leader() {
-    for (hinted, restarted) in [(2, 3), (3, 2)] {
+    for (hinted, restarted) in [(S2, S3), (S3, S2)] {
         let mut cluster = new_cluster(3, |_| {});
         cluster.restart(restarted);
         report_leader_stopped(&mut cluster, [hinted]);
@@ -136,8 +140,9 @@ fn a_false_hint_and_a_restarted_voter_do_not_depose_the_leader() {
     }
 }
 
-/// After a voter reconnects, a hint that the leader has stopped takes effect only three heartbeat
-/// intervals (150 ms) later.
+/// S3 restarts and reconnects to S2. A restarted voter knows no leader, so it would grant a
+/// pre-vote even if the leader were alive. Therefore S2 acts on a hint that the leader has stopped
+/// only three heartbeat intervals (150 ms) after the reconnect.
 #[test]
 fn a_hint_waits_until_the_leader_can_reach_a_restarted_voter() {
     let mut cluster = new_cluster(3, |_| {});
@@ -151,7 +156,8 @@ fn a_hint_waits_until_the_leader_can_reach_a_restarted_voter() {
     assert_eq!(cluster.view(S2).role(), Role::Leader);
 }
 
-/// The whole network fails briefly, and the followers reconnect before the leader does.
+/// The whole network fails briefly, so both followers get a hint that the leader has stopped. They
+/// reconnect to each other before the leader does, and must not depose it.
 #[test]
 fn a_reconnect_cancels_the_hint() {
     let mut cluster = new_cluster(3, |_| {});
@@ -193,11 +199,13 @@ fn a_message_from_the_leader_cancels_the_hint() {
     assert!(!has_campaigned(&cluster, S2) && !has_campaigned(&cluster, S3));
 }
 
-/// This is also how a cluster behaves if its other nodes run a version without fast failover.
+/// Only S2 gets the hint that the leader has stopped. S3 rejects its pre-votes until the election
+/// timeout (1 s) has passed. A cluster behaves the same if its other nodes run a version without
+/// fast failover.
 #[test]
 fn a_voter_without_a_hint_waits_for_the_election_timeout() {
     let mut cluster = new_cluster(3, |_| {});
-    cluster.nodes.remove(&S1);
+    cluster.stop(S1);
     report_leader_stopped(&mut cluster, [S2]);
     cluster.run_for(Span::millis(995));
     assert_eq!(cluster.view(S2).term(), Term(1));
@@ -225,7 +233,7 @@ fn a_learner_does_not_campaign() {
     members.learners = [NodeId(2)].into();
     cluster.reconfigure(S1, Ticket(1), &members).unwrap();
     cluster.run_for(Span::millis(200));
-    cluster.nodes.remove(&S1);
+    cluster.stop(S1);
     report_leader_stopped(&mut cluster, [S2, S3]);
     cluster.run_for(Span::millis(200));
     assert!(!has_campaigned(&cluster, S2) && has_campaigned(&cluster, S3));

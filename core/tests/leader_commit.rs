@@ -16,6 +16,7 @@ fn s3_lagging(uncapped: bool) -> Cluster {
 
 /// Makes S1 resend the missing entry, and delivers only that request to S3.
 fn resend_to_s3(cluster: &mut Cluster) {
+    // After a report of a broken link, the leader resends what the peer has not acknowledged.
     cluster.feed(S1, [Input::Link(NodeId(S3), LINK_DOWN)]);
     assert_eq!(cluster.deliver_if(|message| message.to == NodeId(S3)), 1);
 }
@@ -92,6 +93,7 @@ fn removed_peer_is_kept_until_it_has_the_entry() {
             matches!(&message.body, Body::Append { entries, .. } if !entries.is_empty());
         has_entries && message.to == NodeId(S3)
     };
+    // Heartbeats reach S3, but the entry that removes it never does.
     for _ in 0..4 {
         cluster.heartbeat(S1);
         while cluster.deliver_if(|message| !carries_entries_to_s3(message)) > 0 {}

@@ -80,6 +80,8 @@ mod broken {
         for rule in Rule::ALL {
             let name = rule.name();
             assert_eq!(Rule::named(name), Some(*rule));
+            // Each mutant cites the source of the rule that it breaks, such as "P5.2" for the
+            // paper.
             assert!(rule.section().starts_with(['P', 'T', 'H', 'F']), "{name}");
             assert!(
                 rule.what().ends_with('.') && !rule.edits().is_empty(),

@@ -75,6 +75,7 @@ fn e4_votes_from_before_a_restart_do_not_count() {
     cluster.restart(S3);
     cluster.now = Time(20_000_000);
     cluster.fire_election_timer(S3);
+    // S3 campaigns again, and receives only the replies to its campaign from before the restart.
     cluster.messages = late;
     cluster.deliver_if(|_| true);
     cluster.complete_writes(S3);
@@ -135,6 +136,8 @@ fn l12_confirmed_read_fails_when_its_index_cannot_commit() {
     cluster.propose(S1, Ticket(1), "a").expect("accepted");
     cluster.propose(S1, Ticket(2), "b").expect("accepted");
     cluster.messages.clear();
+    // The isolated S1 steps down for lack of a quorum, and campaigns again when the partition
+    // heals.
     cluster.now = MUCH_LATER;
     cluster.feed(S1, [Input::Expire]);
     cluster.messages.clear();

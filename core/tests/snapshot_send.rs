@@ -56,11 +56,13 @@ fn s8_matching_reply_ends_the_snapshot_transfer() {
     cluster.auto_deliver_snapshots = false;
     cluster.run_heartbeats(S1);
     let peer = |cluster: &Cluster| cluster.peer(S1, S3);
+    // The leader's replication mode for S3 (`pace`) shows that it is sending the snapshot.
     assert_eq!(
         (peer(&cluster).pace, peer(&cluster).snapshot),
         (Pace::Snapshot, Some(snapshot.last))
     );
-    // The snapshot ends at index 6. `pace` is the replication mode, and a lane is a session.
+    // The snapshot ends at index 6. `reply` builds S3's report that it has received the log up to
+    // `received`, in the replication session `lane`.
     let reply = |lane, received| Body::AppendReply {
         lane,
         round: Round(1),
@@ -172,6 +174,8 @@ fn s8_peer_that_lost_acknowledged_entries_gets_no_snapshot() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
     assert_eq!(cluster.peer(S1, S2).matched, snapshot.last.index);
     cluster.feed(S1, [Input::Link(NodeId(2), LINK_DOWN)]);
+    // S2 rejects the snapshot's last entry, which it had acknowledged, and hints that its log ends
+    // at index 3.
     let last = snapshot.last;
     let hint = LogId::new(1, 3);
     cluster.inject(
@@ -185,6 +189,8 @@ fn s8_peer_that_lost_acknowledged_entries_gets_no_snapshot() {
     assert_eq!(cluster.peer(S1, S2).next, snapshot.last.index.next());
 }
 
+/// As soon as S3 rejects a probe, the leader starts the snapshot transfer and announces it with a
+/// `SnapshotOffer`. The report of a broken link triggers the probe.
 #[test]
 fn offer_does_not_wait_for_a_heartbeat() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
@@ -258,6 +264,7 @@ fn s10_log_is_retained_during_a_transfer() {
         cluster.snapshot(S1);
         assert_eq!(cluster.view(S1).base(), snapshot.last);
     }
+    // The trace reports no compaction beyond the snapshot that S3 is receiving.
     assert!(!cluster.has_event(
         S1,
         |kind| matches!(kind, Kind::Trimmed { kept_for: None, base, .. }
@@ -346,7 +353,7 @@ fn s10_large_snapshot_retains_more_log() {
     let mut cluster = sending_snapshot();
     let base = cluster.view(S1).base();
     cluster.commit_all(S1, &["e", "f", "g"]);
-    cluster.snapshot_of(S1, 64 << 20);
+    cluster.snapshot_with_size(S1, 64 << 20);
     assert_eq!(cluster.view(S1).base(), base);
 }
 
@@ -388,8 +395,8 @@ fn snapshot_is_requested_at_either_limit() {
     assert_eq!(indexes, []);
 }
 
-/// A rejection and a new snapshot arrive before the same drain. The host must not be told to send
-/// the snapshot that it has just replaced.
+/// The leader receives S3's rejection and the report of a new snapshot before the host polls it.
+/// The host must not be told to send the old snapshot, which it has just replaced.
 #[test]
 fn the_newest_snapshot_is_sent() {
     let (mut cluster, _) = s3_behind_a_snapshot();
@@ -432,15 +439,20 @@ fn the_newest_snapshot_is_sent() {
 
 #[test]
 fn a_snapshot_is_large_above_16_mib() {
-    // Only above 16 MiB does the leader retain the log from index 3, instead of compacting to 6.
+    // S3 is receiving a snapshot that ends at index 3, and the three commands after it exceed what
+    // the leader normally retains. Only if its new snapshot is above 16 MiB does the leader keep
+    // them anyway. Otherwise it compacts up to index 6.
     for (bytes, base) in [(16 << 20, 6), ((16 << 20) + 1, 3)] {
         let mut cluster = sending_snapshot();
         cluster.commit_all(S1, &["e", "f", "g"]);
-        cluster.snapshot_of(S1, bytes);
+        cluster.snapshot_with_size(S1, bytes);
         assert_eq!(cluster.view(S1).base().index, Index(base));
     }
 }
 
+/// The leader keeps the entries after index 3 for S3, which is receiving a snapshot. Once S3 has
+/// been silent for an election timeout, the leader compacts them. `base` is the last compacted
+/// entry.
 #[test]
 fn nothing_is_retained_for_a_silent_peer() {
     // One microsecond before the peer counts as unreachable, its entries are still retained.
@@ -453,6 +465,8 @@ fn nothing_is_retained_for_a_silent_peer() {
     }
 }
 
+/// Three commands exceed what the leader retains for S3, so it compacts its whole log. A later
+/// command would fit, but is useless to S3 without the earlier ones, so it is compacted too.
 #[test]
 fn retention_does_not_resume_after_compaction() {
     let mut cluster = sending_snapshot();
@@ -498,7 +512,9 @@ fn compaction_does_not_affect_a_caught_up_peer() {
 /// A peer that has the last compacted entry (index 6) can continue from the log.
 #[test]
 fn peer_at_the_log_base_needs_no_snapshot() {
-    // The leader learns this from an acknowledgement, or from the hint in a rejection.
+    // S3 rejects the request that follows entry 7. The leader knows that S3 has entry 6 either from
+    // an earlier acknowledgement (first case) or from the hint in that rejection (second case). So
+    // it probes from index 7 instead of sending the snapshot.
     for (durable, hint) in [(Index(6), 3), (Index(3), 6)] {
         let (mut cluster, snapshot) = s3_behind_a_snapshot();
         let received = snapshot.last.index;

@@ -23,7 +23,8 @@ fn meta(term: u64, index: u64) -> SnapshotMeta {
     }
 }
 
-/// A disk with a snapshot and entries after (or around) its end.
+/// A disk with a snapshot and a log, which may overlap the snapshot. Its term is that of the last
+/// entry.
 fn disk(snapshot: SnapshotMeta, entries: Vec<Entry>) -> Durable {
     let term = entries
         .last()
@@ -109,7 +110,7 @@ fn s5_fully_compacted_log_keeps_its_last_term() {
     let mut cluster = Cluster::with(3, retain_no_entries);
     cluster.elect(S1);
     cluster.commit_all(S1, &["a", "b", "c"]);
-    for id in [1, 2, 3] {
+    for id in [S1, S2, S3] {
         let snapshot = cluster.snapshot(id);
         assert_eq!(cluster.view(id).base(), snapshot.last);
         assert_eq!(cluster.view(id).tail(usize::MAX), Vec::new());
@@ -130,7 +131,7 @@ fn s5_fully_compacted_log_keeps_its_last_term() {
     cluster.now = MUCH_LATER;
     cluster.elect(S2);
     cluster.commit_all(S2, &["e"]);
-    for id in [1, 2, 3] {
+    for id in [S1, S2, S3] {
         assert_eq!(cluster.applied_commands(id), ["a", "b", "c", "d", "e"]);
     }
 }
@@ -253,26 +254,12 @@ fn s2_append_overlapping_the_snapshot_is_accepted() {
     assert_eq!(cluster.view(S2).last(), LogId::new(1, 4));
     assert_eq!(cluster.view(S2).fenced(), None);
 
-    // The next request holds entries 2 to 5, of which only the last is new.
-    let entries = |terms: [u64; 4]| {
-        let at = |(i, term): (usize, u64)| noop(term, i as u64 + 2);
-        terms.into_iter().enumerate().map(at).collect::<Vec<_>>()
-    };
-    let lane = Lane {
-        term: Term(1),
-        membership: Index(1),
-        generation: 0,
-    };
-    let entry_terms = [1, 1, 1, 1];
-    let append = |entries| Body::Append {
-        lane,
-        round: Round(9),
-        prev: LogId::new(0, 1),
-        entries,
-        commit: Index(5),
-        standing: Standing::default(),
-    };
-    cluster.inject(S1, S2, Term(1), append(entries(entry_terms).into()));
+    // The next request holds entries 2 to 5. S2 has compacted 2 to 4, so only the last is new.
+    let prev = LogId::new(0, 1);
+    let entries = [2, 3, 4, 5].map(|index| LogId::new(1, index));
+    let commit = Index(5);
+    let request = crate::kit::append(Term(1), Round(9), prev, &entries, commit);
+    cluster.inject(S1, S2, Term(1), request);
     assert_eq!(
         cluster.view(S2).last(),
         LogId::new(1, 5),
@@ -340,6 +327,7 @@ fn r5_heartbeat_works_after_the_match_index_is_compacted() {
     );
     cluster.deliver_all();
     assert!(peer(&cluster).heard.is_some());
+    // S3 rejected no heartbeat for naming index 0 as its previous entry.
     assert!(!cluster.has_event(
         S3,
         |kind| matches!(kind, Kind::RefusedAppend { prev, .. } if prev.index == Index(0))

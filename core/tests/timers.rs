@@ -49,6 +49,7 @@ fn t4_2_1_unreachable_new_voter_times_out() {
     cluster.elect(S1);
     cluster.heartbeat(S1);
     cluster.deliver_all();
+    // Start between two heartbeats, so that the timeout does not coincide with a heartbeat.
     cluster.now = cluster.now + Span::millis(7);
     let began = cluster.now;
     let config = config(1);
@@ -76,12 +77,15 @@ fn t4_2_1_unreachable_new_voter_times_out() {
 #[test]
 fn t4_2_1_a_disk_report_aborts_an_overdue_membership_change() {
     let mut cluster = idle_cluster(3);
+    // S4 is not running, so its promotion times out after `catch_up_rounds` election timeouts of 2
+    // s.
     let due = cluster.now + Span::millis(2_000 * config(1).limits.catch_up_rounds);
     let members = Members::of_voters([1, 2, 3, 4].map(NodeId));
     cluster
         .reconfigure(S1, Ticket(1), &members)
         .expect("accepted");
     cluster.deliver_all();
+    // Fire every timer before that timeout.
     while cluster.node(S1).raft.deadline() < due {
         cluster.now = cluster.node(S1).raft.deadline();
         cluster.feed(S1, [Input::Expire]);
@@ -91,6 +95,7 @@ fn t4_2_1_a_disk_report_aborts_an_overdue_membership_change() {
     cluster.propose(S1, Ticket(2), "x").expect("accepted");
     let aborted = |kind: &Kind| matches!(kind, Kind::ChangeAborted { .. });
     assert_eq!(cluster.count_events(S1, aborted), 0);
+    // The timeout is reached, and the next input is a completed write instead of the timer.
     cluster.now = due;
     cluster.complete_write(S1);
     assert_eq!(cluster.count_events(S1, aborted), 1);

@@ -47,6 +47,8 @@ fn p5_4_2_withheld_commit_is_traced_once() {
     cluster.elect_without_replicating(S1);
     cluster.slow_disks.extend([S2, S3, S4, S5]);
     cluster.deliver_all();
+    // The followers' slow disks lack the no-op, so only the bootstrap entry (term 0, index 1) is on
+    // a majority.
     let at = LogId::new(0, 1);
     let withheld =
         |kind: &Kind| matches!(kind, Kind::CommitWithheld { at: there, .. } if *there == at);
@@ -85,7 +87,8 @@ fn t10_2_1_an_acknowledgement_is_held_and_released() {
     cluster.slow_disks.insert(S2);
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.deliver_all();
-    // "x" is at index 3. Its acknowledgement is withheld at durable index 2, and released at 3.
+    // "x" is at index 3. For the acknowledgement of "x", each event reports how far S2's disk was:
+    // at index 2 when the acknowledgement was held back, and at index 3 when it was sent.
     let durable_index_if_for_x = |what: &Held| match what {
         Held::Acknowledgement {
             received, durable, ..
@@ -209,8 +212,11 @@ fn p7_switch_to_snapshot_mode_is_traced() {
 fn p5_2_vote_rejection_reports_its_reason() {
     let mut cluster = without_pre_vote(3);
     cluster.elect(S1);
+    // S3 asks the leader S1 for its vote in S1's own term.
     cluster.inject(S3, S1, Term(1), vote(LogId::new(1, 9)));
-    // S2 votes for S1 in term 2. Then S3 asks, and S1 asks again with a shorter log.
+    // S2 votes for S1 in term 2. Then S3 asks, and S1 asks again with a shorter log. These requests
+    // are marked as leadership transfers, so S2 does not reject them just because its leader is
+    // alive.
     cluster.inject(S1, S2, Term(2), transfer_vote(LogId::new(1, 9)));
     cluster.inject(S3, S2, Term(2), transfer_vote(LogId::new(1, 9)));
     cluster.inject(S1, S2, Term(2), transfer_vote(LogId::new(0, 1)));
@@ -269,7 +275,9 @@ fn immediate_acknowledgement_is_not_traced_as_released() {
         Term(1),
         heartbeat(Term(1), Round(1), LogId::new(0, 1), Index(0)),
     );
-    // In a new session the follower acknowledges again, even if it rejects the probe.
+    // A higher `generation` starts a new replication session. In a new session, the follower
+    // acknowledges its log again even though it rejects this probe. That acknowledgement never
+    // waited for the disk.
     let mut probe = heartbeat(Term(1), Round(2), LogId::new(1, 5), Index(0));
     if let Body::Append { lane, .. } = &mut probe {
         lane.generation += 1;

@@ -147,8 +147,9 @@ fn e13_transfer_times_out() {
     assert_eq!(cluster.applied_commands(S1), ["x"]);
 }
 
-/// A transfer can be retried right after one has timed out (thesis 3.10). The second TimeoutNow
-/// arrives before any AppendEntries of the new session.
+/// A transfer can be retried right after one has timed out (thesis 3.10). The timeout starts a new
+/// replication session with the target, and the second TimeoutNow is the first message of that
+/// session to arrive.
 #[test]
 fn t3_10_immediate_retry_succeeds() {
     let mut cluster = stable_cluster();
@@ -183,7 +184,8 @@ fn l7_stale_timeout_now_is_ignored() {
         cluster.deliver_all();
     }
     assert_eq!(cluster.leaders(), [S1]);
-    // Nothing was appended since, so only the replication session (lane) shows that it is late.
+    // The logs have not changed, so the late TimeoutNow still names S3's last entry. S3 can tell
+    // that it is stale only because the abort started a new replication session (a `Lane`).
     assert_eq!(cluster.view(S3).last(), cluster.view(S1).last());
     cluster
         .feed_one(S3, Input::Receive(late.clone()))
@@ -224,13 +226,9 @@ fn e13_timeout_now_needs_the_same_log_and_leader() {
     let mut cluster = stable_cluster();
     let last = cluster.view(S1).last();
     let term = cluster.view(S1).term();
-
-    // The leader's current replication session.
-    let lane = Lane {
-        term,
-        membership: Index(1),
-        generation: 0,
-    };
+    let lane = first_session(term.0);
+    // S3 ignores a TimeoutNow that names another last entry, and one from S2, which is not its
+    // leader.
     let different = LogId {
         index: last.index.next(),
         ..last
@@ -256,13 +254,7 @@ fn e12_a_leader_ignores_timeout_now() {
     let mut cluster = stable_cluster();
     let last = cluster.view(S1).last();
     let term = cluster.view(S1).term();
-
-    // The leader's current replication session.
-    let lane = Lane {
-        term,
-        membership: Index(1),
-        generation: 0,
-    };
+    let lane = first_session(term.0);
     cluster.inject(S2, S1, term, Body::TimeoutNow { last, lane });
     assert_eq!(
         (cluster.view(S1).role(), cluster.view(S1).term()),
@@ -292,11 +284,7 @@ fn m11_target_must_be_a_voter() {
     cluster.deliver_all();
     let last = cluster.view(S1).last();
     let term = cluster.view(S1).term();
-    let lane = Lane {
-        term,
-        membership: Index(1),
-        generation: 0,
-    };
+    let lane = first_session(term.0);
     cluster.inject(S1, S4, term, Body::TimeoutNow { last, lane });
     assert_eq!(cluster.view(S4).role(), Role::Follower);
     let may_not_campaign = |kind: &Kind| {
@@ -359,7 +347,7 @@ fn r22_interrupted_transfer_settles_once() {
     cluster.deliver_all();
     cluster.transfer(S1, Ticket(9), Some(S3)).expect("accepted");
     let higher = cluster.view(S1).term().0 + 5;
-    cluster.inject(S2, S1, Term(higher), Body::VoteReply { granted: false });
+    cluster.announce_term(S2, S1, Term(higher));
     assert_eq!(cluster.outcomes(S1)[1], (9, aborted(Abort::LeadershipLost)));
     // After TimeoutNow: the target campaigns, but another node wins.
     let mut cluster = stable_cluster();

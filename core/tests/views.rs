@@ -145,14 +145,14 @@ fn tail_returns_entries_in_order() {
     );
 }
 
-/// `View::reads` groups pending reads by what they wait for (thesis 6.4). Each tuple is `(has a
-/// heartbeat round, is a quorum read, read index, count)`.
+/// `View::reads` groups pending reads by what they wait for (thesis 6.4).
 #[test]
 fn t6_4_view_groups_pending_reads() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
     cluster.heartbeat(S1);
     cluster.deliver_all();
+    // Each group as (waits for a heartbeat round, is a quorum read, read index, number of reads).
     let read_groups = |cluster: &Cluster, id| {
         let reads = cluster.view(id).reads().into_iter();
         let read_groups =
@@ -184,6 +184,8 @@ fn t6_4_view_groups_pending_reads() {
     cluster
         .read(S2, Ticket(5), ReadPath::Follower)
         .expect("accepted");
+    // On a follower, neither read has a heartbeat round or a read index yet, so they form one
+    // group.
     assert_eq!(
         read_groups(&cluster, S2),
         [two_queued],
@@ -204,7 +206,7 @@ fn r5_view_shows_peers_that_lost_data() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
     cluster.heartbeat(S1);
-    // `broken` lists the peers that have lost data. S2 is about to reject an acknowledged entry.
+    // S2 has acknowledged entry 2, and now rejects it in a later heartbeat round.
     assert_eq!(cluster.view(S1).broken(), []);
     cluster.inject(
         S2,

@@ -124,12 +124,14 @@ fn verdict_is_per_branch_and_setup_is_fixed() {
         attempt(&mut lesson, &mut history, &["isolate 1"]),
         Some(Verdict::Solved)
     );
+    // The progress in this challenge cannot be resumed in another one.
     let progress = lesson.progress(&history).unwrap();
     assert!(Lesson::resume(file_in("challenges", "stop-four"), &progress, &mut history).is_none());
 }
 
 /// A near miss is a hint shown when the reader almost reaches a goal. Each attempt is a challenge
-/// ID with commands and pauses in milliseconds, and triggers that challenge's next near miss.
+/// ID and a script of commands and pauses in milliseconds. A challenge's first attempt triggers its
+/// first near miss, and so on. `ask 1 at 2: ...` sends a request from client 1 to S2.
 #[test]
 fn every_near_miss_is_reported() {
     let attempts = [

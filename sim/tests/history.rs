@@ -247,7 +247,8 @@ proptest! {
 #[test]
 fn branch_keeps_spans_that_parent_merged_later() {
     let mut history = History::new(Setup::playground(3, 0));
-    // The parent plays long enough to merge timeline spans, and the last action forks before that.
+    // The timeline merges adjacent time spans when it has too many. The parent branch plays long
+    // enough for that, and the last action forks from a position before the merge.
     for step in [
         UserStep::Act(Action::StallDisk(1)),
         UserStep::Act(Action::Clog { from: 3, to: 2 }),
@@ -499,8 +500,8 @@ fn recent_faults_end_at_current_position() {
     assert_eq!(last.action, Some(Action::Clog { from, to }));
 }
 
-/// A history at the end of a branch that has its own crash, and all its messages, cached in several
-/// passes.
+/// A history that forks at position 600 with a crash, and is at the end of that new branch. Also
+/// returns a cache of all the branch's messages, which was filled in several passes.
 fn branch_with_messages() -> (History, MessageCache) {
     let mut history = History::new(faulty_setup(5));
     play(&mut history, 1_500);
@@ -564,6 +565,7 @@ fn branch_has_only_its_own_messages_and_notable_events() {
     let last = history.last_event();
     assert!(history.event(last).is_some() && history.event(last + 1).is_none());
     let notable_events = history.notable_events(0);
+    // Check every 17th cached message: it must be in flight right after the event that sent it.
     for message in messages.all().step_by(17) {
         history.seek(message.sent_in_event.expect("the whole branch is cached"));
         let view = history.stage(history.now(), None);
@@ -575,7 +577,8 @@ fn branch_has_only_its_own_messages_and_notable_events() {
         };
         assert!(is_in_flight, "{message:?}");
     }
-    // Each mark is a (position, time) pair. Asking for those after 700 gives the end of the list.
+    // Notable events, such as elections and commits, are listed as (position, time) pairs. Asking
+    // for those after position 700 gives the end of the list.
     assert_eq!(
         history.notable_events(700),
         notable_events[notable_events.partition_point(|mark| mark.0 <= 700)..]
@@ -595,8 +598,8 @@ fn branch_has_only_its_own_messages_and_notable_events() {
     assert!(found.iter().all(|mark| notable_events.contains(mark)));
 }
 
-/// An idle history stores four bytes per event, and a run ends after four million events. The
-/// snapshots, which have a budget of 32 MiB, would exceed it after about 110,000 events.
+/// A history stores four bytes per event, and copies of the world to seek from. These copies have a
+/// budget of 32 MiB. If none were dropped, they would exceed it after about 110,000 events.
 #[test]
 fn idle_history_stays_within_memory_budget() {
     let mut history = History::new(Setup::playground(5, 1).with_paper_rules());

@@ -45,7 +45,8 @@ fn ids() -> Vec<String> {
     ids
 }
 
-/// Plays to the next stop. Returns false at the end of the lesson.
+/// Plays until the lesson shows a caption or waits for the reader. Returns false at the end of the
+/// lesson.
 pub fn play_to_next_stop(lesson: &mut Lesson, history: &mut History) -> bool {
     // The reader does what the lesson asks for.
     lesson.perform_task();
@@ -64,7 +65,7 @@ fn play_to_end(lesson: &mut Lesson, history: &mut History) {
     assert_eq!(lesson.view(history, "en").status, LessonStatus::Finished);
 }
 
-/// The final hash of a headless run.
+/// The final state hash when the scenario is played directly on a `World`, without a `Lesson`.
 fn headless_hash(file: Arc<ScenarioFile>) -> u64 {
     let mut world = World::traced(&file.setup().expect("the file was validated"));
     let mut player = Player::new(file);
@@ -90,7 +91,8 @@ fn lessons_end_like_their_headless_runs() {
     }
 }
 
-/// A history's trace up to its current position. Each event is read only once.
+/// Collects a history's trace events up to its current position. `last` is the ID of the last event
+/// collected, so that each is read only once.
 #[derive(Default)]
 struct TraceReader {
     trace: Trace,
@@ -158,6 +160,8 @@ fn every_caption_matches_the_view() {
             while play_to_next_stop(&mut lesson, &mut history) {
                 failures.extend(failed_expectations(&file, &lesson, &history, &mut seen));
             }
+            // At the end of a path, continue with an alternative branch (a fork), if one is
+            // offered.
             let forks = lesson.view(&history, "en").forks;
             let Some((name, _)) = forks.first() else {
                 break;
@@ -169,7 +173,8 @@ fn every_caption_matches_the_view() {
     assert!(failures.is_empty(), "\n{}", failures.join("\n"));
 }
 
-/// Simulated time per frame at the web UI's initial speed: 1/60 s at 1:40.
+/// The simulated microseconds per frame at the web UI's initial speed: 60 frames per second, in
+/// 40-fold slow motion.
 const FRAME: u64 = 1_000_000 / 60 / 40;
 
 #[test]
@@ -182,6 +187,8 @@ fn next_caption_comes_within_ten_seconds() {
         // Play frame by frame, and count the frames between two captions.
         let mut advance = Advance::Played;
         while advance != Advance::Uncontrolled {
+            // Advance the playhead by one frame, at the lesson's own speed if it sets one here.
+            // Then play every event up to the playhead.
             let paced = lesson.time_after(&history, playhead, FRAME);
             playhead = paced.unwrap_or(playhead + FRAME);
             frames += 1;
@@ -211,6 +218,8 @@ fn lessons_show_every_caption_in_order() {
         assert_eq!(last.caption_number.0, 1, "{id}");
         while play_to_next_stop(&mut lesson, &mut history) {
             let view = lesson.view(&history, "en");
+            // `caption_number` is (current, total). Each stop shows the next caption, unless the
+            // lesson has stopped to wait for the reader's action.
             let new = view.caption_number.0 - last.caption_number.0;
             assert!(
                 new == 1 || new == 0 && view.task.is_some(),
@@ -233,6 +242,7 @@ fn captions_are_tied_to_their_positions() {
     let question = first.question.expect("the lesson starts with a question");
     assert_eq!((question.chosen, question.correct), (None, None));
     assert_eq!(lesson.advance(&mut history, 0), Advance::NotDue);
+    // The reader picks the wrong option, 0. The solution appears two stops later.
     lesson.choose(&history, 0);
     assert!(play_to_next_stop(&mut lesson, &mut history));
     assert!(play_to_next_stop(&mut lesson, &mut history));
@@ -263,6 +273,7 @@ fn captions_are_tied_to_their_positions() {
 #[test]
 fn seeking_does_not_change_a_lesson() {
     let (mut lesson, mut history) = Lesson::begin(file("figure-8")).unwrap();
+    // Play the lesson to its end, but rewind to half of the current position every 40 events.
     let mut next_rewind = history.position() + 40;
     let mut rewinds = 0;
     loop {
@@ -291,7 +302,8 @@ fn alternative_branch_starts_at_its_fork() {
     assert_eq!(forks[0].1, "What if S1 first commits an entry of term 4?");
     lesson.take_fork(&mut history, "way").unwrap();
     assert_ne!(history.branch(), main_branch);
-    // The question stays, and has another answer here.
+    // The quiz question is still shown on this branch. The reader picks option 1, but here option 0
+    // is correct.
     lesson.choose(&history, 1);
     play_to_end(&mut lesson, &mut history);
     let view = lesson.view(&history, "en");
@@ -422,6 +434,7 @@ fn edited_lesson_resumes_with_its_answer() {
         (resumed.text, resumed.question),
         (saved.text, saved.question)
     );
+    // The current version has one more caption before the saved position.
     assert_eq!(resumed.caption_number.0, saved.caption_number.0 + 1);
 }
 
@@ -435,6 +448,8 @@ fn overwritten_write_is_reported_as_lost() {
     assert_eq!(history.view(history.now()).lost, None);
 }
 
+/// The language does not change a lesson's run. In German too, an entry that the view reports as
+/// `lost` is never a committed one.
 #[test]
 fn german_lessons_run_identically_without_data_loss() {
     for id in ids() {
@@ -454,7 +469,8 @@ fn german_lessons_run_identically_without_data_loss() {
     }
 }
 
-/// Released links open in these editions, so each must still play to its end.
+/// Links from earlier releases open the version of a lesson that those releases had. Each such
+/// version must still play to its end.
 #[test]
 fn earlier_editions_still_play() {
     for name in ids_in("scenarios/earlier") {
@@ -464,6 +480,7 @@ fn earlier_editions_still_play() {
         if has_mutant && !cfg!(feature = "mutants") {
             continue;
         }
+        // A challenge is played through its solution.
         let file = file.solution().unwrap_or(file);
         let (mut lesson, mut history) = Lesson::begin(Arc::new(file)).expect(&name);
         play_to_end(&mut lesson, &mut history);

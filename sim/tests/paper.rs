@@ -113,6 +113,8 @@ fn random_runs_pass_every_check() {
 
 #[test]
 fn a_released_link_with_the_paper_rules_keeps_its_hash() {
+    // The encoded run from a link that an earlier release created. It must still replay to the same
+    // state.
     let token = "2BaqeAUd7InN3aXRjaGVzIjp7ImNoZWNrX3F1b3J1bSI6ZmFsc2UsInByZV92b3RlIjpmYWxzZSwic3RpY2tp\
         bmVzcyI6ZmFsc2V9fQEAAUaCzBoWAQUAAXgBMQCGAQABhgHQqiPLkrqhDwAAtv1eXw";
     let history = History::of(&Recording::from_token(token).unwrap());

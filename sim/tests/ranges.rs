@@ -32,7 +32,8 @@ fn loaded_cluster() -> Cluster {
         let mut setup = Setup::playground(5, seed);
         setup.snapshots.chunk_bytes = 16;
         let mut cluster = Cluster::new(setup, 0);
-        // The load is in writes per million ticks: write on every tick, and then stop.
+        // `Load` is the chance per million that a write starts in a tick. Write on every tick until
+        // the range has enough data, and then stop.
         cluster.act_when_idle(vec![Event::add("r", "a", "g"), Event::Load(1_000_000)]);
         run_until(&mut cluster, |cluster| cluster.totals().written > 200);
         cluster.act_when_idle(vec![Event::Load(0)]);
@@ -91,8 +92,9 @@ fn messages_to_uncreated_replica_are_harmless() {
     assert_eq!(replica_nodes(&cluster), [1, 2, 4]);
 }
 
-/// After a power cut, a node may have an older routing table (range map) than the one that created
-/// its replicas. If it destroyed and recreated them, they could vote twice in one term.
+/// After a power cut, a node may restart with a routing table (the map) from before a range was
+/// created, although it already has a replica of that range. The node must keep the replica's term
+/// and vote. If it destroyed and recreated the replica, the replica could vote twice in one term.
 #[test]
 fn hard_state_survives_power_cut_during_range_change() {
     // Cut the power at varying times after the new range appears. A run is dangerous if a
@@ -148,7 +150,8 @@ fn replica_is_destroyed_during_snapshot_transfer() {
         !cluster.group(1).to_world().chunks().is_empty()
     });
     ticks(&mut cluster, 3);
-    // Chunks queue at the frozen node while the move is cancelled, and arrive when it resumes.
+    // Freeze node 4 while chunks are in flight. The move to the unresponsive node is cancelled,
+    // which retires its replica. The queued chunks arrive when node 4 resumes.
     run_until(&mut cluster, |cluster| {
         !cluster.group(1).to_world().chunks().is_empty()
     });
@@ -202,7 +205,8 @@ fn write_routed_to_retired_leader_reaches_new_leader() {
     let old = cluster.view().report(1).unwrap().replica;
     let name = range.name.clone();
     let from = range.node_of(old).unwrap();
-    // Move the leader's replica off its node while that node is cut off, so it keeps its old map.
+    // Move the leader's replica to node 4 while its old node is cut off, so that the old node keeps
+    // an outdated map. `Load(0)` stops the random writes.
     cluster.act_when_idle(vec![
         Event::CutOff(vec![from]),
         Event::Change(RangeChange::Move { name, from, to: 4 }),
@@ -211,6 +215,7 @@ fn write_routed_to_retired_leader_reaches_new_leader() {
     run_until(&mut cluster, |cluster| {
         cluster.map().ranges[0].has_retired(old)
     });
+    // The cut-off node still runs the removed replica, and its map still lists that replica.
     assert_eq!(cluster.view_of(from).map.ranges[0].replicas[0].id, old);
     assert!(cluster.group(1).raft(old).is_some());
     let key = "cat".to_string();
@@ -268,6 +273,7 @@ fn new_range_does_not_hide_concurrent_write() {
 fn members_change_during_a_move() {
     for leaving_node in 1..=5 {
         let mut cluster = loaded_cluster();
+        // `Load` is the chance per million that a write starts in a tick.
         cluster.act_when_idle(vec![move_to_4(), Event::Load(200_000)]);
         run_until(&mut cluster, |cluster| {
             !cluster.group(1).members().learners.is_empty()
@@ -275,6 +281,8 @@ fn members_change_during_a_move() {
         act(&mut cluster, Event::Stop(leaving_node));
         act(&mut cluster, Event::Join);
         run_until(&mut cluster, |cluster| {
+            // Wait until the membership has changed and a replica of the range is being moved.
+            // `finish` then heals the cluster, waits until it is idle, and runs all checks.
             cluster.totals().membership_changes > 0 && cluster.map().ranges[0].moving > 0
         });
         cluster.finish().unwrap();
@@ -330,7 +338,8 @@ fn majority_healing_keeps_quorum_of_unstarted_range() {
 #[test]
 fn failed_transfer_is_retried_after_target_responds() {
     let cluster = loaded_cluster();
-    // Replay range 1 on its own, and lose the TimeoutNow of a transfer to the preferred replica.
+    // Replay the range's Raft group on its own. Replica 1 leads, and replica 2 is made the
+    // preferred leader. Start a transfer to replica 2, and drop its TimeoutNow.
     let mut world = History::of_run(&cluster.run_of(1)).world().clone();
     let mut view = cluster.view().clone();
     view.map.ranges[0].preferred = 2;
@@ -345,7 +354,8 @@ fn failed_transfer_is_retried_after_target_responds() {
         .into_iter()
         .find(|message| message.kind == "TimeoutNow");
     world.act(&Action::Drop(request.unwrap().id)).unwrap();
-    // The step that placement would take next, once the failed transfer has ended.
+    // What the replica placement logic would tell the leader to do next. This is `None` while the
+    // failed transfer is still running.
     let next_step = |world: &raftwerk_sim::World| {
         let raft = world
             .raft(1)
@@ -354,6 +364,7 @@ fn failed_transfer_is_retried_after_target_responds() {
         let generation = 1;
         view.next_step(&LeaderReport::of(group, generation, raft, world.store(1)?)?)
     };
+    // Placement must ask for the transfer again, and the second attempt must succeed.
     assert!(
         (0..1_000).any(|_| world.step() && next_step(&world) == Some(ReconfigureStep::Transfer(2)))
     );
@@ -395,7 +406,9 @@ fn each_group_replays_as_its_own_run() {
     }
 }
 
-/// The web UI puts a run into its URL if it has at most 60,000 characters.
+/// The web UI puts a run into its URL if the encoded run has at most 60,000 characters. The run of
+/// the group that stores the routing table (the map) must stay well below that, even after 25
+/// changes.
 #[test]
 fn main_run_fits_in_link_after_many_map_changes() {
     let mut cluster = Cluster::playground(3, 4);
@@ -426,7 +439,8 @@ fn main_run_fits_in_link_after_many_map_changes() {
 fn assert_replays(run: &Run, cluster: &Cluster, group: u32) {
     let history = History::of_run(run);
     let original = cluster.group(group).to_world();
-    // Each world with the time at which its group started, so that times can be made relative.
+    // The replay starts at time 0, but the original group started `run.until` before now. Each
+    // world is paired with its start time, so that the times in both can be compared.
     let worlds = [(history.world(), 0), (&original, cluster.now() - run.until)];
     for id in 1..=original.setup().nodes {
         let [replayed, expected] = worlds.map(|(world, start)| {

@@ -32,6 +32,7 @@ fn write(world: &mut World, node: u64, count: u64) {
             .act(&Action::Request { client, node, op })
             .expect("the action is valid");
         run(world, 200_000);
+        // Client 1 has finished the write, and got a response.
         assert!(world.is_idle(1) && !world.last_had_no_response(1));
     }
 }
@@ -43,7 +44,8 @@ fn node(view: &ClusterView, id: u64) -> &NodeView {
         .expect("the node exists")
 }
 
-/// The leader has compacted its log, so an isolated follower needs a snapshot.
+/// The leader has compacted its log, so an isolated follower needs a snapshot. Also returns the IDs
+/// of the leader and that follower.
 fn cluster_with_lagging_follower(seed: u64) -> (World, u64, u64) {
     let mut world = World::new(&setup(seed));
     run(&mut world, 2_000_000);
@@ -121,7 +123,7 @@ fn lagging_follower_catches_up_from_snapshot() {
     assert_eq!(world.violation(), None);
 }
 
-/// Pitfall S7: received chunks are not sent again.
+/// Each lost snapshot chunk is sent again exactly once, and no other chunk is (pitfall S7).
 #[test]
 fn only_lost_chunks_are_resent() {
     // Returns the number of chunks sent and lost. With `lose`, every third chunk is dropped.

@@ -86,7 +86,8 @@ fn requests_and_responses_are_visible_in_flight() {
         let due = message.due.expect("the simulator knows when it arrives");
         assert!((10_000..=20_000).contains(&(due - message.sent)), "{due}");
     }
-    // Each message is sent when the previous one arrives.
+    // Each of these pairs is a message and the one that its arrival triggers at once. Replies 3 and
+    // 5 are not among the triggered ones, because they wait for a commit.
     for pair in [[0, 1], [1, 2], [3, 4]] {
         assert_eq!(messages[pair[0]].due, Some(messages[pair[1]].sent));
     }
@@ -163,7 +164,8 @@ fn client_messages_can_be_dropped_delivered_and_duplicated() {
         .expect("the message is in flight");
     assert_eq!(world.next_time(), Some(world.now()));
     until_idle(&mut world);
-    // Both copies carry the same sequence number, so the write is executed once.
+    // Both copies carry the same sequence number, so the second write is executed once. The store
+    // starts at revision 1, so two writes end at revision 3.
     assert_eq!(
         view(&world).nodes[leader as usize - 1]
             .view

@@ -38,7 +38,9 @@ fn s9_an_install_waits_for_the_running_apply() {
         "the install waits"
     );
     assert_eq!(cluster.node(S3).raft.entries(applying, applying).count(), 1);
-    // Newly committed entries are not applied, or the install could wait forever.
+    // While the snapshot waits, S3 receives and commits one more entry. S3 must not give that entry
+    // to its state machine (`applying` stays), or a stream of such entries could delay the install
+    // forever.
     let next = LogId::new(1, last_entry.index.0 + 1);
     cluster.inject(
         S1,
@@ -103,6 +105,8 @@ fn r22_requests_survive_an_install() {
             .iter()
             .any(|message| message.to == NodeId(1) && offered(message))
     );
+    // S3's replies are lost, so S1's reply to that offer is what confirms S2's leadership for the
+    // read.
     cluster.blocked_links.insert((S3, S2));
     cluster.deliver_all();
     assert_eq!(
@@ -169,7 +173,7 @@ fn e8_offer_counts_as_a_heartbeat() {
 #[test]
 fn e11_stale_offer_gets_the_newer_term() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
-    cluster.inject(S2, S3, Term(9), Body::VoteReply { granted: false });
+    cluster.announce_term(S2, S3, Term(9));
     cluster.messages.clear();
     let offer = Body::SnapshotOffer {
         lane: first_session(1),

@@ -28,6 +28,8 @@ fn s1_conflicting_log_is_replaced() {
     );
     cluster.blocked_links.clear();
     cluster.run_heartbeats(S2);
+    // S1 installs the snapshot because its own entry at index 6 has term 1, and drops all eight
+    // entries.
     let conflict = |kind: &Kind| {
         let reason = InstallReason::Conflict { mine: Term(1) };
         matches!(kind, Kind::InstallingSnapshot { reason: r, removed: 8, .. } if *r == reason)
@@ -96,6 +98,7 @@ fn s2_matching_snapshot_only_advances_the_commit_index() {
     cluster.deliver_if(
         |message| matches!(&message.body, Body::Append { entries, .. } if !entries.is_empty()),
     );
+    // Only S2's replies reach the leader, which commits both entries.
     cluster.deliver_if(|message| message.from == NodeId(2));
     cluster.deliver_if(|message| message.to == NodeId(2));
     cluster.deliver_if(|message| message.from == NodeId(2));
@@ -156,6 +159,7 @@ fn s2_offer_reply_reports_the_matching_index() {
 fn s6_snapshot_membership_replaces_the_logs() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
     cluster.auto_deliver_snapshots = false;
+    // A membership entry at (term, index) whose voters are the nodes 1 to `voters`.
     let membership_entry = |term, index, voters| Entry {
         id: LogId::new(term, index),
         body: EntryBody::Membership(Members::of_voters((1..=voters).map(NodeId)).into()),
@@ -200,6 +204,7 @@ fn s6_snapshot_membership_replaces_the_logs() {
         cluster.view(S3).membership().map(Membership::index),
         Some(Index(index))
     );
+    // A leader of term 3 replaces that membership entry with a no-op.
     let entry = Entry {
         id: LogId::new(3, index),
         body: EntryBody::Noop,

@@ -83,7 +83,7 @@ fn s3_writes_around_an_install_stay_in_order() {
     cluster.run_heartbeats(S1);
     cluster.auto_persist = false;
     // S3 is still persisting a new term when the snapshot arrives.
-    cluster.inject(S2, S3, Term(2), Body::VoteReply { granted: false });
+    cluster.announce_term(S2, S3, Term(2));
     cluster.deliver_snapshot();
     assert_eq!(cluster.node(S3).writes.len(), 2);
     assert_eq!(cluster.node(S3).writes[0].install, None);
@@ -167,14 +167,15 @@ fn newer_staged_snapshot_replaces_the_older() {
     cluster.commit_all(S1, &["e"]);
     let second = cluster.snapshot(S1);
     let newer = cluster.node(S1).applied.clone();
-    // Both snapshots come from a term that S3 has not seen, so they stay staged.
+    // Both snapshots come from term 7, which S3 has not seen. They cannot be installed until S3
+    // learns of that term, so they stay staged.
     cluster.receive_snapshot(S3, Term(7), &first, &state);
     cluster.receive_snapshot(S3, Term(7), &first, &state);
     assert_eq!(cluster.node(S3).discarded, []);
     cluster.receive_snapshot(S3, Term(7), &second, &newer);
     assert_eq!(cluster.node(S3).discarded, [first]);
     assert_eq!(cluster.view(S3).staged(), Some(&second));
-    cluster.inject(S2, S3, Term(7), Body::VoteReply { granted: false });
+    cluster.announce_term(S2, S3, Term(7));
     assert_eq!(cluster.node(S3).installed, [second]);
     assert_eq!(cluster.node(S3).applied, newer);
 }
@@ -196,7 +197,7 @@ fn snapshot_staged_again_before_a_drain_is_not_discarded() {
     let inputs = [&second, &first].map(|meta| Input::Staged(lane, meta.clone()));
     cluster.feed(S3, inputs);
     assert_eq!(cluster.node(S3).discarded, [second]);
-    cluster.inject(S2, S3, Term(7), Body::VoteReply { granted: false });
+    cluster.announce_term(S2, S3, Term(7));
     assert_eq!(cluster.node(S3).installed, [first]);
 }
 
@@ -204,6 +205,7 @@ fn snapshot_staged_again_before_a_drain_is_not_discarded() {
 fn earlier_write_does_not_acknowledge_the_snapshot() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
     cluster.auto_persist = false;
+    // S3 receives entry 4, and then the snapshot while that entry's write is pending.
     cluster.inject(
         S1,
         S3,

@@ -76,6 +76,7 @@ impl Cluster {
     /// Makes a node the leader, but leaves its first AppendEntries in flight.
     pub fn elect_without_replicating(&mut self, id: u64) {
         self.fire_election_timer(id);
+        // Four steps deliver the pre-votes, their replies, the vote requests and their replies.
         for _ in 0..4 {
             self.deliver_if(|message| !matches!(message.body, Body::Append { .. }));
         }
@@ -125,6 +126,16 @@ impl Cluster {
         self.feed(to, [Input::Receive(message)]);
     }
 
+    /// Makes `to` learn of a newer term, with a rejected vote that has no other effect.
+    pub fn announce_term(&mut self, from: u64, to: u64, term: Term) {
+        self.inject(from, to, term, Body::VoteReply { granted: false });
+    }
+
+    /// Stops a node for the rest of the test. Messages to it are dropped.
+    pub fn stop(&mut self, id: u64) {
+        self.nodes.remove(&id);
+    }
+
     /// Blocks all links between two groups, in both directions.
     pub fn partition(&mut self, left: &[u64], right: &[u64]) {
         for a in left {
@@ -135,8 +146,9 @@ impl Cluster {
         }
     }
 
-    /// Restarts a node whose log is corrupt from index `from` on. Like a real host, it truncates
-    /// the log and records or widens the suspicion.
+    /// Restarts a node whose log is corrupt from index `from` on. Like a real host, this truncates
+    /// the log and stores the range of lost entries (a `Suspicion`). If the node has not recovered
+    /// from an earlier corruption yet, the stored range covers both.
     pub fn restart_corrupted(&mut self, id: u64, from: Index) {
         let disk = &mut self.nodes.get_mut(&id).expect("known node").disk;
         let last = disk.entries.last().map_or(Index(0), |last| last.id.index);
@@ -155,8 +167,8 @@ impl Cluster {
         self.restart(id);
     }
 
-    /// Like [`Cluster::restart_corrupted`], but the host does not know where the log ended.
-    pub fn restart_corrupted_to_unknown_end(&mut self, id: u64, from: Index) {
+    /// Like [`Cluster::restart_corrupted`], but the host does not know how many entries were lost.
+    pub fn restart_with_unknown_loss(&mut self, id: u64, from: Index) {
         self.restart_corrupted(id, from);
         let disk = &mut self.nodes.get_mut(&id).expect("known node").disk;
         if let Condition::Suspect(suspicion) = &mut disk.condition {

@@ -88,7 +88,8 @@ pub fn assert_reports_a_change(event: &Event) {
     assert!(is_change, "{event:?}");
 }
 
-/// Asserts the documented output order, with at most one write, install and apply per drain.
+/// Asserts that the outputs of one drain (polling until none is left) are in the documented order,
+/// and contain at most one write, install and apply.
 pub fn assert_output_order(outputs: &[Output]) {
     let rank = |output: &Output| match output {
         Output::Write(_) => 0,

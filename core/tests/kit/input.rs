@@ -15,16 +15,20 @@ pub enum Input {
     PersistFailed(WriteSeq),
     /// The host has found that the node lost its data.
     DataLost,
+    /// Drops applied entries from memory. They stay on disk.
     Evict,
+    /// Makes a leader send its commit index as `leaderCommit`, even above the peer's `matchIndex`.
     UncapLeaderCommit,
     Applied(Index),
     /// The connection to a peer is up (`true`) or down.
     Link(NodeId, bool),
+    /// A hint, possibly false, that the peer's process has stopped.
     PeerStopped(NodeId),
     Transfer(Ticket, Option<NodeId>),
     Reconfigure(Ticket, Members),
-    /// Cancels this node's promotion.
+    /// Cancels the pending promotion of the given node to a voter.
     CallOff(Ticket, NodeId),
+    /// The host has stored a snapshot of its own state machine.
     Snapshotted(SnapshotMeta),
     /// A snapshot has arrived in this replication session (lane).
     Staged(Lane, SnapshotMeta),
@@ -72,7 +76,8 @@ impl Input {
     }
 }
 
-/// The inputs before one drain, its outputs, and the digest after it.
+/// One drain, which polls a node until it has no output left: the inputs before it, its outputs,
+/// and the digest of the node's state after it.
 #[derive(Clone, Debug, Default)]
 pub struct RecordedDrain {
     pub inputs: Vec<(Time, Input)>,
@@ -87,6 +92,7 @@ pub struct Recording {
     pub disk: Durable,
     pub started_at: Time,
     pub drains: Vec<RecordedDrain>,
+    /// The inputs since the last drain.
     fed: Vec<(Time, Input)>,
 }
 
@@ -115,7 +121,7 @@ impl Recording {
     }
 
     /// Replays the inputs on a new node, and asserts the same outputs and digests. `listening`
-    /// enables tracing for each drain.
+    /// takes the number of a drain, and returns whether tracing is on for it.
     pub fn replay(&self, mut listening: impl FnMut(usize) -> bool) -> Raft {
         let config = self.config.clone();
         let disk = self.disk.clone();

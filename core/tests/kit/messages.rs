@@ -37,7 +37,8 @@ pub fn pre_vote_reply(proposed: Term, granted: bool) -> Body {
     Body::PreVoteReply { proposed, granted }
 }
 
-/// AppendEntries with no-op entries, from the leader of `term`.
+/// AppendEntries with no-op entries, from the leader of `term`. `round` numbers the leader's
+/// heartbeats, `prev` is the entry before `entries`, and `commit` is `leaderCommit`.
 pub fn append(term: Term, round: Round, prev: LogId, entries: &[LogId], commit: Index) -> Body {
     Body::Append {
         lane: first_session(term.0),
@@ -73,6 +74,7 @@ pub fn accepted(upto: Index) -> AppendResult {
     }
 }
 
+/// A rejection of the request whose `prev` was `probe`. `hint` is where the logs may still match.
 pub fn refused(probe: LogId, hint: LogId) -> AppendResult {
     AppendResult::Refused { probe, hint }
 }

@@ -109,7 +109,8 @@ pub fn config(id: u64) -> Config {
 }
 
 impl Node {
-    /// Reports newly applied entries. Returns false if there are none.
+    /// Tells the core how far the state machine has applied. Returns false if the core already
+    /// knew.
     fn report_applied(&mut self, now: Time) -> bool {
         let applied = self.applied.last().map_or(Index(0), |entry| entry.id.index);
         let is_new = applied > self.raft.view().applied();
@@ -233,7 +234,8 @@ impl Cluster {
         self.nodes[&id].raft.view()
     }
 
-    /// Feeds inputs, all of them before one drain. Returns what each call returned.
+    /// Gives a node all these inputs, and only then handles its outputs. Returns the result of each
+    /// input.
     pub fn feed(
         &mut self,
         id: u64,
@@ -245,7 +247,7 @@ impl Cluster {
         results
     }
 
-    /// Feeds one input and drains.
+    /// Gives a node one input, and handles its outputs.
     pub fn feed_one(&mut self, id: u64, input: Input) -> Result<(), Refusal> {
         let result = self.input(id, input);
         self.drain(id);
@@ -282,7 +284,7 @@ impl Cluster {
             }
             let fast = self.auto_persist && !self.slow_disks.contains(&id);
             if fast && !self.nodes[&id].writes.is_empty() {
-                let seq = self.perform_oldest(id);
+                let seq = self.store_oldest_write(id);
                 self.input(id, Input::Persisted(seq))
                     .expect("reports cannot fail");
                 has_progress = true;
@@ -325,7 +327,7 @@ impl Cluster {
     }
 
     /// Stores the oldest pending write without reporting it to the core.
-    pub fn perform_oldest(&mut self, id: u64) -> WriteSeq {
+    pub fn store_oldest_write(&mut self, id: u64) -> WriteSeq {
         let node = self.nodes.get_mut(&id).expect("known node");
         let write = node.writes.remove(0);
         if let Some(meta) = &write.install {
@@ -337,7 +339,7 @@ impl Cluster {
 
     /// Completes the oldest waiting write of a node.
     pub fn complete_write(&mut self, id: u64) {
-        let seq = self.perform_oldest(id);
+        let seq = self.store_oldest_write(id);
         self.feed(id, [Input::Persisted(seq)]);
     }
 

@@ -24,11 +24,11 @@ impl Cluster {
     /// Stores a snapshot of everything that a node has applied, and reports it to the core.
     pub fn snapshot(&mut self, id: u64) -> SnapshotMeta {
         let bytes = self.node(id).applied.iter().map(Entry::size).sum();
-        self.snapshot_of(id, bytes)
+        self.snapshot_with_size(id, bytes)
     }
 
     /// Like [`Cluster::snapshot`], with the given reported size.
-    pub fn snapshot_of(&mut self, id: u64, bytes: u64) -> SnapshotMeta {
+    pub fn snapshot_with_size(&mut self, id: u64, bytes: u64) -> SnapshotMeta {
         let node = self.nodes.get_mut(&id).expect("known node");
         let at = node.raft.view().applied();
         let mut meta = node.raft.snapshot_meta(at).expect("something was applied");
@@ -41,6 +41,7 @@ impl Cluster {
         meta
     }
 
+    /// Starts sending a snapshot. It stays in `snapshot_transfers` until the transfer is ended.
     pub(super) fn stream(&mut self, from: u64, to: NodeId, lane: Lane, meta: SnapshotMeta) {
         let state = self.node(from).files[&meta.last].1.clone();
         let to = to.0;
@@ -54,7 +55,7 @@ impl Cluster {
     }
 
     /// Completes the oldest snapshot transfer, successfully if `arrives` is set and the link is up.
-    pub fn end_stream(&mut self, arrives: bool) {
+    pub fn end_snapshot_transfer(&mut self, arrives: bool) {
         let stream = self.snapshot_transfers.remove(0);
         let from = stream.from;
         let to = stream.to;
@@ -76,12 +77,12 @@ impl Cluster {
 
     /// Completes the oldest snapshot transfer successfully, unless its link is blocked.
     pub fn deliver_snapshot(&mut self) {
-        self.end_stream(true);
+        self.end_snapshot_transfer(true);
     }
 
     /// Fails the oldest snapshot transfer.
     pub fn lose_snapshot(&mut self) {
-        self.end_stream(false);
+        self.end_snapshot_transfer(false);
     }
 
     /// Gives a node a snapshot to install, as if the leader of `term` had sent it.
@@ -162,13 +163,14 @@ pub fn installing_on_s3() -> (Cluster, SnapshotMeta) {
 }
 
 impl Node {
-    /// Makes a staged snapshot the current one, as part of a write.
+    /// Moves a received snapshot among the node's own snapshot files, as part of a write.
     pub(super) fn install(&mut self, meta: &SnapshotMeta) {
         let staged = self.staged.remove(&meta.last).expect("it is staged");
         assert_eq!(&staged.0, meta);
         self.files.insert(meta.last, staged);
     }
 
+    /// Replaces the state machine with the contents of an installed snapshot.
     pub(super) fn load(&mut self, meta: SnapshotMeta) {
         let current = self.disk.snapshot.as_ref();
         assert_eq!(

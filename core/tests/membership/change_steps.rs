@@ -15,6 +15,8 @@ fn t4_1_single_voter_change_takes_one_entry() {
         .expect("accepted");
     cluster.run_for(Span::millis(100));
     assert!(committed(&cluster, S1, Ticket(1)));
+    // Adding S4 took two entries: one made it a learner, and one made it a voter without joint
+    // consensus.
     assert_eq!(steps(&cluster, S1), [Step::Learners, Step::Direct]);
     assert!((1..=4).all(|id| cluster.members(id) == voters(&[S1, S2, S3, S4])));
     cluster
@@ -77,6 +79,8 @@ fn t4_3_demoted_voter_votes_until_joint_consensus_ends() {
         .expect("accepted");
     let joint = cluster.members(S1);
     assert!(joint.is_joint() && joint.is_voter(NodeId(3)));
+    // S3 is not a learner yet. `demote_later` records that it becomes one when joint consensus
+    // ends.
     assert_eq!(
         (joint.demote_later, joint.learners),
         (vec![NodeId(3)], vec![NodeId(5)])
@@ -229,6 +233,7 @@ fn unchanged_target_commits_without_an_entry() {
     cluster
         .reconfigure(S1, Ticket(1), &with_duplicates)
         .expect("accepted");
+    // The request completes with the existing bootstrap membership (term 0, index 1).
     assert_eq!(
         cluster.outcomes(S1),
         [(1, Outcome::Committed(LogId::new(0, 1)))]
@@ -289,7 +294,7 @@ fn r22_interrupted_change_settles_once() {
     let lost = Outcome::Aborted(Abort::LeadershipLost);
     let depose = |cluster: &mut Cluster| {
         let higher = cluster.view(S1).term().0 + 5;
-        cluster.inject(S2, S1, Term(higher), Body::VoteReply { granted: false });
+        cluster.announce_term(S2, S1, Term(higher));
     };
     // During catch-up, the change is aborted.
     let mut cluster = stable_cluster(3);
@@ -411,8 +416,9 @@ fn e3_learner_votes_do_not_count() {
     );
 }
 
-/// A deposed leader traces an abort only during catch-up. Once the voters have changed in the log,
-/// the next leader may still commit the change.
+/// A leader that is deposed during a membership change traces an abort only if the new voters were
+/// still catching up. Once an entry that changes the voters is in the log, the next leader may
+/// still commit the change.
 #[test]
 fn deposed_leader_traces_only_certain_aborts() {
     // Adding S4 starts with a catch-up, whereas removing S3 changes the voters at once.
@@ -424,6 +430,7 @@ fn deposed_leader_traces_only_certain_aborts() {
         cluster
             .reconfigure(S1, Ticket(1), &target)
             .expect("accepted");
+        // A heartbeat from a leader of term 2 deposes S1.
         cluster.inject(
             S2,
             S1,

@@ -17,7 +17,8 @@ fn m5_removed_node_leads_if_only_its_log_can_win() {
     cluster.deliver_all();
     assert_eq!(cluster.members(S4), voters(&[S1, S2, S3]));
 
-    // S1 fails. S4 wins, commits its own removal, and transfers leadership.
+    // S1 is cut off. S4 wins, commits its own removal, and transfers leadership to S2 or S3. The
+    // isolated S1 may still consider itself a leader.
     cluster.partition(&[S1], &[S2, S3, S4]);
     cluster.run_for(Span::millis(6_000));
     assert!(
@@ -26,6 +27,7 @@ fn m5_removed_node_leads_if_only_its_log_can_win() {
         cluster.leaders()
     );
     assert_eq!(cluster.members(S2), voters(&[S1, S2, S3]));
+    // S4 won with the votes of S2 and S3. Its own vote did not count, because it is not a member.
     assert!(cluster.has_event(
         S4,
         |kind| matches!(kind, Kind::BecameLeader { votes } if votes.len() == 2)
@@ -218,6 +220,7 @@ fn m7_snapshot_offer_does_not_notify_of_removal() {
     cluster.blocked_links.insert((S1, S4));
     cluster.commit_all(S1, &["b", "c"]);
     cluster.snapshot(S1);
+    // The report of a broken link makes the leader probe S4, which shows that S4 needs a snapshot.
     cluster.feed(S1, [Input::Link(NodeId(4), LINK_DOWN)]);
     cluster.blocked_links.clear();
     cluster.auto_deliver_snapshots = false;
@@ -227,7 +230,8 @@ fn m7_snapshot_offer_does_not_notify_of_removal() {
         peer.snapshot.is_some() && peer.matched == removal,
         "{peer:?}"
     );
-    // S4 echoes the rounds of snapshot offers, but the leader must keep replicating to it.
+    // `echoed` is the latest heartbeat round that S4 has answered. S4 answers the snapshot offers,
+    // but they do not tell it of its removal, so the leader must keep replicating to it.
     let before = cluster.peer(S1, S4).echoed;
     let stopped_replicating = |kind: &Kind| matches!(kind, Kind::Parted { .. });
     cluster.run_heartbeats(S1);
@@ -259,6 +263,7 @@ fn m7_the_next_leader_notifies_a_removed_node() {
     cluster.deliver_if(addressed_to(&[S2, S3]));
     cluster.messages.clear();
     cluster.partition(&[S1], &[S2, S3, S4]);
+    // S1 is cut off, except that messages from S4 still reach it.
     cluster.blocked_links.remove(&(S4, S1));
     cluster.run_for(Span::millis(2_000));
     assert!(!cluster.leaders().is_empty());

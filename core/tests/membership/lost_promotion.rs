@@ -3,8 +3,10 @@
 use super::*;
 use crate::kit::*;
 
-/// Only S1 has the entry that leads to `target`. S3 won term 2, replicated its first entry only to
-/// the learners S4 and S5, and is unreachable.
+/// Builds a deadlock. Only S1 has the uncommitted entry that promotes S4 on the way to `target`. S3
+/// then wins term 2, replicates its no-op only to the learners S4 and S5, and becomes unreachable.
+/// Now S2 lacks the vote of S1, whose log is newer. S1 lacks the vote of S4, whose log is newer
+/// still. S4 considers itself a learner.
 fn blocked_election(target: &Members, configure: impl Fn(&mut Config)) -> Cluster {
     let mut cluster = Cluster::of(&with_learners(&[S1, S2, S3], &[S4, S5]), configure);
     let timeout = cluster.view(S1).config().timing.election_max;
@@ -75,11 +77,13 @@ fn learner_campaigns_once_without_its_own_vote() {
     assert_eq!(cluster.view(S4).role(), Role::PreCandidate);
 }
 
-/// A learner whose newer log blocks a candidate does not campaign if it then hears from a leader.
+/// A learner whose newer log blocks a candidate normally campaigns at its next election timeout. It
+/// does not if it hears from a leader first.
 #[test]
 fn contact_with_a_leader_cancels_the_campaign() {
     let mut cluster = blocked_election(&voters(&[S1, S2, S3, S4]), |_| {});
     cluster.fire_election_timer(S4);
+    // S4 rejects this pre-vote because its own log is newer, and so learns that it blocks S1.
     cluster.inject(S1, S4, Term(2), pre_vote(Term(3), LogId::new(1, 3)));
     cluster.blocked_links.clear();
     cluster.heartbeat(S3);
@@ -116,6 +120,8 @@ fn a_learner_that_grants_a_pre_vote_does_not_campaign() {
 #[test]
 fn a_failover_hint_does_not_make_the_learner_campaign_repeatedly() {
     let mut cluster = blocked_election(&voters(&[S1, S2, S3, S4]), |_| {});
+    // S4 gets a hint that its leader S3 has stopped, which makes a voter retry its pre-vote
+    // quickly. S4 then learns that it blocks S1, and is cut off.
     cluster.feed(S4, [crate::kit::Input::PeerStopped(NodeId(3))]);
     cluster.inject(S1, S4, Term(2), pre_vote(Term(3), LogId::new(1, 3)));
     cluster.partition(&[S4], &[S1, S2]);

@@ -200,6 +200,7 @@ fn e14_outsider_with_a_newer_term_is_not_contacted() {
 #[test]
 fn m7_outsider_sessions_are_limited() {
     let mut cluster = stable_cluster(3);
+    // Nodes 2 to 39 each request a pre-vote twice. Only S2 and S3 are members.
     for _ in 0..2 {
         for id in 2..40 {
             cluster.inject(id, S1, Term(1), pre_vote(Term(2), LogId::new(0, 1)));
@@ -265,6 +266,8 @@ fn r4_each_outsider_session_has_a_new_lane() {
 fn r4_readded_outsider_starts_a_new_session() {
     let mut cluster = remove_s4_unnoticed(stable_cluster(4));
     cluster.inject(S4, S1, Term(1), pre_vote(Term(2), LogId::new(0, 1)));
+    // The pre-vote made the leader replicate to S4 again, only to tell it of its removal
+    // (`leaving`).
     assert!(cluster.peer(S1, S4).leaving);
     cluster.messages.clear();
     cluster
@@ -301,6 +304,8 @@ fn m7_mutant_campaigns_forever() {
 #[test]
 fn a_node_that_was_never_a_member_is_not_removed() {
     let disk = Durable::bootstrap(&voters(&[S1, S2, S3]));
+    // S4 starts with a log whose only membership does not include it, and learns that this entry is
+    // committed.
     let mut cluster = Cluster::on([(4, disk)], |_| {});
     assert!(!cluster.view(S4).is_leaving());
     cluster.inject(

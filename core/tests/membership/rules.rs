@@ -18,7 +18,7 @@ fn overlapping_changes(change: impl Fn(&mut Config)) -> (Cluster, Result<(), Ref
         .expect("accepted");
     cluster.run_for(Span::millis(100));
     assert!(committed(&cluster, S1, Ticket(1)));
-    // S1 appends "add S5" on itself and S5 only.
+    // S1 appends an entry that makes S5 a voter, and replicates it only to S5.
     cluster.messages.clear();
     cluster.partition(&[S1], &[S2, S3, S4]);
     cluster
@@ -354,6 +354,7 @@ fn new_leader_finishes_a_joint_change_before_the_next() {
         ..voters(&[S1, S2, S3])
     };
     let mut cluster = Cluster::of(&joint, |_| {});
+    // S1 learns that the joint membership at index 1 is committed, and is then elected.
     cluster.inject(
         S2,
         S1,

@@ -9,7 +9,7 @@ use raftwerk_core::*;
 fn p5_1_leader_steps_down_on_a_higher_term() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
-    cluster.inject(S2, S1, Term(9), Body::VoteReply { granted: false });
+    cluster.announce_term(S2, S1, Term(9));
     assert_eq!(
         (cluster.view(S1).role(), cluster.view(S1).term()),
         (Role::Follower, Term(9))

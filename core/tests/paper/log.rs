@@ -103,7 +103,7 @@ fn p5_4_2_figure_8_an_old_entry_on_a_majority_is_not_committed() {
     cluster.elect_without_replicating(S1);
     assert_eq!(cluster.view(S1).term(), Term(4));
     // S2 and S3 acknowledge the old entry, but not the no-op of term 4.
-    for from in [2, 3] {
+    for from in [S2, S3] {
         cluster.inject(
             from,
             S1,
@@ -114,7 +114,7 @@ fn p5_4_2_figure_8_an_old_entry_on_a_majority_is_not_committed() {
     assert_eq!(cluster.view(S1).commit(), Index(0));
     assert!(cluster.has_event(S1, |kind| matches!(kind, Kind::CommitWithheld { .. })));
     // As soon as the entry of term 4 is on a majority, all before it are committed too.
-    for from in [2, 3] {
+    for from in [S2, S3] {
         cluster.inject(
             from,
             S1,

@@ -18,9 +18,9 @@ pub enum Stimulus {
     Expire,
     Fire(Timer),
     /// Completes the oldest pending write.
-    Disk,
+    CompleteWrite,
     /// Reports all delivered entries as applied.
-    Apply,
+    ReportApplied,
     /// Evicts applied entries from memory, unless a snapshot is being written.
     Evict,
     /// Sends the paper's `leaderCommit` until the next restart, so clusters mix both settings.
@@ -149,8 +149,8 @@ fn stimulus() -> impl Strategy<Value = Stimulus> {
         2 => path.prop_map(Stimulus::Read),
         2 => Just(Stimulus::Expire),
         1 => timer.prop_map(Stimulus::Fire),
-        5 => Just(Stimulus::Disk),
-        3 => Just(Stimulus::Apply),
+        5 => Just(Stimulus::CompleteWrite),
+        3 => Just(Stimulus::ReportApplied),
         1 => Just(Stimulus::UncapLeaderCommit),
         1 => (1..=5u64, any::<bool>()).prop_map(|(peer, up)| Stimulus::Link(peer, up)),
     ]

@@ -28,8 +28,9 @@ pub fn setup() -> impl Strategy<Value = Setup> {
     })
 }
 
-/// Random actions with weights that favor membership changes. `Reconfigure` takes bit sets of the
-/// six nodes.
+/// Random actions with weights that favor membership changes. `Reconfigure` takes the voters and
+/// the learners as bit sets of the six nodes. `FeedLeader` takes whether to pick the highest or the
+/// lowest ID if several nodes consider themselves leader.
 pub fn schedule() -> impl Strategy<Value = Vec<Action>> {
     let node = || 1..=NODES;
     let feed = |input| node().prop_map(move |id| Action::Feed(id, vec![input]));
@@ -47,7 +48,7 @@ pub fn schedule() -> impl Strategy<Value = Vec<Action>> {
         20 => Just(Action::Flush),
         8 => (1..120u64).prop_map(Action::AdvanceTime),
         3 => feed(Stimulus::Fire(Timer::Election)),
-        8 => feed(Stimulus::Disk),
+        8 => feed(Stimulus::CompleteWrite),
         2 => feed(Stimulus::UncapLeaderCommit),
         23 => (any::<bool>(), request).prop_map(|(highest, item)| Action::FeedLeader(highest, vec![item])),
         2 => node().prop_map(Action::Restart),

@@ -28,7 +28,8 @@ fn more_than_half(half: u32, yes: u32) -> bool {
     half == 0 || 2 * (half & yes).count_ones() > half.count_ones()
 }
 
-/// Every membership of at most seven nodes that has a voter.
+/// Every membership of at most seven nodes that has a voter, as bit masks of the new voters and of
+/// the old (outgoing) voters. The second is empty outside joint consensus.
 fn memberships() -> impl Iterator<Item = (u32, u32)> {
     (1..ALL).flat_map(|voters| (0..ALL).map(move |outgoing| (voters, outgoing)))
 }

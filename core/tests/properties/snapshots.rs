@@ -42,8 +42,8 @@ fn action(rng: &mut Rng, world: &World, node: u64, evicts: bool) -> Action {
             Action::Deliver(pick, leaves_duplicate)
         }
         520..540 => Action::Lose(pick),
-        540..740 => Action::Feed(node, vec![Stimulus::Disk]),
-        740..840 => Action::Feed(node, vec![Stimulus::Apply]),
+        540..740 => Action::Feed(node, vec![Stimulus::CompleteWrite]),
+        740..840 => Action::Feed(node, vec![Stimulus::ReportApplied]),
         840..870 => Action::AdvanceTime(rng.below(30)),
         870..940 => {
             let highest_id = rng.below(2) == 0;
@@ -94,7 +94,8 @@ fn committed_state_survives_snapshots_and_crashes_in_any_order() {
     let mut counts = BTreeMap::<&str, u64>::new();
     let mut count = |name| *counts.entry(name).or_default() += 1;
     for seed in 0..2 * SEEDS {
-        // A host that evicts entries postpones most snapshots, so its runs need more steps.
+        // In the second half of the runs, the host drops applied entries from memory (evicts them)
+        // and postpones most snapshots. These runs need more steps.
         let mut rng = Rng::new(seed);
         let evicts = seed >= SEEDS;
         let setup = setup(&mut rng, evicts);

@@ -151,7 +151,7 @@ impl World {
             Action::EndStream(pick, arrives) => {
                 if let Some(at) = pick.checked_rem(self.cluster.snapshot_transfers.len()) {
                     self.cluster.snapshot_transfers.swap(0, at);
-                    self.cluster.end_stream(*arrives);
+                    self.cluster.end_snapshot_transfer(*arrives);
                 }
             }
         }
@@ -181,11 +181,11 @@ impl World {
             Stimulus::Read(path) => Some(Input::Read(self.ticket(), path)),
             Stimulus::Expire => Some(Input::Expire),
             Stimulus::Fire(timer) => Some(Input::Fire(timer)),
-            Stimulus::Disk => {
+            Stimulus::CompleteWrite => {
                 let waits = !self.cluster.node(id).writes.is_empty();
-                waits.then(|| Input::Persisted(self.cluster.perform_oldest(id)))
+                waits.then(|| Input::Persisted(self.cluster.store_oldest_write(id)))
             }
-            Stimulus::Apply => {
+            Stimulus::ReportApplied => {
                 let delivered = self.cluster.node(id).applied.len() as u64;
                 Some(Input::Applied(Index(delivered)))
             }
@@ -267,6 +267,8 @@ impl World {
         }
     }
 
+    /// Restarts a node with its log corrupt from a position that `from` selects, modulo the log's
+    /// length.
     fn restart_corrupted(&mut self, id: u64, from: usize) {
         let entries = self.cluster.node(id).disk.entries.len();
         if let Some(from) = from.checked_rem(entries)
@@ -283,8 +285,8 @@ impl World {
         self.unfinished_snapshots.remove(&id);
     }
 
-    /// Finishes the node's snapshot in progress, or starts one. With `postpones`, it starts one
-    /// only if a peer needs it.
+    /// Finishes the node's snapshot in progress, or starts one. With `postpones`, the host ignores
+    /// the core's routine requests, and starts a snapshot only if a peer needs one.
     fn snapshot(&mut self, id: u64, postpones: bool) {
         let node = self.cluster.nodes.get_mut(&id).expect("known node");
         if let Some((meta, state)) = self.unfinished_snapshots.remove(&id) {
@@ -336,6 +338,8 @@ impl World {
             assert_eq!(leader, *id, "two leaders in term {}", view.term());
             // A deposed leader may lack entries that were committed in later terms.
             let committed = self.agreed.iter().zip(&self.committed_by);
+            // The leader no longer knows the terms of the entries before its last compacted one
+            // (`base`).
             let committed = committed.skip(view.base().index.0.saturating_sub(1) as usize);
             for (entry, _) in committed.filter(|(_, term)| **term <= view.term()) {
                 let mine = view.term_at(entry.id.index);
@@ -431,7 +435,7 @@ impl World {
     }
 }
 
-/// A command that names its ticket.
+/// A command that consists of its ticket and `length` bytes of padding.
 fn command(ticket: Ticket, length: usize) -> Payload {
     let mut bytes = ticket.0.to_be_bytes().to_vec();
     bytes.resize(8 + length, 0);
@@ -450,12 +454,15 @@ fn assert_legal_membership_step(before: &[Entry], entry: &Entry) {
     let Some(last) = before.iter().rev().find_map(members) else {
         return;
     };
+    // The number of voters in `left` that are not in `right`.
     let differ = |left: &Members, right: &Members| {
         left.voters
             .iter()
             .filter(|node| !right.voters.contains(node))
             .count()
     };
+    // Without joint consensus, at most one voter changes. A joint membership keeps the previous
+    // voters as `outgoing`, and is followed by a membership of only its new voters.
     let legal = match (last.is_joint(), next.is_joint()) {
         (false, false) => differ(&last, &next) + differ(&next, &last) <= 1,
         (false, true) => next.outgoing == last.voters,

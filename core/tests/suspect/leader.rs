@@ -22,7 +22,7 @@ fn r5_suspect_peer_gets_its_lost_entries_again() {
     cluster.deliver_all();
     let peer = cluster.peer(S1, S2);
     assert!(peer.suspect);
-    // `promised` remembers the `matchIndex` from before the corruption.
+    // S2's `matchIndex` falls back to 2. `promised` remembers that S2 had acknowledged index 5.
     assert_eq!((peer.matched, peer.promised), (Index(2), Index(5)));
     assert_eq!(
         cluster.view(S1).commit(),
@@ -94,7 +94,8 @@ fn d3_acknowledgement_before_the_new_session_may_commit() {
     cluster.deliver_if(|message| message.from == NodeId(2));
     assert_eq!(cluster.view(S1).commit(), Index(5));
     cluster.messages.clear();
-    // S1 is partitioned away. The rest of S2's log is no longer than S3's.
+    // S1, the only node that still has "c", is cut off. S3's log is at least as long as S2's
+    // truncated log, so S3 would win if S2 voted.
     cluster.blocked_links.clear();
     cluster.partition(&[S1], &[S2, S3]);
     cluster.run_for(Span::millis(3_000));
@@ -109,7 +110,7 @@ fn d3_acknowledgement_before_the_new_session_may_commit() {
 #[test]
 fn d3_further_corruption_starts_another_session() {
     let mut cluster = cluster_with_two_commits(3);
-    cluster.restart_corrupted_to_unknown_end(S2, Index(4));
+    cluster.restart_with_unknown_loss(S2, Index(4));
     cluster.commit_all(S1, &["c"]);
     cluster.run_heartbeats(S1);
     assert_eq!(
@@ -135,6 +136,8 @@ fn r5_peer_that_silently_lost_entries_is_not_trusted() {
     cluster.restart(S2);
     cluster.run_heartbeats(S1);
     cluster.run_heartbeats(S1);
+    // S2 had acknowledged index 4, but its log now ends at 3. The leader distrusts S2 (`suspect`),
+    // and neither lowers its `matchIndex` nor probes it.
     let peer = cluster.peer(S1, S2);
     assert_eq!((peer.matched, peer.suspect), (Index(4), true));
     assert_eq!(peer.pace, Pace::Replicate);
@@ -147,7 +150,8 @@ fn r5_peer_that_silently_lost_entries_is_not_trusted() {
         cluster.transfer(S1, Ticket(5), Some(S2)),
         Err(Refusal::Suspect)
     );
-    // S2's copy no longer forms a quorum with the leader's.
+    // S3 is still cut off, and the leader does not count S2. So a new entry does not commit, even
+    // once S1 and S2 have completed their writes.
     cluster.auto_persist = false;
     cluster.propose(S1, Ticket(6), "late").expect("accepted");
     cluster.deliver_all();
@@ -156,7 +160,7 @@ fn r5_peer_that_silently_lost_entries_is_not_trusted() {
     cluster.complete_writes(S2);
     cluster.deliver_all();
     assert_eq!(cluster.view(S1).commit(), committed);
-    // Nor is it chosen as the target when a transfer names none.
+    // A transfer that names no target does not choose S2 either.
     cluster.auto_persist = true;
     cluster.complete_writes(S1);
     cluster.blocked_links.clear();
@@ -184,6 +188,7 @@ fn r5_reordered_rejection_is_not_data_loss() {
     let mut late = result.expect("in flight").body;
     cluster.deliver_all();
     assert_eq!(cluster.peer(S1, S2).matched, Index(5));
+    // Turn S2's earlier reply into a rejection from the same round, and deliver it late.
     if let Body::AppendReply { result, .. } = &mut late {
         let probe = LogId::new(1, 4);
         let hint = LogId::ORIGIN;
@@ -198,7 +203,7 @@ fn r5_reordered_rejection_is_not_data_loss() {
 #[test]
 fn e16_no_transfer_to_a_suspect_peer() {
     let mut cluster = cluster_with_two_commits(3);
-    cluster.restart_corrupted_to_unknown_end(S2, Index(4));
+    cluster.restart_with_unknown_loss(S2, Index(4));
     cluster.run_heartbeats(S1);
     assert!(cluster.peer(S1, S2).suspect);
     assert_eq!(
@@ -217,7 +222,7 @@ fn e16_no_transfer_to_a_suspect_peer() {
     cluster.commit_all(S1, &["c"]);
     cluster.transfer(S1, Ticket(5), Some(S2)).expect("accepted");
     cluster.messages.clear();
-    cluster.restart_corrupted_to_unknown_end(S2, Index(4));
+    cluster.restart_with_unknown_loss(S2, Index(4));
     cluster.blocked_links.clear();
     cluster.run_heartbeats(S1);
     assert_eq!(
@@ -232,7 +237,7 @@ fn e16_no_transfer_to_a_suspect_peer() {
 #[test]
 fn e16_transfer_fails_if_only_a_suspect_peer_is_reachable() {
     let mut cluster = cluster_with_two_commits(3);
-    cluster.restart_corrupted_to_unknown_end(S2, Index(4));
+    cluster.restart_with_unknown_loss(S2, Index(4));
     cluster.partition(&[S3], &[S1, S2]);
     cluster.now = cluster.now + Span::millis(300);
     cluster.heartbeat(S1);
@@ -250,7 +255,8 @@ fn e16_transfer_fails_if_only_a_suspect_peer_is_reachable() {
 fn repeated_acknowledgement_does_not_hide_data_loss() {
     let mut cluster = cluster_with_two_commits(3);
     cluster.run_heartbeats(S1);
-    // S2 has repeated its acknowledgement in each heartbeat round, most recently in `round`.
+    // S2 has repeated its acknowledgement of index 4 in each heartbeat round, most recently in
+    // `round`. Now it rejects entry 4 in that same round.
     let round = cluster.peer(S1, S2).echoed.0;
     cluster.inject(
         S2,
@@ -266,7 +272,9 @@ fn repeated_acknowledgement_does_not_hide_data_loss() {
     assert_eq!(cluster.view(S1).broken(), [NodeId(2)]);
 }
 
-/// A rejection from a peer with a corrupt log (`Lacking`) still counts as contact for check-quorum.
+/// A peer with a corrupt log rejects AppendEntries with `Lacking`. For check-quorum, the leader
+/// still records when it heard from that peer, and which heartbeat round the peer answered
+/// (`echoed`).
 #[test]
 fn suspect_peer_still_counts_as_contact() {
     let mut cluster = cluster_with_two_commits(3);

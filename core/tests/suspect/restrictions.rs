@@ -169,7 +169,7 @@ fn l13_suspect_reader_does_not_count_itself() {
 fn d3_suspect_node_still_replicates_and_serves_reads() {
     let mut cluster = cluster_with_two_commits(3);
     cluster.partition(&[S3], &[S1, S2]);
-    cluster.restart_corrupted_to_unknown_end(S2, Index(3));
+    cluster.restart_with_unknown_loss(S2, Index(3));
     cluster.run_heartbeats(S1);
     cluster.propose(S1, Ticket(7), "c").expect("accepted");
     cluster.deliver_all();
@@ -196,8 +196,9 @@ fn d3_suspect_node_still_replicates_and_serves_reads() {
     );
 }
 
-/// The view and the first trace event (`FoundRot`) report the range of entries lost to corruption
-/// (pitfall D3).
+/// A node that starts with a corrupt log is *suspect*. Its view and its first trace event
+/// (`FoundRot`) report the range of lost entries, and the term in which they were lost (pitfall
+/// D3).
 #[test]
 fn d3_suspicion_is_reported() {
     let mut cluster = cluster_with_two_commits(3);

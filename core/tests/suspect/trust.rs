@@ -33,6 +33,7 @@ fn d3_trusted_once_the_lost_entries_are_durable() {
     assert_ne!(cluster.node(S2).disk.condition, Condition::Clean);
     cluster.complete_writes(S2);
     assert!(!cluster.is_suspect(S2));
+    // S2 trusts its log again, because its disk has all the lost entries, up to index 4.
     assert_eq!(
         reason(&cluster, S2),
         Some(TrustReason::Covered { to: Index(4) })
@@ -124,7 +125,7 @@ fn d3_committed_entry_survives_corruption() {
 #[test]
 fn d3_trusted_after_an_entry_from_a_newer_term() {
     let mut cluster = cluster_with_two_commits(3);
-    cluster.restart_corrupted_to_unknown_end(S2, Index(3));
+    cluster.restart_with_unknown_loss(S2, Index(3));
     cluster.run_heartbeats(S1);
     cluster.commit_all(S1, &["c"]);
     assert_eq!(cluster.view(S2).durable(), Index(5));
@@ -136,6 +137,8 @@ fn d3_trusted_after_an_entry_from_a_newer_term() {
     assert!(cluster.is_suspect(S2), "the entries are only in memory");
     cluster.complete_writes(S2);
     let since = Term(1);
+    // S2 trusts its log again, because it has stored an entry newer than the term of the
+    // corruption.
     assert_eq!(reason(&cluster, S2), Some(TrustReason::NewerTerm { since }));
     cluster.deliver_all();
     assert!(!cluster.peer(S3, S2).suspect);
@@ -146,10 +149,11 @@ fn d3_trusted_after_an_entry_from_a_newer_term() {
 #[test]
 fn d3_suspicion_survives_restarts() {
     let mut cluster = cluster_with_two_commits(3);
-    cluster.restart_corrupted_to_unknown_end(S2, Index(3));
+    cluster.restart_with_unknown_loss(S2, Index(3));
     cluster.run_heartbeats(S1);
     for _ in 0..2 {
         cluster.restart(S2);
+        // S2 still knows that it lost the entries from index 3 on, in term 1.
         assert_eq!(
             cluster.view(S2).suspect().map(|s| (s.from, s.since)),
             Some((Index(3), Term(1)))
@@ -165,7 +169,7 @@ fn d3_suspicion_survives_restarts() {
     cluster.elect(S3);
     cluster.run_heartbeats(S3);
     while !cluster.node(S2).writes.is_empty() {
-        cluster.perform_oldest(S2);
+        cluster.store_oldest_write(S2);
     }
     assert!(cluster.is_suspect(S2));
     cluster.restart(S2);

@@ -81,9 +81,10 @@ fn d3_torn_tail_is_not_corruption() {
     assert_eq!(corrupt.view().suspect(), Some(suspicion));
 }
 
-/// A leader halts when the host reports that it has lost its data (pitfall D9). A sole voter that
-/// starts from an empty directory leads at once, until the host finds that its peers knew it with
-/// another disk.
+/// A leader halts when the host reports that the node has lost its data (pitfall D9). For example,
+/// a node that is restarted on an empty directory may bootstrap itself as a sole voter and lead at
+/// once. The host detects the loss only when a peer reports that it knew this node with another
+/// disk.
 #[test]
 fn d9_leader_halts_on_reported_data_loss() {
     let mut cluster = Cluster::new(1);
@@ -149,6 +150,8 @@ fn d5_restart_reapplies_the_log() {
     }
 }
 
+/// An election timeout queues pre-votes, but a write fails before the host polls the node. The
+/// halted node must not send them.
 #[test]
 fn failed_write_drops_undrained_messages() {
     let mut cluster = Cluster::new(3);

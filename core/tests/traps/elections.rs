@@ -93,7 +93,7 @@ fn e8_slow_follower_disk_causes_no_election() {
         cluster.complete_writes(S3);
     }
     cluster.run_for(Span::millis(400));
-    for id in [2, 3] {
+    for id in [S2, S3] {
         assert!(!cluster.has_event(id, |kind| matches!(kind, Kind::ElectionTimedOut { .. })));
         assert_eq!(cluster.view(id).durable(), cluster.view(S1).last().index);
     }
@@ -137,7 +137,7 @@ fn e11_stale_leader_learns_the_newer_term() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
     cluster.partition(&[S3], &[S1, S2]);
-    cluster.inject(S2, S3, Term(7), vote_reply(false));
+    cluster.announce_term(S2, S3, Term(7));
     cluster.blocked_links.clear();
     cluster.heartbeat(S1);
     cluster.deliver_all();
@@ -217,6 +217,7 @@ fn e14_a_removed_server_does_not_disturb() {
             config.switches.pre_vote = pre_vote;
             config.switches.stickiness = stickiness;
         });
+        // S3 can send, but receives nothing.
         cluster.blocked_links.extend([(S1, S3), (S2, S3)]);
         cluster.elect(S1);
         let term = cluster.view(S1).term();
@@ -326,7 +327,8 @@ fn e18_maximum_term_halts_instead_of_wrapping() {
     }
 }
 
-/// Messages with impossible indexes change nothing, and the cluster keeps working (pitfall E18).
+/// Messages with impossible indexes, such as `u64::MAX`, change nothing, and the cluster keeps
+/// working (pitfall E18).
 #[test]
 fn e18_absurd_indexes_are_harmless() {
     let last = u64::MAX;
@@ -380,9 +382,10 @@ fn e18_absurd_indexes_are_harmless() {
 /// leads or follows (pitfall E19).
 #[test]
 fn e19_two_leaders_in_one_term_fence_the_node() {
-    for receiver in [1, 3] {
+    for receiver in [S1, S3] {
         let mut cluster = Cluster::new(3);
         cluster.elect(S1);
+        // S1 leads term 1, and S2 claims to lead it too.
         cluster.inject(
             S2,
             receiver,

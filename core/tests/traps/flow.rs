@@ -75,6 +75,7 @@ fn r8_conflict_is_repaired_with_one_entry_per_request() {
         cluster.propose(S1, Ticket(ticket), "x").expect("accepted");
     }
     cluster.deliver_all();
+    // A leader of term 2 gives S3 three entries that conflict with S1's log at indexes 3 to 5.
     cluster.inject(
         S2,
         S3,
@@ -98,6 +99,7 @@ fn r8_conflict_is_repaired_with_one_entry_per_request() {
 fn r10_one_probe_is_in_flight() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
+    // The report of a broken link makes the leader go back to probing S2.
     cluster.feed(S1, [Input::Link(NodeId(2), LINK_DOWN)]);
     for ticket in 1..=5 {
         cluster.propose(S1, Ticket(ticket), "x").expect("accepted");
@@ -114,6 +116,7 @@ fn r10_pipelined_rejections_cause_one_probe() {
     cluster.propose(S1, Ticket(2), "b").expect("accepted");
     assert_eq!(batch_sizes(&cluster, S2), [1, 1]);
     cluster.messages.clear();
+    // S2 rejects four requests, each identified by its previous entry.
     for probe in [3, 4, 4, 3].map(|index| LogId::new(1, index)) {
         cluster.inject(
             S2,
@@ -321,8 +324,9 @@ fn commit_notification_needs_no_reply() {
     );
 }
 
-/// S2 has received an entry that is not durable yet. Only an empty request with a new index or
-/// round gets a reply.
+/// A follower with a slow disk does not reply to an entry until it is durable. It still replies at
+/// once to a request without entries, if that request names an index that it has not acknowledged,
+/// or starts a new heartbeat round.
 #[test]
 fn empty_probe_gets_a_reply_despite_a_slow_disk() {
     let mut cluster = Cluster::new(3);
@@ -338,6 +342,7 @@ fn empty_probe_gets_a_reply_despite_a_slow_disk() {
             .filter(|message| message.from == NodeId(2))
             .count()
     };
+    // S2 receives one more entry, which its disk does not store yet.
     let more = append(
         Term(1),
         Round(round),
@@ -380,6 +385,7 @@ fn replicating() -> Cluster {
 #[test]
 fn a_repeated_append_is_acknowledged_again() {
     let mut cluster = replicating();
+    // The leader repeats entry 2, which S2 has already acknowledged.
     cluster.inject(
         S1,
         S2,
@@ -411,8 +417,9 @@ fn impossible_acknowledgement_is_ignored() {
 
 #[test]
 fn reordered_request_is_lost_only_after_a_heartbeat() {
-    // S2 echoes a later round without the entry. The leader falls back to probing only once the
-    // request is more than one heartbeat interval old.
+    // S2 answers a heartbeat that was sent after "x", but does not have "x" yet. The request may
+    // just have been overtaken. So the leader considers it lost, and goes back to probing, only
+    // once it is more than one heartbeat interval old.
     for (micros_late, pace) in [(0, Pace::Replicate), (1, Pace::Probe)] {
         let mut cluster = replicating();
         cluster.propose(S1, Ticket(1), "x").expect("accepted");

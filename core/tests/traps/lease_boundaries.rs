@@ -78,6 +78,8 @@ fn expired_lease_is_not_surrendered() {
     }
 }
 
+/// After a failed transfer, a later commit lets the leader take a lease again. That lease counts
+/// from when the leader sent its requests, so replies that are too slow grant none.
 #[test]
 fn expired_lease_is_not_regained_after_a_transfer() {
     // The commit arrives `early` microseconds before the lease would expire.

@@ -46,6 +46,8 @@ fn rejected_by_promise(cluster: &Cluster, id: u64, why: Silence) -> bool {
 
 /// Asks a node for its vote in a newer term. Returns whether it was granted.
 fn request_vote(cluster: &mut Cluster, from: u64, to: u64, term: Term, transfer: bool) -> bool {
+    // The candidate claims a log that is newer than any voter's, so its log never causes a
+    // rejection.
     let last = LogId::new(term.0 - 1, 90);
     cluster.inject(from, to, term, Body::Vote { last, transfer });
     let before = cluster.messages.len();
@@ -146,6 +148,7 @@ fn l1_lease_read_waits_for_the_noop() {
     cluster.now = MUCH_LATER;
     cluster.elect_without_replicating(S1);
     cluster.slow_disks = [S1, S2, S3].into();
+    // The followers answer the first AppendEntries, but no disk completes the write of the no-op.
     cluster.deliver_if(|message| message.to != NodeId(1));
     cluster.deliver_if(|message| message.to == NodeId(1));
     assert!(has_lease(&cluster, S1));
@@ -236,9 +239,10 @@ fn l7_lease_ends_before_timeout_now() {
     );
 }
 
-/// After an aborted transfer, the leader takes no lease while the delayed TimeoutNow could still
-/// start an election (pitfall L7). The target could forget in a crash that the message is stale, so
-/// it is harmless only once the target's log has grown.
+/// A transfer to S3 times out while its TimeoutNow is delayed. That message could still make S3 win
+/// at once, so the leader takes no lease (pitfall L7). S3 may know that the message is stale, but
+/// would forget that in a crash. The message is harmless only once S3 has a newer entry than the
+/// one it names.
 #[test]
 fn l7_no_lease_while_timeout_now_may_arrive() {
     let mut cluster = cluster_with_commit(3);
@@ -247,6 +251,7 @@ fn l7_no_lease_while_timeout_now_may_arrive() {
     let position = cluster.messages.iter().position(late).expect("it was sent");
     let late = cluster.messages.remove(position);
     cluster.run_for(Span::millis(400));
+    // The transfer (ticket 9) has ended, and S1 still leads.
     assert_eq!(
         (
             cluster.leaders(),
@@ -283,8 +288,9 @@ fn l7_no_lease_while_timeout_now_may_arrive() {
     );
 }
 
-/// The lease returns once an entry commits without the unreachable transfer target (pitfall L7).
-/// Its log can then no longer win, whether or not it was removed.
+/// A transfer to S4 times out, and its TimeoutNow is delayed. The lease returns once an entry
+/// commits without S4, because S4's log can then no longer win an election (pitfall L7). That entry
+/// is either a command or the removal of S4.
 #[test]
 fn l7_later_commit_makes_timeout_now_harmless() {
     for removed in [false, true] {
@@ -389,7 +395,7 @@ fn l8_restarted_node_waits_before_voting() {
     cluster.inject(S3, S2, Term(1), pre_vote(Term(2), LogId::new(9, 9)));
     assert!(cluster.is_in_flight(S2, S3, |body| *body == pre_vote_reply(Term(2), false)));
     // Learning the newer term from another message does not end the promise.
-    cluster.inject(S3, S2, Term(7), vote_reply(false));
+    cluster.announce_term(S3, S2, Term(7));
     assert_eq!(cluster.view(S2).term(), Term(7));
     assert!(!request_vote(&mut cluster, S3, S2, Term(7), NO_TRANSFER));
     cluster.now = started + timing().election_min;
@@ -422,7 +428,7 @@ fn l9_promise_survives_a_term_change() {
     cluster.heartbeat(S1);
     cluster.deliver_all();
     let heard = cluster.now;
-    cluster.inject(S3, S2, Term(7), vote_reply(false));
+    cluster.announce_term(S3, S2, Term(7));
     assert_eq!(
         (cluster.view(S2).term(), cluster.view(S2).leader()),
         (Term(7), None)
@@ -460,8 +466,8 @@ fn l9_promise_prevents_campaigning() {
     assert_eq!(cluster.view(S2).role(), Role::PreCandidate);
 }
 
-/// A node that votes for another candidate abandons its own pre-vote (pitfall L9). Otherwise two
-/// leaders could hold leases at the same time.
+/// A pre-candidate that votes for another node abandons its own pre-vote (pitfall L9). Otherwise it
+/// could still be elected while the other node relies on its vote for a lease.
 #[test]
 fn l9_voting_ends_the_own_pre_vote() {
     let mut cluster = Cluster::with(3, leases);
@@ -477,6 +483,7 @@ fn l9_voting_ends_the_own_pre_vote() {
     cluster.inject(S2, S1, pre_vote_term, vote_request);
     assert!(cluster.is_in_flight(S1, S2, |body| *body == vote_reply(true)));
     assert_eq!(cluster.view(S1).role(), Role::Follower);
+    // S3's grant would have completed the pre-vote, but now starts no election.
     cluster.inject(
         S3,
         S1,

@@ -93,6 +93,7 @@ fn r1_committed_entry_is_never_truncated() {
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.deliver_all();
     assert_eq!(cluster.view(S1).commit(), Index(3));
+    // A leader of term 2 sends a different entry at index 3.
     cluster.inject(
         S2,
         S1,
@@ -152,7 +153,9 @@ fn r3_stale_replies_never_lower_match_index() {
     cluster
         .propose(S1, Ticket(4), "in flight")
         .expect("accepted");
-    // Stale and reordered results. `refused` takes the rejected `prev` and the follower's hint.
+    // S2 has acknowledged index 5, and entry 6 is in flight. Stale and reordered results follow.
+    // `refused` takes the rejected request's previous entry, and the follower's hint of where the
+    // logs may match. Each is a (term, index) pair.
     let results = [
         accepted(Index(3)),
         refused(LogId::new(1, 2), LogId::new(0, 1)),
@@ -222,6 +225,7 @@ fn r4_reply_from_another_session_is_ignored() {
 fn r2_match_with_an_old_leader_is_not_acknowledged() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
+    // S3 matches the leader of term 1 up to index 4.
     cluster.inject(
         S1,
         S3,
@@ -268,6 +272,7 @@ fn r5_leader_commit_is_capped_at_match_index() {
     }
     cluster.deliver_all();
     cluster.heartbeat(S1);
+    // The `leaderCommit` and `prevLogIndex` of the heartbeat to a peer.
     let sent = |cluster: &Cluster, to: u64| {
         let mut messages = cluster
             .messages
@@ -278,6 +283,7 @@ fn r5_leader_commit_is_capped_at_match_index() {
             _ => None,
         })
     };
+    // S2 has the whole log. S3 was cut off when its log ended at index 2.
     let all = Index(7);
     let before = Index(2);
     assert_eq!(sent(&cluster, S2), Some((all, all)));
@@ -355,6 +361,7 @@ fn r7_malformed_entries_are_ignored() {
         )
     });
     assert_eq!(malformed.count(), bad.len());
+    // Entry 3 of term 1 is a valid successor of entry 2.
     cluster.inject(
         S1,
         S2,
@@ -387,6 +394,7 @@ fn r16_entries_are_applied_only_when_durable() {
         (cluster.view(S1).commit(), cluster.view(S1).durable()),
         (Index(3), Index(2))
     );
+    // The state machine has not been given entry 3, and the proposal has no outcome yet.
     assert_eq!(
         (
             cluster.view(S1).applying(),
@@ -415,6 +423,8 @@ fn r17_commit_index_never_decreases() {
     }
     cluster.run_for(Span::millis(100));
     assert_eq!(cluster.view(S2).commit(), Index(5));
+    // S3 leads terms 2 and 3. It sends two heartbeats and an entry, each with a `leaderCommit`
+    // below 5.
     cluster.inject(
         S3,
         S2,
@@ -532,6 +542,7 @@ fn r20_commit_before_the_write_is_remembered() {
 #[test]
 fn r20_commit_before_the_entries_is_remembered() {
     let mut cluster = Cluster::new(3);
+    // A heartbeat has `leaderCommit` 3, but S2's log ends at index 1.
     cluster.inject(
         S1,
         S2,
@@ -539,6 +550,7 @@ fn r20_commit_before_the_entries_is_remembered() {
         heartbeat(Term(1), Round(1), LogId::new(0, 1), Index(3)),
     );
     assert_eq!(cluster.view(S2).commit(), Index(1));
+    // Entries 2 and 3 then arrive in a request whose `leaderCommit` is 0.
     cluster.inject(
         S1,
         S2,
@@ -564,6 +576,7 @@ fn r21_a_leader_only_appends_to_its_log() {
         cluster.propose(S1, Ticket(1), "mine").expect("accepted");
         let before = cluster.view(S1).tail(99);
         cluster.inject(S2, S1, Term(1), body.clone());
+        // This proposal is rejected if the message ended S1's leadership.
         cluster.propose(S1, Ticket(2), "next").ok();
         assert!(cluster.view(S1).tail(99).starts_with(&before), "{body:?}");
         let writes = &cluster.node(S1).writes;

@@ -50,7 +50,8 @@ fn receive(raft: &mut Raft, now: Time, message: Message) -> (Vec<Output>, Vec<Ki
     (outputs, events.map(|event| event.kind).collect())
 }
 
-/// Resets the cause of the last input, so that two nodes can be compared.
+/// A node remembers the kind of its last input for tracing. This gives it an input that does
+/// nothing else, so that two nodes can be compared.
 fn normalized(mut raft: Raft, now: Time) -> Raft {
     raft.expire(now);
     assert_eq!(raft.poll(), None, "nothing is due");
@@ -135,8 +136,8 @@ fn e20_stale_term_has_no_effect() {
         for body in every_body(0) {
             let case = format!("{} to a {role:?}", body.name());
 
-            // The expected reply. The `lane` (replication session) and `round` are copied from the
-            // request.
+            // The reply that S1 must send to this message from term 0, if any. A reply repeats the
+            // replication session (`lane`) and the heartbeat round of its request.
             let reply = match &body {
                 Body::Append { lane, round, .. } => Some(Body::AppendReply {
                     lane: *lane,
@@ -156,7 +157,8 @@ fn e20_stale_term_has_no_effect() {
                 }),
                 // A pre-vote carries its own proposed term, which is too old here.
                 Body::PreVote { .. } => Some(pre_vote_reply(Term(1), false)),
-                // Quorum reads are independent of terms.
+                // A quorum read asks each voter for its last log index (`ReadMark`). The voter
+                // answers whatever the sender's term is.
                 Body::ReadMark { request } => Some(Body::ReadMarkReply {
                     request: *request,
                     last: cluster.view(S1).last().index,

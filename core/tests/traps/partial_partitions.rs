@@ -82,7 +82,7 @@ fn e15_one_broken_link_keeps_the_leader() {
 fn e15_hub_of_a_star_becomes_leader() {
     for rules in [Rules::NoCheckQuorum, Rules::All] {
         let mut cluster = new_cluster(5, rules);
-        for (a, b) in [(1, 2), (1, 4), (1, 5), (2, 4), (2, 5), (4, 5)] {
+        for (a, b) in [(S1, S2), (S1, S4), (S1, S5), (S2, S4), (S2, S5), (S4, S5)] {
             cluster.partition(&[a], &[b]);
         }
         cluster.run_for(Span::millis(2_000));
@@ -143,6 +143,7 @@ fn e15_follower_that_cannot_receive_is_harmless() {
 /// its neighbors, and the leader is at one end.
 #[test]
 fn e15_inner_node_of_a_chain_leads() {
+    // Cuts the link between every two nodes whose IDs are not adjacent.
     let chain = |cluster: &mut Cluster| {
         for a in 1..=5u64 {
             for b in a + 2..=5 {
@@ -179,7 +180,7 @@ fn e15_hub_with_a_stale_log_cannot_lead() {
     cluster
         .blocked_links
         .retain(|(from, to)| *from == S1 || *to == S1);
-    for (a, b) in [(2, 4), (2, 5), (4, 5)] {
+    for (a, b) in [(S2, S4), (S2, S5), (S4, S5)] {
         cluster.partition(&[a], &[b]);
     }
     let won = cluster.elections();

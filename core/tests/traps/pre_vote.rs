@@ -13,7 +13,7 @@ fn split_log_and_term(change: impl Fn(&mut Config)) -> Cluster {
         .propose(S1, Ticket(1), "only here")
         .expect("accepted");
     cluster.deliver_all();
-    cluster.inject(S1, S2, Term(40), vote_reply(false));
+    cluster.announce_term(S1, S2, Term(40));
     cluster.restart(S1);
     cluster.restart(S2);
     cluster.blocked_links.clear();
@@ -39,7 +39,7 @@ fn e10a_longest_log_wins_despite_a_lower_term() {
 fn e10a_node_in_an_older_term_grants_pre_votes() {
     let mut cluster = Cluster::new(3);
     cluster.partition(&[S3], &[S1, S2]);
-    cluster.inject(S3, S1, Term(5), vote_reply(false));
+    cluster.announce_term(S3, S1, Term(5));
     assert_eq!(
         (cluster.view(S1).term(), cluster.view(S2).term()),
         (Term(5), Term(0))

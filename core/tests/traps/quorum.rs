@@ -22,11 +22,11 @@ pub fn quorum_read(cluster: &mut Cluster, id: u64, ticket: Ticket) {
 }
 
 /// How many requests for a voter's last log index (`ReadMark`) are in flight from a node.
-pub fn mark_requests(cluster: &Cluster, from: u64) -> usize {
-    let mark_requests = |message: &&Message| {
+pub fn last_index_requests(cluster: &Cluster, from: u64) -> usize {
+    let last_index_requests = |message: &&Message| {
         message.from == NodeId(from) && matches!(message.body, Body::ReadMark { .. })
     };
-    cluster.messages.iter().filter(mark_requests).count()
+    cluster.messages.iter().filter(last_index_requests).count()
 }
 
 pub fn fell_back(cluster: &Cluster, id: u64) -> bool {
@@ -43,7 +43,7 @@ fn l13_a_quorum_read_needs_no_leader() {
     cluster.messages.clear();
     assert_eq!(cluster.view(S2).leader(), None);
     quorum_read(&mut cluster, S2, Ticket(1));
-    assert_eq!(mark_requests(&cluster, S2), 2, "all other voters");
+    assert_eq!(last_index_requests(&cluster, S2), 2, "all other voters");
     assert!(cluster.node(S2).reads.is_empty());
     cluster.deliver_all();
     assert_eq!(cluster.node(S2).reads, [(Ticket(1), OK_AT_INDEX_3)]);
@@ -102,20 +102,21 @@ fn l13_reads_share_rounds_and_are_bounded() {
     let read = |ticket| Input::Read(Ticket(ticket), ReadPath::Quorum);
     let results = cluster.feed(S2, (1..=50).map(read));
     assert!(results.iter().all(Result::is_ok));
-    assert_eq!(mark_requests(&cluster, S2), 2);
+    assert_eq!(last_index_requests(&cluster, S2), 2);
+    // Ten more reads wait for the next round, and the 61st exceeds the limit.
     let results = cluster.feed(S2, (51..=61).map(read));
     let refused = results
         .iter()
         .filter(|result| **result == Err(Refusal::Overloaded));
     assert_eq!(
-        (refused.count(), mark_requests(&cluster, S2)),
+        (refused.count(), last_index_requests(&cluster, S2)),
         (1, 2),
         "one round at a time"
     );
     cluster.deliver_if(|message| message.from == NodeId(2));
     cluster.deliver_if(|message| message.from == NodeId(3));
     assert_eq!(cluster.node(S2).reads.len(), 50);
-    assert_eq!(mark_requests(&cluster, S2), 2, "the next round");
+    assert_eq!(last_index_requests(&cluster, S2), 2, "the next round");
     cluster.deliver_all();
     assert_eq!(cluster.node(S2).reads.len(), 60);
     let rounds = cluster.node(S2).events.iter();
@@ -145,6 +146,7 @@ fn l13_replies_to_an_earlier_round_are_ignored() {
     cluster.propose(S1, Ticket(2), "y").expect("accepted");
     cluster.deliver_all();
     quorum_read(&mut cluster, S2, Ticket(3));
+    // S3's reply to the first read arrives now. It reports index 3, which is before "y".
     let late = Body::ReadMarkReply {
         request: first.expect("a request was sent"),
         last: Index(3),
@@ -183,7 +185,7 @@ fn l13_lost_requests_are_resent() {
     };
     assert_eq!(request_id(&cluster), None);
     cluster.advance_clock(Span::millis(101));
-    assert_eq!(mark_requests(&cluster, S4), 3, "S1, S2, S3");
+    assert_eq!(last_index_requests(&cluster, S4), 3, "S1, S2, S3");
     assert!(request_id(&cluster).is_some());
     cluster.deliver_all();
     assert_eq!(cluster.node(S4).reads, [(Ticket(1), OK_AT_INDEX_3)]);
@@ -201,6 +203,7 @@ fn l13_uncommittable_mark_falls_back_to_read_index() {
             .propose(S1, Ticket(ticket), "never")
             .expect("accepted");
     }
+    // S1's log now ends at index 7. S2 takes over, and S3 starts a read that only S1 answers.
     cluster.now = MUCH_LATER;
     cluster.elect(S2);
     cluster.messages.clear();
@@ -219,6 +222,8 @@ fn l13_uncommittable_mark_falls_back_to_read_index() {
     let [(Ticket(1), Ok(index))] = cluster.node(S3).reads[..] else {
         panic!("{:?}", cluster.node(S3).reads);
     };
+    // The read used the new leader's read index instead, which includes that leader's no-op at
+    // index 4.
     assert!(index < Index(7) && index >= Index(4), "{index}");
 }
 
@@ -233,6 +238,7 @@ fn l13_leader_falls_back_to_its_own_read_index() {
             .propose(S1, Ticket(ticket), "never")
             .expect("accepted");
     }
+    // S1's log now ends at index 7. S2 takes over, and starts a read that only S1 answers.
     cluster.now = MUCH_LATER;
     cluster.elect(S2);
     cluster.messages.clear();
@@ -341,8 +347,9 @@ fn d2_halted_node_takes_no_part_in_quorum_reads() {
     assert!(cluster.messages.is_empty());
 }
 
-/// S2's quorum read waits for index 4, which only S1 has. No messages are in flight.
-fn waiting_for_4() -> Cluster {
+/// S2's quorum read waits for index 4, which only S1 has, because S1's AppendEntries were lost. No
+/// messages are in flight, and each node allows one pending read.
+fn read_waiting_for_index_4() -> Cluster {
     let mut cluster = Cluster::with(3, |config| config.limits.open_reads = 1);
     cluster.elect(S1);
     cluster.commit_all(S1, &["x"]);
@@ -360,7 +367,7 @@ fn is_read_index(body: &Body) -> bool {
 
 #[test]
 fn waiting_read_counts_toward_the_limit() {
-    let mut cluster = waiting_for_4();
+    let mut cluster = read_waiting_for_index_4();
     assert_eq!(
         cluster.read(S2, Ticket(2), ReadPath::Quorum),
         Err(Refusal::Overloaded)
@@ -370,7 +377,7 @@ fn waiting_read_counts_toward_the_limit() {
 /// A quorum read whose index is still uncommitted after a heartbeat interval also sends ReadIndex.
 #[test]
 fn waiting_read_asks_the_leader_after_a_heartbeat() {
-    let mut cluster = waiting_for_4();
+    let mut cluster = read_waiting_for_index_4();
     let heartbeat = config(2).timing.heartbeat;
     assert_eq!(cluster.node(S2).raft.deadline(), cluster.now + heartbeat);
     cluster.advance_clock(heartbeat);
@@ -380,8 +387,9 @@ fn waiting_read_asks_the_leader_after_a_heartbeat() {
 
 #[test]
 fn waiting_read_asks_the_next_leader() {
-    let mut cluster = waiting_for_4();
+    let mut cluster = read_waiting_for_index_4();
     cluster.advance_clock(config(2).timing.heartbeat);
+    // S3 announces itself as the leader of term 2, so S2 asks S3 for a read index.
     cluster.inject(
         S3,
         S2,
@@ -394,7 +402,7 @@ fn waiting_read_asks_the_next_leader() {
 /// A quorum read whose index never commits fails after exactly two election timeouts.
 #[test]
 fn waiting_read_times_out() {
-    let mut cluster = waiting_for_4();
+    let mut cluster = read_waiting_for_index_4();
     cluster.advance_clock(Span(2 * config(2).timing.election_max.0 - 1));
     assert_eq!(cluster.node(S2).reads, []);
     cluster.advance_clock(Span(1));
@@ -408,8 +416,9 @@ fn waiting_read_times_out() {
 /// is slow.
 #[test]
 fn committed_read_waits_only_for_the_disk() {
-    let mut cluster = waiting_for_4();
+    let mut cluster = read_waiting_for_index_4();
     cluster.slow_disks.insert(S2);
+    // S2 receives entry 4 and learns that it is committed.
     cluster.inject(
         S1,
         S2,

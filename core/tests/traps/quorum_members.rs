@@ -1,6 +1,6 @@
 //! Quorum reads during membership changes.
 
-use super::quorum::{cluster_with_commit, fell_back, mark_requests, quorum_read};
+use super::quorum::{cluster_with_commit, fell_back, last_index_requests, quorum_read};
 use crate::kit::*;
 use raftwerk_core::trace::{FallBack, Kind};
 use raftwerk_core::*;
@@ -57,7 +57,8 @@ fn l13_uncommitted_membership_is_not_used() {
     );
     quorum_read(&mut cluster, S1, Ticket(1));
     cluster.deliver_all();
-    // A delayed AppendEntries from S3 arrives.
+    // A delayed AppendEntries from S3 replaces "promote S5" with S3's no-op, and commits index 3.
+    // The read must not be served at that index, which is before "x".
     cluster.inject(
         S3,
         S1,
@@ -170,7 +171,8 @@ fn l13_memberships_are_compared_by_term_first() {
             .map(|membership| membership.id),
         Some(LogId::new(1, 5))
     );
-    // S2 knows a membership of term 2, committed at 4.
+    // S2 receives a committed membership of term 2 at index 4. It is newer than S3's, although its
+    // index is lower.
     let mut entry = noop(2, 4);
     entry.body = EntryBody::Membership(Box::new(Members::of_voters([1, 2, 3].map(NodeId))));
     cluster.inject(
@@ -235,7 +237,7 @@ fn m4_quorum_reads_need_both_halves() {
     cluster.messages.clear();
     assert_eq!(cluster.view(S4).commit(), Index(1));
     quorum_read(&mut cluster, S4, Ticket(1));
-    assert_eq!(mark_requests(&cluster, S4), 4);
+    assert_eq!(last_index_requests(&cluster, S4), 4);
     cluster.deliver_if(|message| message.to == NodeId(5));
     cluster.deliver_if(|message| message.from == NodeId(5));
     assert!(

@@ -114,6 +114,7 @@ fn l4_read_needs_a_confirmed_round() {
         cluster.node(S1).reads.is_empty(),
         "leadership is not confirmed"
     );
+    // Reconnect S1 with S2 only, which is enough for a majority.
     cluster.partition(&[S3], &[S1, S2]);
     cluster
         .blocked_links
@@ -219,6 +220,7 @@ fn l11_restarted_node_serves_no_stale_read() {
     cluster
         .read(S2, Ticket(2), ReadPath::Follower)
         .expect("accepted");
+    // The leader confirms the read with S3 alone, so no AppendEntries tells S2 the commit index.
     cluster.deliver_if(|message| matches!(message.body, Body::ReadIndex { .. }));
     cluster.deliver_if(|message| message.to == NodeId(3) || message.from == NodeId(3));
     cluster.deliver_if(|message| message.to == NodeId(1));
@@ -283,6 +285,7 @@ fn l2_retransmitted_request_is_queued_once() {
     let mut cluster = Cluster::with(3, |config| config.limits.open_reads = 3);
     cluster.elect(S1);
     cluster.messages.clear();
+    // S2 sends the requests with IDs 7 and 8 several times each. They take two of the three slots.
     for request in [7, 7, 7, 8, 7, 8, 7] {
         cluster.inject(S2, S1, Term(1), Body::ReadIndex { request });
     }
@@ -293,6 +296,7 @@ fn l2_retransmitted_request_is_queued_once() {
         cluster.read(S1, Ticket(2), ReadPath::Leader),
         Err(Refusal::Overloaded)
     );
+    // Once S3 confirms a heartbeat, the leader answers each of S2's two requests once.
     cluster.heartbeat(S1);
     let is_read_index_reply =
         |message: &Message| matches!(message.body, Body::ReadIndexReply { index: Some(_), .. });
@@ -319,10 +323,11 @@ fn l3_future_round_does_not_confirm_a_read() {
         .read(S1, Ticket(9), ReadPath::Leader)
         .expect("accepted");
 
-    // `sent` is the heartbeat round that the read started. Both followers claim to answer the round
-    // after it, and the leader must not record that.
+    // `echoed` is the latest heartbeat round that a peer has answered, and `sent` is the next
+    // round, which the read started. Both followers claim to answer the round after `sent`, and the
+    // leader must not record that.
     let sent = cluster.peer(S1, S2).echoed.0 + 1;
-    for node in [2, 3] {
+    for node in [S2, S3] {
         cluster.inject(
             node,
             S1,
@@ -347,7 +352,7 @@ fn l3_future_round_does_not_confirm_a_read() {
 }
 
 /// S2 has a confirmed read at the committed index 3, which its disk lacks.
-fn confirmed_before_the_disk() -> Cluster {
+fn confirmed_read_on_slow_disk() -> Cluster {
     let mut cluster = Cluster::with(3, |config| config.limits.open_reads = 1);
     cluster.elect(S1);
     cluster.slow_disks.insert(S2);
@@ -368,7 +373,7 @@ fn confirmed_before_the_disk() -> Cluster {
 
 #[test]
 fn confirmed_read_counts_toward_the_limit() {
-    let mut cluster = confirmed_before_the_disk();
+    let mut cluster = confirmed_read_on_slow_disk();
     assert_eq!(
         cluster.read(S2, Ticket(2), ReadPath::Follower),
         Err(Refusal::Overloaded)
@@ -380,11 +385,11 @@ fn confirmed_read_counts_toward_the_limit() {
 /// A read whose index is committed needs no leader any more. It fails only if the node halts.
 #[test]
 fn confirmed_read_survives_leader_loss_but_not_a_halt() {
-    let mut cluster = confirmed_before_the_disk();
+    let mut cluster = confirmed_read_on_slow_disk();
     cluster.fire_election_timer(S2);
     cluster.complete_writes(S2);
     assert_eq!(cluster.node(S2).reads, [(Ticket(1), Ok(Index(3)))]);
-    let mut cluster = confirmed_before_the_disk();
+    let mut cluster = confirmed_read_on_slow_disk();
     cluster.feed(S2, [Input::DataLost]);
     assert_eq!(cluster.node(S2).reads, [(Ticket(1), Err(Refusal::Fenced))]);
 }

@@ -23,6 +23,7 @@ fn r15_sole_voter_commits_only_durable_entries() {
 fn r19_entry_is_never_durable_before_its_term() {
     let mut cluster = Cluster::new(3);
     cluster.auto_persist = false;
+    // S1 is in term 0 when the leader of term 5 sends it an entry. One write must store both.
     cluster.inject(
         S2,
         S1,
@@ -38,8 +39,9 @@ fn r19_entry_is_never_durable_before_its_term() {
     let write = &cluster.node(S1).writes[0];
     assert_eq!(write.hard_state.map(|state| state.term), Some(Term(5)));
     assert_eq!(write.append.len(), 1);
-    // Run three more terms, and keep a copy of the disk after each write, as a crash would leave
-    // it.
+    // Run three more terms, in which S1 gets vote requests and entries that replace its own. Each
+    // step is (sender, term, message). Keep a copy of the disk after each write, as a crash would
+    // leave it.
     let mut disks = vec![cluster.node(S1).disk.clone()];
     let steps = [
         (S3, 6, vote(LogId::new(5, 9))),
@@ -143,6 +145,7 @@ fn r23_old_entries_commit_with_the_new_noop() {
     cluster.now = cluster.now + Span::millis(300);
     cluster.elect_without_replicating(S2);
     assert_eq!(cluster.view(S2).commit(), Index(0));
+    // S1 acknowledges "x" at index 3, but not the new leader's no-op at index 4.
     cluster.inject(
         S1,
         S2,
@@ -169,6 +172,7 @@ fn r23_sole_voter_reapplies_its_log_once() {
     cluster.restart(S1);
     cluster.auto_persist = false;
     cluster.fire_election_timer(S1);
+    // The first write stores the term and vote, which elects S1. The second stores its no-op.
     cluster.complete_write(S1);
     assert_eq!(cluster.view(S1).noop(), Some(Index(4)));
     assert_eq!(

@@ -17,6 +17,7 @@ fn running_cluster() -> Cluster {
     cluster
 }
 
+/// Two heartbeat intervals, and 10 ms of slack.
 fn two_heartbeats() -> Span {
     Span(2 * config(1).timing.heartbeat.0 + 10_000)
 }
@@ -50,6 +51,7 @@ fn l14_new_leader_is_stale_until_its_noop_is_applied() {
     cluster.elect_without_replicating(S2);
     cluster.messages.clear();
     cluster.heartbeat(S2);
+    // A heartbeat round confirms S2's leadership, but no follower receives its no-op.
     let is_empty = |message: &Message| match &message.body {
         Body::Append { entries, .. } => entries.is_empty(),
         _ => true,
@@ -115,7 +117,7 @@ fn l14_age_grows_in_a_minority_partition() {
         cluster.leaders().len() == 2,
         "S1 does not know that it was replaced"
     );
-    for id in [1, 2] {
+    for id in [S1, S2] {
         assert!(age(&cluster, id) >= Some(Span::millis(2_000)), "S{id}");
     }
     let heard = cluster
@@ -156,9 +158,11 @@ fn l14_delayed_messages_do_not_reduce_the_age() {
     }
 }
 
-/// A follower puts a token on its replies, and the leader's proof of leadership echoes it to date
-/// the follower's state (pitfall L14). A duplicate proof for an earlier token must not make the
-/// state look fresher.
+/// A follower puts a token on its replies, and remembers when it first sent that token. The leader
+/// returns the token in a `Proof`, which says when a majority last confirmed the leader, relative
+/// to the token's arrival. From that, the follower computes the age of its state without
+/// synchronized clocks. A duplicate proof for an earlier token must not make the state look fresher
+/// (pitfall L14).
 #[test]
 fn l14_proof_for_an_old_token_is_ignored() {
     let mut cluster = running_cluster();
@@ -198,6 +202,7 @@ fn l14_proof_for_an_old_token_is_ignored() {
     cluster.now = cluster.now + Span::millis(500);
     let reported = age(&cluster, S2);
     assert!(reported >= Some(Span::millis(1_000)), "{reported:?}");
+    // The same proof arrives again, in heartbeat round 102. It must not lower the age.
     send_heartbeat(&mut cluster, 102, Some(proof));
     assert_eq!(age(&cluster, S2), reported);
 }
@@ -230,8 +235,8 @@ fn age_drops_when_the_state_machine_catches_up() {
     assert!(age(&cluster, S2).expect("present") <= two_heartbeats());
 }
 
-/// A heartbeat carries a proof of recent leadership (`standing`) only if the follower has not been
-/// sent the same one.
+/// A heartbeat's `standing` field can carry a proof of when a majority last confirmed the leader.
+/// The leader sends each proof to a follower only once.
 #[test]
 fn a_leader_sends_each_proof_once() {
     let mut cluster = running_cluster();
@@ -245,8 +250,9 @@ fn a_leader_sends_each_proof_once() {
     }
 }
 
-/// A follower keeps the token on its replies until a proof of leadership echoes it. Otherwise no
-/// proof would ever match on a link that is slower than the heartbeats.
+/// A follower puts a token on its replies, which the leader returns in a proof of leadership. The
+/// follower repeats the same token until then. If it changed the token on every reply, each proof
+/// on a slow link would name an outdated token.
 #[test]
 fn follower_repeats_its_token_until_it_is_echoed() {
     let mut cluster = Cluster::new(3);

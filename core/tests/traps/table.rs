@@ -82,7 +82,7 @@ fn tests_of(directories: &[&str]) -> BTreeSet<String> {
 
 /// The pitfall that a test is named after, such as `E10a` for `e10a_...`.
 fn id_in_name(test: &str) -> Option<String> {
-    // An ID is a category letter, a number and an optional lowercase suffix.
+    // An ID is a category letter (one of "erldsmcx"), a number and an optional lowercase suffix.
     let (first, _) = test.split_once('_')?;
     let letter = first
         .chars()

@@ -40,7 +40,7 @@ fn e1_candidate_wins_only_once_its_term_is_durable() {
     let mut cluster = without_pre_vote(3);
     cluster.auto_persist = false;
     cluster.fire_election_timer(S1);
-    for from in [2, 3] {
+    for from in [S2, S3] {
         cluster.inject(from, S1, Term(1), vote_reply(true));
     }
     assert_eq!(cluster.view(S1).role(), Role::Candidate);

@@ -7,8 +7,14 @@ use raftwerk_core::NodeId;
 use raftwerk_sim::{Action, CorruptionPlan, FaultPlan, Op, Setup, World, heal};
 use raftwerk_wire::view::NodeCondition;
 
+// The report labels of the fault counters that these tests read.
+const FAILED_RESTARTS: &str = "no start without term and vote";
+const CORRUPT_SNAPSHOTS_FOUND: &str = "rotten snapshot found";
+const STARTS_WITH_CORRUPT_LOG: &str = "start with damaged log";
+const LOGS_REPAIRED: &str = "damaged log trusted again";
+
 /// How often the fault class with this report label has taken effect.
-fn injected(world: &World, name: &str) -> u64 {
+fn fault_count(world: &World, name: &str) -> u64 {
     let found = world
         .injected()
         .by_class()
@@ -31,7 +37,9 @@ fn put(world: &mut World, leader: u64, value: u64) {
     );
 }
 
-/// Nodes that take snapshots often and keep none of the entries that a snapshot covers.
+/// Nodes that take snapshots often and keep none of the entries that a snapshot covers. The last
+/// `spares` of the `nodes` are not members. A spare starts only to replace a node that lost its
+/// disk.
 fn setup(nodes: u64, spares: u64) -> Setup {
     let mut setup = Setup::playground(nodes, 1);
     setup.spares = spares;
@@ -52,7 +60,8 @@ fn stable_cluster(setup: &Setup, writes: u64) -> (World, u64, u64) {
 }
 
 /// A node that cannot read its term and vote might vote twice, so it never restarts under its ID.
-/// Its machine joins as a spare node instead.
+/// Its disk is wiped, and the machine joins under a spare ID instead. Here S1 to S3 are voters, and
+/// S4 is the spare.
 #[test]
 fn d9_node_with_corrupt_vote_returns_under_new_id() {
     let (mut world, leader, follower) = stable_cluster(&setup(4, 1), 3);
@@ -74,7 +83,8 @@ fn d9_node_with_corrupt_vote_returns_under_new_id() {
     // The restart detects the corruption, and the machine returns as S4.
     act(&mut world, Action::Crash(follower));
     act(&mut world, Action::Restart(follower));
-    assert_eq!(injected(&world, "no start without term and vote"), 1);
+    assert_eq!(fault_count(&world, FAILED_RESTARTS), 1);
+    // The failed restart wiped the disk, so the old ID can never start again.
     let message = world
         .act(&Action::Restart(follower))
         .unwrap_err()
@@ -99,8 +109,7 @@ fn new_term_repairs_corrupt_hard_state() {
     act(&mut world, Action::Heal);
     act(&mut world, Action::Crash(follower));
     act(&mut world, Action::Restart(follower));
-    // This fault counter counts the restarts that failed on a corrupt hard state.
-    assert_eq!(injected(&world, "no start without term and vote"), 0);
+    assert_eq!(fault_count(&world, FAILED_RESTARTS), 0);
     heal(&mut world);
     assert_eq!(world.violation(), None);
 }
@@ -130,7 +139,7 @@ fn d9_nodes_with_corrupt_votes_are_replaced() {
     let mut world = World::traced(&setup);
     run(&mut world, 60_000_000);
     // Two nodes failed to restart, one for each spare.
-    assert_eq!(injected(&world, "no start without term and vote"), 2);
+    assert_eq!(fault_count(&world, FAILED_RESTARTS), 2);
     let members = world.members();
     assert_eq!(members.voters.len(), 3, "{members:?}");
     let is_running = |node: &NodeId| {
@@ -153,8 +162,8 @@ fn d3_corrupt_snapshot_makes_whole_log_suspect() {
     act(&mut world, Action::Isolate(leader));
     act(&mut world, Action::Restart(follower));
     // The fault counters show that the node detected the corruption and started as suspect.
-    assert_eq!(injected(&world, "rotten snapshot found"), 1);
-    assert_eq!(injected(&world, "start with damaged log"), 1);
+    assert_eq!(fault_count(&world, CORRUPT_SNAPSHOTS_FOUND), 1);
+    assert_eq!(fault_count(&world, STARTS_WITH_CORRUPT_LOG), 1);
     let view = node(&world, follower);
     assert_eq!(
         (view.log.last, view.applied),
@@ -171,7 +180,7 @@ fn d3_corrupt_snapshot_makes_whole_log_suspect() {
     // The leader repairs the follower's log.
     act(&mut world, Action::Reconnect(leader));
     run(&mut world, 3_000_000);
-    assert_eq!(injected(&world, "damaged log trusted again"), 1);
+    assert_eq!(fault_count(&world, LOGS_REPAIRED), 1);
     assert!(node(&world, follower).applied > 12);
     heal(&mut world);
     assert_eq!(world.violation(), None);
@@ -187,13 +196,13 @@ fn d3_leader_replaces_corrupt_snapshot_before_sending() {
     act(&mut world, Action::CorruptSnapshot(leader));
     act(&mut world, Action::Restart(follower));
     run(&mut world, 5_000_000);
-    assert_eq!(injected(&world, "rotten snapshot found"), 1);
+    assert_eq!(fault_count(&world, CORRUPT_SNAPSHOTS_FOUND), 1);
     assert_eq!(node(&world, follower).applied, node(&world, leader).applied);
-    assert_eq!(injected(&world, "start with damaged log"), 0);
+    assert_eq!(fault_count(&world, STARTS_WITH_CORRUPT_LOG), 0);
     act(&mut world, Action::Crash(leader));
     act(&mut world, Action::Restart(leader));
     assert_eq!(
-        injected(&world, "start with damaged log"),
+        fault_count(&world, STARTS_WITH_CORRUPT_LOG),
         0,
         "the new snapshot is intact"
     );
@@ -228,7 +237,7 @@ fn d3_snapshot_corrupted_in_transfer_is_not_loaded() {
     );
     act(&mut world, Action::CorruptSnapshot(leader));
     run(&mut world, 20_000_000);
-    assert_eq!(injected(&world, "rotten snapshot found"), 1);
+    assert_eq!(fault_count(&world, CORRUPT_SNAPSHOTS_FOUND), 1);
     assert_eq!(node(&world, follower).applied, node(&world, leader).applied);
     heal(&mut world);
     assert_eq!(world.violation(), None);

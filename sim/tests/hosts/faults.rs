@@ -71,8 +71,9 @@ fn d7_leader_low_on_space_serves_only_reads() {
     assert_eq!(world.responder(1), Some(leader));
 }
 
-/// The reserve is for writes that a follower cannot reject. When it is used up too, a write fails
-/// and the node fences itself (pitfall D2), until an operator frees space and restarts it.
+/// A follower cannot reject entries, so it also writes into its reserved disk space. When that is
+/// used up too, a write fails and the node halts (pitfall D2), until an operator frees space and
+/// restarts it.
 #[test]
 fn d7_full_follower_stops_without_data_loss() {
     let (mut world, leader) = stable_cluster();
@@ -133,8 +134,8 @@ fn d7_compaction_frees_space() {
     assert_eq!(condition(&world, follower), NodeCondition::Up);
 }
 
-/// Each case gives the weights of restart and transfer bursts, and the report label that counts
-/// them.
+/// A burst is a quick series of restarts or of leadership transfers. Each case enables one kind by
+/// its weight, and names the fault counter that must show it.
 #[test]
 fn restart_and_transfer_bursts_occur_and_are_tolerated() {
     for (restart, transfer, name) in [

@@ -25,8 +25,9 @@ fn majority_check_reaches_sole_voter_with_highest_id() {
 
 #[test]
 fn slow_store_gets_time_to_replay_its_log() {
-    // Seed 6 is one of the seeds that limit how much a node applies per loop iteration. Applying a
-    // batch also takes at least 300 ms, so replaying the log is slow.
+    // With `as_server`, some seeds limit how many entries a node applies at a time, and 6 is one of
+    // them. Each batch also takes at least 300 ms, so replaying 600 writes is slow. The liveness
+    // checks in `heal` must wait for that.
     let mut setup = Setup::playground(3, 6);
     setup.as_server = true;
     setup.switches.snapshots = false;

@@ -41,7 +41,8 @@ fn busy_host_batches_inputs_into_one_write() {
     for client in 1..=16 {
         send_request(&mut world, client, leader, put("x", "1"));
     }
-    // Find the event that appends the most commands to an idle disk, and count its disk writes.
+    // Find the step in which the leader appends the most commands while its disk is idle. `writing`
+    // records how many disk writes that step started.
     let mut largest_batch = 0;
     let mut writing = 0;
     while !(1..=16).all(|client| world.is_idle(client)) {
@@ -77,7 +78,8 @@ fn slow_state_machine_delays_responses_and_reads() {
         let view = world.view(world.now());
         view.clients[client_id - 1].done.last().cloned()
     };
-    // First the session, then the write itself: each waits for its batch.
+    // The client opens a session and then sends its write, and each takes 200 ms to apply. Until
+    // the leader has applied the write, the client must have no result.
     let mut max_lag = 0;
     let mut follower = leader % 3 + 1;
     while node(&world, leader).store.keys == 0 {
@@ -201,7 +203,8 @@ fn entries_lost_in_a_follower_crash_are_resent() {
     );
 }
 
-/// Up to the first stall, a world with stalls is identical to the world without them.
+/// Each class of faults draws from its own random stream. So up to the first disk stall, at 5 s or
+/// later, a world with stalls is identical to the same world without them.
 #[test]
 fn fault_class_does_not_shift_other_streams() {
     let mut with_stalls = Setup::random(3);
@@ -228,7 +231,7 @@ fn fault_class_does_not_shift_other_streams() {
     assert!(differs, "a stall changes something");
 }
 
-/// Each model is enabled in some random setups and disabled in others.
+/// Each optional host or disk behavior is enabled in some random setups and disabled in others.
 #[test]
 fn random_setups_cover_host_and_disk_models() {
     let setups: Vec<Setup> = (0..200).map(Setup::random).collect();
@@ -263,6 +266,8 @@ fn write_error_stops_the_node() {
             ..FaultPlan::default()
         };
         let mut world = World::new(&setup);
+        // Write errors are the only fault, so each node that goes down counts as one crash caused
+        // by them.
         let mut down = 0;
         for _ in 0..8_000 {
             world.step();

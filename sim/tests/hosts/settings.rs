@@ -160,9 +160,9 @@ fn new_node_joins_as_learner_and_replaces_voter() {
     // Replacing a voter requires joint consensus.
     let voters: Vec<u64> = (1..=4).filter(|id| *id != follower).collect();
     act(&mut world, change(voters.clone(), vec![]));
-    // Until the change commits, collect (is joint, nodes that have persisted the membership).
+    // While a membership is uncommitted, the leader's `confirmed` lists the nodes that have
+    // persisted it. Record that list after each step, with whether the membership is joint.
     let mut seen = Vec::new();
-    // `confirmed` lists those nodes, and is `None` once the membership is committed.
     while node(&world, leader).voters != voters || node(&world, leader).confirmed.is_some() {
         assert!(world.step());
         let view = node(&world, leader);

@@ -87,8 +87,8 @@ fn x5_unsurvivable_faults_are_not_injected() {
 #[cfg(feature = "mutants")]
 #[test]
 fn d9_reusing_wiped_id_violates_safety() {
-    // `HostMutant::NewId` is a deliberate bug that restarts a wiped node under its old ID. At least
-    // one of 20 random setups with spare nodes must then fail a check.
+    // `HostMutant::NewId` breaks the rule that a wiped node gets a new ID, and restarts the node
+    // under its old ID. At least one of 20 random setups with spare nodes must then fail a check.
     let setups = (0..400).map(Setup::random).filter(|setup| setup.spares > 0);
     let is_unsafe = |mut setup: Setup| {
         setup.host_mutant = Some(raftwerk_sim::HostMutant::NewId);
