@@ -135,7 +135,8 @@ pub enum Action {
     CutOff(Vec<u64>),
     /// Undo [`Action::CutOff`].
     Rejoin(Vec<u64>),
-    /// Fail a node's next write, which fences the node (pitfall D2).
+    /// Fail a node's next disk write. The node then stops working (*fences* itself) until it is
+    /// restarted (pitfall D2).
     FailDisk(u64),
     /// Cancel [`Action::FailDisk`].
     #[serde(rename = "MendDisk", alias = "RepairDisk")]
@@ -162,8 +163,8 @@ pub enum Action {
         /// The size of the jump, in microseconds.
         by: u64,
     },
-    /// Limit the free space for a node's log. A write that needs more fails and fences the node
-    /// (pitfalls D2, D7).
+    /// Limit the free space for a node's log. A write that needs more fails, and the node stops
+    /// working until it is restarted (pitfalls D2, D7).
     FillDisk {
         /// The node whose disk fills up.
         node: u64,
@@ -172,8 +173,8 @@ pub enum Action {
     },
     /// Remove a disk's space limit.
     FreeDisk(u64),
-    /// Wipe a node's disk. The node never returns; its machine restarts as the next spare node,
-    /// with an empty disk (pitfall D9).
+    /// Wipe a node's disk. A node that has forgotten its votes must not return under its ID, so its
+    /// machine restarts with an empty disk under the next unused ID (pitfall D9).
     Wipe(u64),
     /// Corrupt a log record. The node detects it at its next start (pitfall D3).
     #[serde(rename = "Rot")]
@@ -224,15 +225,17 @@ pub enum Action {
     },
     /// Restart all running nodes with these timeouts. `None` restores the initial timeouts.
     Timeouts(Option<Timeouts>),
-    /// Replay a sharded node's own proposal: a new routing table (range map) or a key migration
-    /// step.
+    /// Make a node propose a new routing table (range map) or a step of a key migration. Nodes of a
+    /// sharded cluster do this on their own; the action repeats it when one Raft group is replayed
+    /// alone.
     Propose {
         /// The node.
         node: u64,
-        /// The entry, encoded as a delta against the node's settings.
+        /// The log entry, encoded as a delta against the cluster settings in the node's store.
         entry: String,
     },
-    /// Make a node confirm with the leader that its range map is current.
+    /// Make a node repeat the read with which it confirms that its routing table is current. Like
+    /// `Propose`, this is for replaying one Raft group of a sharded cluster.
     #[serde(rename = "Confirm")]
     ConfirmMap(u64),
 }

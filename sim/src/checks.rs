@@ -78,12 +78,14 @@ pub(crate) struct Checks {
     leaders: Vec<(u64, u64)>,
     /// By node: its latest vote, as (term, candidate). Survives a crash.
     votes: Vec<(u64, NodeId)>,
-    /// By node: the newest term in which it voted. Survives a crash.
+    /// By node: the newest term in which it voted, below which it must never restart. Unlike
+    /// `votes`, this is reset when the node gets a new disk.
     vote_terms: Vec<u64>,
-    /// The learners that have rejected a candidate because of their newer log, since they last
-    /// heard from a leader. Each may campaign once, to break the deadlock.
+    /// The learners that have rejected a candidate because their own log is newer, and have not
+    /// heard from a leader since. The candidate may be unable to win without that vote, so each of
+    /// these learners may campaign once.
     blockers: BTreeMap<NodeId, elections::Blocker>,
-    /// How often such a learner has campaigned.
+    /// The number of campaigns by learners in `blockers`.
     pub learner_campaigns: u64,
     /// The reference store, which executes the committed log independently.
     oracle: Oracle,
@@ -95,7 +97,7 @@ pub(crate) struct Checks {
     quiet_period: QuietPeriod,
     /// By node: the writes its disk has not finished.
     pending_writes: Vec<PendingWrites>,
-    /// By node: its leader state.
+    /// By node: when it last heard from each peer as leader, and how its learners are catching up.
     leader_states: Vec<LeaderState>,
     /// Snapshots already checked: their last entry, and the hash of their bytes.
     snapshots: BTreeMap<LogId, u64>,
@@ -144,10 +146,10 @@ impl Checks {
         if self.muted && check.is_built_in() {
             return;
         }
-        // The rows of `ALL` are (check, name, catalog key).
         let position = ALL.iter().position(|(listed, ..)| *listed == check);
         let position = position.expect("every check is listed");
-        if self.only_safety && !SAFETY_CHECKS.contains(&ALL[position].1) {
+        let (_, name, _) = ALL[position];
+        if self.only_safety && !SAFETY_CHECKS.contains(&name) {
             return;
         }
         if !self.failed_checks.contains(&position) {
@@ -155,7 +157,7 @@ impl Checks {
         }
         if self.violation.is_none() {
             self.violation = Some(Violation {
-                check: ALL[position].1,
+                check: name,
                 detail,
                 event: self.event,
             });
@@ -205,7 +207,7 @@ impl Checks {
         self.global_log.committed_term(index)
     }
 
-    /// Each settings revision that any node has applied, as (log index, settings).
+    /// Each version of the cluster settings that any node has applied, as (log index, settings).
     pub fn settings(&self) -> &[(u64, raftwerk_kv::Payload)] {
         self.oracle.settings()
     }

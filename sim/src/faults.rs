@@ -116,7 +116,8 @@ impl ClusterState {
 /// Schedules and draws the random faults of a run. The world applies them (`world::inject`).
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Faults {
-    /// The time of the next fault from a basic class.
+    /// The time of the next crash, freeze, network cut or early timeout. These share one schedule;
+    /// every other kind of fault has its own.
     next: u64,
     next_stall: u64,
     /// Active faults, as (end time, fault).
@@ -246,6 +247,7 @@ impl Faults {
         }
         if self.bursts.next <= now {
             let (fault, duration) = self.bursts.draw(now, &plan.bursts, state)?;
+            // A transfer request has no duration, so there is no end to schedule.
             if matches!(fault, Fault::BurstTransfer(_)) {
                 return Some(fault);
             }
@@ -283,8 +285,8 @@ impl Faults {
             + self
                 .timing_rng
                 .within(plan.pause_min.max(1), plan.pause_max);
-        // Draw every value, even if the class does not use it, so that later draws do not depend on
-        // the class.
+        // Draw every value, even if the chosen kind of fault does not use it, so that later draws
+        // do not depend on that choice.
         let duration = self.timing_rng.within(plan.duration_min, plan.duration_max);
         let class = self.selection_rng.weighted(&plan.weights())?;
         let targets_leader = self.selection_rng.chance(plan.target_leader_per_million);
@@ -309,6 +311,7 @@ impl Faults {
         if self.active.len() >= MAX_ACTIVE_FAULTS || (takes_node_down && down >= plan.max_down) {
             return None;
         }
+        // An early timeout is instantaneous. Every other fault lasts until it is undone.
         if !matches!(fault, Fault::TimeOut(_)) {
             self.active.push((now + duration, fault));
         }

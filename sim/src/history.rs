@@ -26,14 +26,16 @@ pub use messages::{MessageCache, MessageInFlight, MessageOutcome, TracedMessage}
 pub use simulation::Simulation;
 use std::sync::Arc;
 
-/// Limit on the estimated total size of all snapshots.
+/// Limit on the estimated total size of all snapshots. In this module, a snapshot is a copy of the
+/// whole simulation to seek from, not a Raft snapshot.
 pub const MAX_SNAPSHOT_BYTES: u64 = 32 << 20;
 /// Snapshot limit per branch.
 const MAX_SNAPSHOTS: usize = 512;
 /// A branch with no more snapshots than this is not thinned, even above the memory limit.
 const MIN_SNAPSHOTS: usize = 8;
-/// Limit on the events replayed to rebuild a new branch's timeline, which blocks the UI. A branch
-/// that forks later inherits its parent's coarser timeline.
+/// A long branch drops detail from its timeline chart to save memory. A new branch that forks from
+/// it replays the shared events to restore that detail, but only up to this many, because the
+/// replay blocks the UI.
 const MAX_REBUILT_EVENTS: u64 = 50_000;
 /// At this limit, a new branch evicts the oldest leaf branch.
 pub const MAX_BRANCHES: usize = 64;
@@ -58,12 +60,15 @@ pub struct BranchInfo {
 /// A recorded run with a current position.
 #[derive(Clone, Debug)]
 pub struct History<S: Simulation = World> {
-    /// Identifies the run by its address. Clones share it.
+    /// Holds no data. Two histories are clones of the same run if their `Arc`s are the same
+    /// pointer, which lets a `MessageCache` tell whether it is still valid.
     run: Arc<()>,
     world: S,
     /// Sorted by ID.
     branches: Vec<Branch<S>>,
+    /// The current branch's index in `branches`.
     current: usize,
+    /// The ID for the next new branch.
     next_branch: usize,
 }
 
@@ -85,9 +90,10 @@ impl<S: Simulation> History<S> {
         let root_id = 0;
         let parent = None;
         let mut root = Branch::new(root_id, parent, &world, Recorder::new(&world));
-        // The root has no parent to share trace events with, so it also owns those of the startup.
+        // A branch normally leaves the trace events before its start to its parent. The root has no
+        // parent, so it stores the events that the nodes emitted while booting.
         root.trace(&world);
-        root.fork_event = 0;
+        root.last_shared_trace_id = 0;
         History {
             run: Arc::default(),
             world,
@@ -182,7 +188,8 @@ impl<S: Simulation> History<S> {
         let latest = self.next_time().unwrap_or(u64::MAX - 1);
         let at = at.clamp(self.now(), latest.max(self.now()));
         if starts_branch {
-            // Keep the previous state: the branch is created only if the action succeeds.
+            // Try the action first, so that a rejected action creates no branch. The branch must
+            // start from the state before the action, so that state is put back for `branch_here`.
             let before = self.world.clone();
             self.world.act_at(&action, at)?;
             let after = std::mem::replace(&mut self.world, before);
@@ -205,8 +212,9 @@ impl<S: Simulation> History<S> {
     pub fn branch_here(&mut self) -> Result<(), HistoryError> {
         let evicted = self.branch_to_evict()?;
         let parent = self.owner(self.position());
-        // To save memory, the parent may have dropped detail from the shared part of its timeline.
-        // Rebuild that part, unless the replay would take too long.
+        // To save memory, a long branch drops detail from its whole timeline chart. If the parent
+        // did that after this position, replay the events up to here to restore the detail, unless
+        // that would take too long.
         let has_lost_detail = self.position() < parent.timeline.last_thinned_position;
         let timeline = if has_lost_detail && self.position() < MAX_REBUILT_EVENTS {
             self.rebuild_timeline()
@@ -308,7 +316,8 @@ impl<S: Simulation> History<S> {
         })
     }
 
-    /// The branch that owns a position. A fork position belongs to the child.
+    /// The branch that recorded the event after this position: the current branch or one of its
+    /// ancestors. At a fork position, that is the child.
     fn owner(&self, position: u64) -> &Branch<S> {
         let owner = self
             .ancestry()
@@ -355,6 +364,7 @@ impl<S: Simulation> History<S> {
         let position = self.position();
         self.current = index;
         let target = position.min(self.end());
+        // The current world belongs to the old branch, so restart from a saved copy on the new one.
         if let Some(snapshot) = self.nearest_snapshot(target) {
             self.world = snapshot.clone();
         }

@@ -57,7 +57,8 @@ pub struct Recording<S = Setup, A = Action> {
     /// The current position.
     #[serde(rename = "here")]
     pub position: SavedPosition,
-    /// The violation that a tool found on the root branch.
+    /// The failure that this recording claims to reproduce on its root branch, if a test tool saved
+    /// it because a check failed.
     #[serde(default)]
     pub claim: Option<Claim>,
     /// The lesson in progress.
@@ -138,7 +139,8 @@ pub struct LessonProgress {
     /// The forks taken, as (branch index, name). The main path is the root branch.
     #[serde(rename = "ways")]
     pub forks: Vec<(usize, String)>,
-    /// The number of notes shown on the last branch.
+    /// The number of captions, questions, answers and tasks (together, *notes*) that the lesson has
+    /// shown on its last branch.
     pub notes: usize,
     /// Whether the lesson is finished.
     #[serde(rename = "over")]
@@ -202,7 +204,8 @@ impl<S: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned> Recording
         });
         require(events <= max_events, "it has too many events")?;
 
-        // A fork must lie within its parent, and each action within its branch.
+        // A fork must lie within its parent, and each action within its branch. `from` is (parent
+        // index, last shared event); the root has none and passes as (0, 0).
         let is_in_bounds = |branch: &RecordedBranch<A>| {
             let (parent, fork) = branch.from.unwrap_or_default();
             branches.get(parent).is_none_or(|parent| fork <= parent.end)
@@ -211,7 +214,8 @@ impl<S: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned> Recording
                     .iter()
                     .all(|action| action.event <= branch.end)
         };
-        // The saved position must also lie within its branch, unless it has no event number.
+        // The saved position must also lie within its branch. A position without an event number
+        // passes, because `None` sorts below every `Some`.
         let current = branches.get(self.position.branch);
         require(
             branches.iter().all(is_in_bounds)
@@ -219,6 +223,8 @@ impl<S: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned> Recording
             "a moment lies beyond its end",
         )?;
 
+        // The root must come first, and every other branch after its parent. The saved position and
+        // a lesson's forks must name branches that exist.
         let follows_parent = |(index, branch): (usize, &RecordedBranch<A>)| match branch.from {
             None => index == 0,
             Some((parent, _)) => parent < index,
@@ -275,6 +281,7 @@ impl Recording {
         let is_base64 =
             |character: &char| character.is_ascii_alphanumeric() || matches!(character, '-' | '_');
         let token: String = chars.take_while(is_base64).collect();
+        // The first character is the format version.
         let recording = match token.chars().next() {
             _ if token.len() > MAX_TOKEN => return Err(RecordingError::TokenTooLong),
             Some('1') => v1::from_token(&token[1..])?,
@@ -314,8 +321,9 @@ impl Recording {
         if text.is_empty() {
             return Err(RecordingError::Empty);
         }
-        // Text that starts with a brace is JSON, even if an annotation in it contains a link. Other
-        // text with a brace and no link is parsed as JSON too, to report a useful syntax error.
+        // Decide between JSON and a link. Text that starts with a brace is JSON, even if an
+        // annotation in it contains a link. Text with a later brace and no link is probably
+        // malformed JSON, so it goes to the JSON parser for a useful syntax error.
         let is_json = text.starts_with('{') || (text.contains('{') && !text.contains(URL_FRAGMENT));
         if !is_json {
             return Recording::from_token(text);
@@ -347,7 +355,8 @@ impl Recording {
     /// Flattens the branches that lead to the current position into a linear run.
     #[must_use]
     pub fn run(&self) -> Run {
-        // Walk from the current branch up to the root, collecting the actions in reverse.
+        // Walk from the current branch up to the root, collecting the actions in reverse. `last` is
+        // the last event of the visited branch that leads to the current position.
         let mut branch = self.position.branch;
         let mut last = self.position.event.unwrap_or(u64::MAX);
         let mut actions = Vec::new();
@@ -365,7 +374,9 @@ impl Recording {
             let Some((parent, event)) = recorded_branch.from else {
                 break;
             };
-            // A branch may fork before its parent's own fork.
+            // Take the minimum, because a branch may fork at an event that its parent itself
+            // inherited. For example, with forks at event 30 and then at 50, only 30 events of the
+            // grandparent count.
             branch = parent;
             last = last.min(event);
         }

@@ -35,8 +35,9 @@ pub struct Setup {
     /// The number of initial learners. They follow the voters in ID order.
     #[serde(default)]
     pub learners: u64,
-    /// The number of spare nodes, which have the highest IDs and empty disks and are not members.
-    /// One starts whenever a disk is wiped, as that machine under a new ID (pitfall D9).
+    /// The number of spare nodes, which have the highest IDs and empty disks and are not members. A
+    /// machine whose disk was wiped must not return under its old ID, so it restarts as the next
+    /// spare node (pitfall D9).
     #[serde(default, rename = "newcomers")]
     pub spares: u64,
     /// The seed of all random streams.
@@ -73,36 +74,39 @@ pub struct Setup {
     /// send their commitIndex as leaderCommit, as in Figure 2.
     #[serde(default)]
     pub paper_log: bool,
-    /// The nodes run with the server's options, and report what they do
-    /// ([`World::take_node_events`](crate::World::take_node_events)).
+    /// Whether the nodes use the real server's options, and report their events to external
+    /// checkers ([`World::take_node_events`](crate::World::take_node_events)).
     #[serde(default)]
     pub as_server: bool,
-    /// For the nodes of a [`Cluster`](crate::ranges::Cluster): the number of zones, or 0 for none.
+    /// Set only in a sharded [`Cluster`](crate::ranges::Cluster): the number of availability zones
+    /// that its nodes are spread over, or 0 if they have no zones.
     #[serde(skip)]
     pub zones: Option<u64>,
     /// In a sharded cluster, the number of the Raft group that these nodes form. It is set only
     /// with `as_server` or `has_migrations`, and is 0 otherwise.
     #[serde(skip)]
     pub group: u32,
-    /// For a range: the cluster's time when the range was created.
+    /// In a sharded cluster, the simulation time at which this Raft group was created.
     #[serde(skip)]
     pub created_at: u64,
-    /// Whether key ranges work as in the real server: a new range migrates its keys out of the
-    /// initial Raft group, `main`, and its replicas pause while their node has not confirmed that
-    /// its routing table is current.
+    /// Whether key ranges work as in the real server. A new range then gets its keys by a migration
+    /// from the initial Raft group, `main`. Also, a node pauses its replicas of ranges until it has
+    /// confirmed that its routing table is current.
     #[serde(skip)]
     pub has_migrations: bool,
-    /// Groups may use IDs above [`MAX_NODES`], which the web UI cannot replay.
+    /// Whether a Raft group may use replica IDs above [`MAX_NODES`]. The web UI cannot replay such
+    /// a run.
     #[serde(skip)]
     pub has_more_ids: bool,
-    /// In key migration runs: the destroyed or lost replicas, as a bit set.
+    /// In a sharded cluster, the replicas of this Raft group that no longer exist, so that clients
+    /// skip them. Bit n stands for replica n.
     #[serde(skip)]
     pub dead_replicas: u32,
-    /// A core mutant that is active on some nodes.
+    /// A deliberate bug in the Raft core, with the nodes that have it.
     #[cfg(feature = "mutants")]
     #[serde(default, rename = "sabotage")]
     pub core_mutant: Option<CoreMutant>,
-    /// A host mutant that is active on all nodes.
+    /// A deliberate bug outside the Raft core, which all nodes have.
     #[cfg(feature = "mutants")]
     #[serde(default, rename = "careless")]
     pub host_mutant: Option<HostMutant>,
@@ -220,8 +224,8 @@ pub struct DiskModel {
     /// Recovery truncates the log at the first gap.
     #[serde(default)]
     pub reorder_per_million: u32,
-    /// The number of acknowledged fsyncs that each disk keeps in a volatile cache. Raft's
-    /// guarantees hold only for 0.
+    /// The number of most recent fsyncs that a disk reports as complete although their data is only
+    /// in a volatile cache, which a crash loses. Raft's guarantees hold only for 0.
     #[serde(default, rename = "lies")]
     pub volatile_syncs: u32,
 }
@@ -236,8 +240,8 @@ pub struct HostModel {
     pub apply_max: u64,
     /// Maximum number of entries in a batch.
     pub apply_entries: u64,
-    /// The rate of inputs that find the host busy. All inputs that arrive until it is free are
-    /// processed together, before one drain.
+    /// The rate of inputs that find the process busy. The core receives all inputs that arrive in
+    /// the meantime as one batch, and its outputs are collected only after the last.
     pub busy_per_million: u32,
     /// Longest time a host is busy, microseconds.
     pub busy_max: u64,
@@ -358,8 +362,9 @@ impl Setup {
         self
     }
 
-    /// The node that a client tries next. Skips destroyed and lost replicas: a recovered range has
-    /// so many that trying them all would exceed the client's timeout.
+    /// The node that a client tries after `node` has not served it. Skips replicas that no longer
+    /// exist: a Raft group that was recovered from quorum loss has so many that trying them all
+    /// would exceed the client's timeout.
     pub(crate) fn node_after(&self, node: u64) -> u64 {
         let next = node % self.nodes + 1;
         let is_dead = |id: u64| (self.dead_replicas >> id) & 1 == 1;
@@ -396,7 +401,7 @@ impl Setup {
         leases.then_some(self.timing.election_min)
     }
 
-    /// A core's configuration. Each incarnation gets a new `seed`.
+    /// The configuration of a node's Raft core. Pass a new `seed` each time that the node starts.
     #[must_use]
     pub fn config(&self, node: u64, seed: u64) -> Config {
         Config {

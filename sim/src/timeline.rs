@@ -92,14 +92,18 @@ pub enum TimelineMarkerKind {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Recorder {
     timeline: Timeline,
-    /// Kept apart from `timeline`, because their text depends on the reader's language.
+    /// The marks, without text. They become the markers of `timeline` only on request, because
+    /// their text depends on the reader's language.
     marks: Vec<Mark>,
+    /// The recent client writes, so that the UI can point out one that was lost.
     pub writes: writes::Writes,
+    /// The commit index, the number of elections and whether a check had failed, as of the previous
+    /// event. A change of any of them gets a mark.
     committed: u64,
     elections: u64,
     violated: bool,
     /// Only every n-th commit gets a mark; the number doubles when there are too many.
-    commit_step: u64,
+    commits_per_mark: u64,
     /// The last event at which spans were merged or marks dropped.
     pub last_thinned_position: u64,
 }
@@ -108,7 +112,7 @@ impl Recorder {
     /// Starts with the current world.
     pub fn new(world: &impl Simulation) -> Recorder {
         let empty = Recorder {
-            commit_step: 1,
+            commits_per_mark: 1,
             ..Recorder::default()
         };
         let mut recorder = empty.truncated_to(world);
@@ -180,7 +184,7 @@ impl Recorder {
             self.elections = elections;
         }
         if committed > self.committed {
-            if committed.is_multiple_of(self.commit_step) {
+            if committed.is_multiple_of(self.commits_per_mark) {
                 self.add_mark(world, MarkSubject::Commit(committed));
             }
             self.committed = committed;
@@ -227,7 +231,8 @@ impl Recorder {
         }
     }
 
-    /// Adds a marker at the current event, and drops older ones if there are too many.
+    /// Adds a mark to the timeline at the current event, and thins out the marks if there are too
+    /// many.
     fn add_mark(&mut self, world: &impl Simulation, subject: MarkSubject) {
         let time = world.now();
         let position = world.events();
@@ -240,10 +245,11 @@ impl Recorder {
         if marks.len() <= MAX_MARKS {
             return;
         }
-        // Mark commits half as often from now on. The first pass drops every second commit mark. If
-        // that frees too little, a second pass drops every second mark except violations.
-        self.commit_step *= 2;
+        // There are too many marks. From now on, only half as many commits get one.
+        self.commits_per_mark *= 2;
         self.last_thinned_position = position;
+        // Drop every second commit mark. If that frees less than a quarter of the limit, also drop
+        // every second mark of any kind except violations.
         for thins_all_kinds in [false, true] {
             let mut count = 0_u32;
             let marks = &mut self.marks;

@@ -17,11 +17,17 @@ fn settings_in(store: &Store) -> &[u8] {
     store.settings().map_or(&[], |(_, json)| json)
 }
 
-/// Encodes an entry as a delta against the store's settings.
+/// Encodes a log entry compactly, as a delta against the cluster settings in the store. The entry
+/// usually holds a new version of those settings, so most of it can be copied from them.
+///
+/// For example, with the settings `a,b,c,d`, the entry `b,c,x` becomes "copy `b,c,` from offset 2,
+/// then add the literal `x`".
 pub fn encode_delta(entry: &[u8], store: &Store) -> String {
     let settings = settings_in(store);
-    // Settings are JSON, so match comma-separated fields. `starts` holds each field's offset.
+    // The settings are JSON, so compare them with the entry in comma-separated fields. `starts`
+    // holds the offset after each comma in the settings.
     let starts = Vec::from_iter((1..=settings.len()).filter(|at| settings[at - 1] == b','));
+    // Each segment is a range to copy from the settings, followed by literal bytes.
     let mut segments = vec![Segment::default()];
     for field in entry.split_inclusive(|byte| *byte == b',') {
         let (offset, length, literal) =
@@ -39,8 +45,9 @@ pub fn encode_delta(entry: &[u8], store: &Store) -> String {
     encode_token(postcard::to_allocvec(&segments).expect("segments are serializable"))
 }
 
-/// Decodes an entry, if a node with this store could have proposed it. Decoding against other
-/// settings fails the checksum.
+/// Reverses [`encode_delta`]. Returns `None` unless the result is a key migration step or a
+/// settings change, the only entries that a node proposes without a client. If the store has other
+/// settings than at encoding, the entry's own checksum fails and the result is `None` too.
 pub fn decode_delta(token: &str, store: &Store) -> Option<Payload> {
     let settings = settings_in(store);
     let mut entry = Vec::new();

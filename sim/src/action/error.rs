@@ -34,7 +34,8 @@ pub enum ActionError {
     NoHeartbeatTimer(u64),
     /// The node's core rejects the leadership transfer or membership change.
     Rejected(u64, Refusal),
-    /// The proposal was encoded against settings that the node does not have.
+    /// A recorded proposal is stored as a delta against the proposing node's cluster settings, and
+    /// this node now has different settings.
     StaleProposal(u64),
 
     /// The node's disk has no fsync in progress.
@@ -115,9 +116,11 @@ pub enum ActionError {
     MachineNotRunning,
     /// A sharded cluster does not support the fault, or not in its current state.
     FaultNotPossible,
-    /// No platform performed the host action.
+    /// The action is one that only a test [`Platform`](crate::Platform) can perform on a machine,
+    /// such as failing a real file write, and no installed platform performed it.
     NoEffect,
-    /// All writers are busy, or the key is invalid.
+    /// A write to a sharded cluster could not start: all simulated clients are busy, or the key is
+    /// invalid.
     WriteNotStarted,
 
     /// A [`Simulation`](crate::Simulation) of another crate rejected the action with this message.

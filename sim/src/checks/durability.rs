@@ -16,7 +16,7 @@ impl Checks {
         }
         match &message.body {
             Body::VoteReply { granted: true } => {
-                self.on_vote_without_members(raft, message.to);
+                self.check_voter_has_membership(raft, message.to);
                 self.on_vote(disk, message, message.to);
             }
             Body::Vote { last, .. } => {
@@ -38,7 +38,8 @@ impl Checks {
         }
     }
 
-    /// A node restarts with an empty disk, so its term may go back. Its earlier votes still count.
+    /// A node restarts with an empty disk, so it may start in a term below that of its last vote.
+    /// The vote itself stays in `votes`, so a second vote in that term is still a violation.
     pub fn on_new_disk(&mut self, node: u64) {
         if let Some(term) = self.vote_terms.get_mut(node as usize - 1) {
             *term = 0;
@@ -101,7 +102,8 @@ impl Checks {
 
     /// A follower may acknowledge index `durable` only if its disk holds the same entry as its log.
     fn on_append_ack(&mut self, raft: &Raft, disk: &Disk, message: &Message, durable: Index) {
-        // Compacted entries are committed.
+        // If the follower has compacted the entry, the entry is committed, so take its term from
+        // the committed log.
         let committed = self.global_log.committed_term(durable.0);
         let log_term = raft.view().term_at(durable).map(|term| term.0);
         let log_term = log_term.or(committed);

@@ -19,11 +19,13 @@ pub(super) struct Blocker {
 
 impl Checks {
     /// A node has handled a vote or pre-vote request from a candidate whose log ends with
-    /// `candidate_last`.
+    /// `candidate_last`. If the node is a learner that may have blocked the election, records that
+    /// it is now allowed one campaign of its own.
     pub(super) fn on_vote_request(&mut self, raft: &Raft, candidate_last: LogId) {
         let view = raft.view();
-        // A learner blocks the candidate if the candidate's log goes beyond the entry that made it
-        // a learner, but is behind the learner's own log.
+        // The candidate's log goes beyond the entry that made this node a learner, so it may hold a
+        // promotion of this node that never arrived here. The candidate may then need this node's
+        // vote, but will never get it, because this node's log is newer.
         if let Some(membership) = view.membership()
             && membership.members.learners.contains(&view.id())
             && membership.id < candidate_last
@@ -37,17 +39,20 @@ impl Checks {
         }
     }
 
-    /// A candidate must be a voter in the membership that it knows to be committed. (A voter that
-    /// an uncommitted change removes may still be needed, pitfall M5.) A learner may campaign once
-    /// after it has blocked a candidate. The election that follows a pre-vote is the same campaign.
+    /// Checks that a node that starts a pre-vote or an election is allowed to. It must be a voter,
+    /// with two exceptions:
+    ///
+    /// - Its membership is not committed yet. A voter that an uncommitted change removes may still
+    ///   be needed as leader (pitfall M5).
+    /// - It is a learner that has rejected a candidate because its own log is newer. It may then
+    ///   campaign once, to break the deadlock.
     pub(super) fn on_campaign(&mut self, raft: &Raft, follows_pre_vote: bool) {
         let view = raft.view();
         let membership = view.membership();
         if let Some(blocker) = self.blockers.get_mut(&view.id())
             && membership.is_some_and(|membership| membership.id == blocker.membership)
         {
-            // This learner's newer log has made it reject a candidate, so it may campaign once. The
-            // election that follows a pre-vote belongs to the campaign that was already counted.
+            // A pre-vote and the election that follows it count as one campaign.
             if follows_pre_vote {
                 return;
             }
@@ -57,7 +62,6 @@ impl Checks {
                 return;
             }
         }
-        // While the membership is uncommitted, even a node that it removes may campaign.
         let may_campaign = membership.is_some_and(|membership| {
             membership.index() > view.commit() || membership.members.is_voter(view.id())
         });
@@ -68,7 +72,7 @@ impl Checks {
     }
 
     /// A node without a membership must not vote: it may have lost its disk (pitfall M10).
-    pub(super) fn on_vote_without_members(&mut self, raft: &Raft, to: NodeId) {
+    pub(super) fn check_voter_has_membership(&mut self, raft: &Raft, to: NodeId) {
         if raft.view().membership().is_none() {
             let detail = format!("{} knows no members and votes for {to}", raft.view().id());
             self.fail(Check::Campaign, detail);

@@ -11,15 +11,18 @@ use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-/// How many terms at one index are stored inline; more go to a map.
-const INLINE: usize = 2;
+/// Different leaders may write different entries at one index. This many are stored in the index's
+/// own record, and any more in `GlobalLog::overflow`.
+const INLINE_ENTRIES: usize = 2;
 
-/// An entry as it was first seen under its id.
+/// A log entry as it was first seen on any node. Log Matching requires every later entry with the
+/// same index and term to have the same predecessor and content.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct EntryRecord {
     pub term: u64,
     /// The term of the preceding entry.
     pub before: u64,
+    /// The hash of the entry's content.
     pub hash: u64,
 }
 
@@ -28,9 +31,10 @@ pub(super) struct EntryRecord {
 pub(super) struct CommitRecord {
     pub term: u64,
     pub hash: u64,
-    /// Term of the node that first committed it, which is its leader's term.
+    /// The current term of the first node that committed the entry. It is above `term` if the entry
+    /// was left uncommitted by an earlier leader.
     pub leader_term: u64,
-    /// That node's voters at the time, a quorum of which stored the entry.
+    /// The voters in that node's membership at the time. A quorum of them must store the entry.
     pub quorum: Quorum,
 }
 
@@ -38,7 +42,7 @@ pub(super) struct CommitRecord {
 #[derive(Clone, Copy, Debug, Default)]
 struct IndexRecord {
     /// The entries seen at this index, one per term.
-    known: [Option<EntryRecord>; INLINE],
+    known: [Option<EntryRecord>; INLINE_ENTRIES],
     /// The state machine's digest after it applied this index.
     digest: Option<u64>,
 }
@@ -49,7 +53,7 @@ struct IndexRecord {
 pub(super) struct GlobalLog {
     indexes: SharedList<IndexRecord>,
     committed: SharedList<CommitRecord>,
-    /// The entries that did not fit inline, by (index, term).
+    /// The entries for which `IndexRecord::known` had no free slot, by (index, term).
     overflow: BTreeMap<(u64, u64), EntryRecord>,
     /// The memberships named by entries, by (index, term).
     members: BTreeMap<(u64, u64), Arc<Members>>,
@@ -63,7 +67,8 @@ pub(super) fn hash_of(entry: &Entry) -> u64 {
 }
 
 impl GlobalLog {
-    /// An empty record. `initial` are the members before the first entry, if no entry names them.
+    /// Creates an empty log. `initial` is the initial membership, for runs whose logs do not start
+    /// with a membership entry.
     pub fn new(initial: Option<Members>) -> GlobalLog {
         // The initial members are stored under index 0 and term 0, before every real entry.
         let members = initial.map(|members| ((0, 0), Arc::new(members)));
@@ -83,7 +88,8 @@ impl GlobalLog {
             .expect("the list was just extended")
     }
 
-    /// Records an entry; returns the earlier record under the same id if it differs.
+    /// Records an entry that a node has at this index. If an entry with the same index and term was
+    /// seen before and differs, returns that earlier entry, which proves a Log Matching violation.
     pub fn record(&mut self, index: u64, entry: EntryRecord) -> Option<EntryRecord> {
         let offset = (index - 1) as usize;
         // The common case needs no write: the entry was seen before on another node.
@@ -97,7 +103,8 @@ impl GlobalLog {
                 return (*known != entry).then_some(*known);
             }
         }
-        // The entry has no inline record. Use a free inline slot, or else the overflow map.
+        // Each index has a few slots for entries of different terms, and none holds this term. Use
+        // a free slot, or the overflow map if all are taken.
         if let Some(free) = self
             .index_record(index)
             .known
@@ -120,7 +127,7 @@ impl GlobalLog {
         }
     }
 
-    /// A log's membership entries up to an index, newest first.
+    /// The membership entries in this node's log up to index `last`, newest first.
     pub fn members_in<'a>(
         &'a self,
         raft: &'a Raft,
@@ -128,7 +135,8 @@ impl GlobalLog {
     ) -> impl Iterator<Item = (LogId, &'a Members)> {
         let up_to = self.members.range(..=(last.0, u64::MAX)).rev();
         let ids = up_to.map(|((index, term), members)| (LogId::new(*term, *index), &**members));
-        // Compacted entries are committed.
+        // `self.members` has the membership entries of all nodes, so keep only this node's. The
+        // node has compacted its log before `base`, where it can have had only committed entries.
         let view = raft.view();
         let base = raft.view().base().index;
         ids.filter(move |(id, _)| {
@@ -159,7 +167,8 @@ impl GlobalLog {
         ids.find(|(id, _)| self.is_committed(*id))
     }
 
-    /// Whether this entry is committed. The origin always is.
+    /// Whether this entry is committed. `LogId::ORIGIN`, the position before the first entry,
+    /// always is.
     pub fn is_committed(&self, id: LogId) -> bool {
         id == LogId::ORIGIN || self.committed_term(id.index.0) == Some(id.term.0)
     }
@@ -186,8 +195,8 @@ impl GlobalLog {
 
     /// The highest index committed by a leader of an earlier term than `term`.
     pub fn committed_before(&self, term: u64) -> u64 {
-        // Search backwards: terms never decrease along the committed log, and the entries that a
-        // new leader lacks are nearly always at the very end.
+        // Search backwards: the committing leaders' terms rise along the log, and `term` is nearly
+        // always a recent one.
         let mut index = self.committed();
         while index > 0
             && self

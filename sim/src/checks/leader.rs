@@ -16,10 +16,10 @@ use std::collections::BTreeMap;
 /// The checker's state for one leader.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LeaderState {
-    /// The leader's term and the index of its membership entry. A change of either begins a new
-    /// *epoch*.
+    /// The leader's term and the index of its membership entry. When either changes, the leader
+    /// gets a new election timeout in which to hear from a quorum.
     epoch: (u64, Index),
-    /// When the epoch began. Every peer counts as contacted at that time.
+    /// When `epoch` last changed. Every peer counts as contacted at that time.
     since: Time,
     /// When the leader last heard from each peer, in local time.
     last_contact: BTreeMap<NodeId, Time>,
@@ -27,11 +27,13 @@ pub(super) struct LeaderState {
     rounds: BTreeMap<NodeId, TimedRound>,
 }
 
-/// A catch-up round of a future voter.
+/// A catch-up round (thesis 4.2.1), in which a learner that is to become a voter fetches all
+/// entries that the leader had when the round began.
 #[derive(Clone, Copy, Debug)]
 struct TimedRound {
     /// The request ID of the membership change; `None` if the autopilot made it.
     ticket: Option<Ticket>,
+    /// Distinguishes the consecutive rounds of one learner.
     number: u64,
     /// The round is complete when the peer's matchIndex reaches this.
     target_index: Index,
@@ -112,8 +114,8 @@ impl Checks {
             leader_state.since = now;
         }
         leader_state.update_rounds(view, now);
-        // The leader may stay if its check-quorum timer is off, or if a timer is due and it has not
-        // yet had the chance to react.
+        // The leader need not step down if check-quorum is disabled, or if one of its timers is due
+        // and it has not had the chance to react yet.
         if view.check_quorum().is_none() || raft.deadline() <= now {
             return;
         }
@@ -137,7 +139,7 @@ impl Checks {
     /// Whether a leader whose log ended at `last_index` promoted `node` too early. A new voter must
     /// have the whole log, or have finished its last catch-up round (thesis 4.2.1) in less than an
     /// election timeout (pitfall M8).
-    pub(super) fn is_too_slow_to_promote(
+    pub(super) fn is_promoted_too_early(
         &self,
         view: View,
         node: NodeId,
@@ -145,16 +147,18 @@ impl Checks {
         now: Time,
     ) -> bool {
         let matched = peer(view, node).map_or(Index(0), |peer| peer.matched);
-        // Only a catch-up round of the current membership change counts. A change is identified by
+        // Ignore a round that is left from an earlier membership change. A change is identified by
         // its ticket, the ID of the request that started it.
         let ticket = view.change().map(|change| change.ticket);
         let leader_state = self.leader_states.get(view.id().0 as usize - 1);
         let round = leader_state.and_then(|leader_state| leader_state.rounds.get(&node));
         let Some(round) = round.filter(|round| ticket == Some(round.ticket)) else {
-            // The checks look for rounds each time that the leader's outputs have been handled. A
-            // round that they never saw began and ended in between, so it was fast enough.
+            // The checks start timing a round only when they see it, after a batch of the leader's
+            // outputs. A round that they never saw began and ended within one batch, so it was fast
+            // enough.
             return false;
         };
+        // The duration is `None` while the round is unfinished.
         let duration = round.update(matched, now).duration;
         matched < last_index
             && duration.is_none_or(|duration| duration >= view.config().timing.election_min)
@@ -195,7 +199,8 @@ impl Checks {
             probe,
             hint,
         } = before;
-        // `pace` is the peer's replication state: probe, replicate or snapshot.
+        // `pace` is the peer's replication state. In `Pace::Probe`, the leader sends one request at
+        // a time to find the last entry that the two logs share.
         let progress = |peer: &Peer| (peer.pace, peer.next, peer.in_flight);
         let has_changed = |peer: &Peer| progress(peer) != progress(&peer_before);
         let Some(peer_after) = peer(view, peer_before.id).filter(has_changed) else {
@@ -210,6 +215,8 @@ impl Checks {
                 "{leader} continues at {next} with {peer}, which rejected {probe} for {hint}: {problem}"
             )
         };
+        // While probing, the leader may react only to the rejection of its latest request, whose
+        // prevLogIndex was nextIndex - 1.
         if peer_before.pace == Pace::Probe && probe.index != peer_before.next.prev() {
             let detail = describe(&format!("its last probe was {}", peer_before.next.prev()));
             return self.fail(Check::Backtracking, detail);
@@ -220,6 +227,8 @@ impl Checks {
         // The leader stopped too early if it could go back further, and the entry before nextIndex
         // still has a later term than the follower's hint.
         let stopped_early = next > lowest_next && prev_term.is_some_and(|term| term > hint.term);
+        // A correct follower's hint never has a later term than the rejected prevLogTerm, so the
+        // leader should have ignored such a hint.
         if peer_after.pace == Pace::Probe && (stopped_early || hint.term > probe.term) {
             let detail = describe(&format!(
                 "the entry before nextIndex has term {prev_term:?}"

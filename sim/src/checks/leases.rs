@@ -15,7 +15,8 @@ impl Checks {
         node_index: usize,
     ) {
         let now = self.now;
-        // Use each node's own clock, since the node decides by that clock.
+        // The simulation time at which a node's lease expires, if it is still valid. A lease is in
+        // the node's local time, so `clock.when` converts it.
         let lease_expiry = |node: &Node| {
             let expiry = node.with_process(machines).raft()?.view().lease()?;
             (expiry > node.time(now)).then(|| node.clock.when(expiry))

@@ -86,11 +86,13 @@ impl Checks {
         {
             format!("which promotes {node} before its disk has the previous membership")
         } else {
+            // The last precondition is that each new voter has caught up. That is timed on the
+            // leader's own clock. If all have caught up, `?` returns `None`: no rule is broken.
             let leader = nodes.get(view.id().0 as usize - 1);
             let now = leader.map_or(Time(0), |leader| leader.time(self.now));
             let last_index = new_id.index.prev();
             let node = added_voters()
-                .find(|node| self.is_too_slow_to_promote(view, **node, last_index, now))?;
+                .find(|node| self.is_promoted_too_early(view, **node, last_index, now))?;
             format!("which promotes {node} before it has caught up")
         };
         Some(format!(
@@ -99,8 +101,8 @@ impl Checks {
     }
 }
 
-/// Whether the autopilot, which changes the membership without a request, reduces the voter count
-/// below both its target and the current count.
+/// Whether the autopilot has made this change and removed too many voters. The autopilot changes
+/// the membership without a request, and may remove voters only down to its target count.
 fn leaves_too_few(raft: &Raft, old: &Members, new: &Members) -> bool {
     let view = raft.view();
     // Only a requested change has a request ID (`ticket`).
@@ -132,14 +134,17 @@ fn is_safe_step(old: &Members, new: &Members) -> bool {
     exclusive_voters(old, new) + exclusive_voters(new, old) <= 1
 }
 
-/// Whether a node's disk holds an entry, in its log or inside its snapshot, or held it when it was
-/// wiped or corrupted. A wiped node never votes again, and a node with a corrupt log does not vote
-/// until it is trusted again. So an election among the others without the entry is no easier than
-/// if the node still had it (pitfalls D3, D9, `faults::tolerance`).
+/// Whether a node's disk holds an entry, in its log or inside its snapshot.
+///
+/// An entry that the disk lost to an injected wipe or corruption still counts, because that loss
+/// cannot help a candidate without the entry to win an election. A wiped node never votes again,
+/// and a node with a corrupt log does not vote until its log is repaired (pitfalls D3, D9,
+/// `faults::tolerance`).
 pub(super) fn has_entry_on_disk(nodes: &[Node], node: NodeId, id: LogId) -> bool {
     let holds = |device: &Device| device.has_entry(id.index.0, Some(id.term.0));
     let node = nodes.get(node.0 as usize - 1);
     node.is_some_and(|node| {
+        // The simulator saves a copy of the disk before each wipe or corruption.
         let mut copies_before_loss = node.disk.corruption.copies_before_loss.iter();
         holds(node.disk.device()) || copies_before_loss.any(|device| holds(device))
     })

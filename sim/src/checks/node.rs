@@ -56,7 +56,8 @@ impl Checks {
         self.on_term_after_boot(node.id, summary.term);
         self.start_quiet_period(raft, node.time(self.now));
         self.record_entries(node.id, raft, 1, summary.last.index.0);
-        // Nothing was appended, so this only checks that the node uses its log's newest membership.
+        // With the same summary as both old and new state, this only checks that the node uses the
+        // newest membership in its log. That needs no list of the other nodes.
         self.on_members(&[], raft, &summary, &summary);
         if summary.snapshot != LogId::ORIGIN {
             self.check_snapshot_committed(node.id, summary.snapshot);
@@ -68,12 +69,14 @@ impl Checks {
         summary
     }
 
-    /// Checks the commit index that a starting node has restored from the applied-index file.
+    /// A restarting node may raise its commit index to the last index that it had applied, which it
+    /// keeps in a file. Checks that this index really is committed.
     pub fn on_commit_restored(&mut self, node: &mut Node) {
         let summary = node.summary;
-        // The restored index must be known to be committed. The bootstrap entry is an exception: a
-        // Raft group that an operator has recovered by force starts with the same entry ID as the
-        // group that it replaces, so a node may restore that entry before the new group commits it.
+        // Index 1, which holds the initial membership, is always accepted. When an operator
+        // recovers a Raft group by force, the new group's first entry has the same ID as the old
+        // group's. A node that had applied the old entry then restores index 1 before the new group
+        // has committed anything.
         let bootstrap_index = 1;
         let snapshot_index = summary.snapshot.index.0;
         let committed_index = self.global_log.committed().max(snapshot_index);
@@ -84,8 +87,9 @@ impl Checks {
             );
             self.fail(Check::CommitRule, detail);
         }
-        // The checks verify commits by comparing a node with its previous summary. Lower the commit
-        // index in that summary, so that the restored entries are verified as newly committed.
+        // `node.summary` is the node's state at the last check, and the next check verifies every
+        // entry that was committed since. Lower its commit index to the snapshot's, so that the
+        // restored entries are verified too.
         node.summary.commit = summary.commit.min(snapshot_index);
     }
 
@@ -198,8 +202,9 @@ impl Checks {
         let first = raft.view().first().0;
         let last = raft.view().last().index.0;
         if index < first {
-            // The leader has compacted that entry away. This call verifies instead that the entry
-            // just before its log is committed, which implies that it has all earlier entries.
+            // The leader has compacted the entry that it must have. Check instead that its last
+            // compacted entry is committed, which implies that its snapshot covers all earlier
+            // committed entries. The returned index is not needed.
             self.checked_first_index(node, raft);
             return;
         }
@@ -209,6 +214,7 @@ impl Checks {
             let entry = entry.expect("the index is within the log");
             (entry.id.term.0, hash_of(entry))
         });
+        // Index 0 means that earlier terms have committed nothing.
         if index > 0 && found != expected {
             let committed = expected.map_or(0, |(term, _)| term);
             let has = match found {
@@ -361,6 +367,8 @@ impl Checks {
                 }
             }
         }
+        // A disk that holds the newest committed entry also holds the earlier ones, so check only
+        // the newest.
         if self.global_log.committed() > previously_committed {
             self.check_durable_on_quorum(nodes, self.global_log.committed());
         }
@@ -424,7 +432,8 @@ impl Checks {
                 self.on_load(node.id, node.applied(), store);
             }
         }
-        // Every committed entry must also stay on a majority of disks later.
+        // Act as if a disk had been truncated at index 1, which checks that every committed entry
+        // is still on a quorum of disks.
         self.on_disk_truncated(nodes, 1);
     }
 

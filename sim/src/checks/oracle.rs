@@ -26,6 +26,9 @@ use raftwerk_kv::{
 };
 use std::collections::BTreeMap;
 
+/// The lease ID of a key that is not attached to a lease.
+const NO_LEASE: i64 = 0;
+
 /// One change of one key.
 #[derive(Clone, Debug)]
 struct Change {
@@ -62,10 +65,11 @@ struct Session {
 /// The response that an entry must produce.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ExpectedResponse {
-    /// The request was executed now.
-    First(CommandResult),
-    /// The request was executed earlier, or cannot be: this response is repeated.
-    Again(CommandResult),
+    /// This entry executed the request.
+    Executed(CommandResult),
+    /// The session did not execute this entry. The response is the cached one of an earlier
+    /// attempt, or a rejection.
+    NotExecuted(CommandResult),
 }
 
 /// The reference store and its history.
@@ -121,26 +125,29 @@ impl Oracle {
         let has_seen_migration = self.last_migration_index > 0;
         let is_sealed = has_seen_migration && is_rejected_as_sealed(&request.command, actual);
         let Some(tag) = request.session else {
-            return ExpectedResponse::First(match is_sealed {
+            return ExpectedResponse::Executed(match is_sealed {
                 true => actual.clone(),
                 false => self.perform(index, &request.command, actual),
             });
         };
         // Each request of a session executes at most once. A retry gets the cached response.
         let Some(session) = self.sessions.get_mut(&tag.session) else {
-            return ExpectedResponse::Again(CommandResult::UnknownSession);
+            return ExpectedResponse::NotExecuted(CommandResult::UnknownSession);
         };
         session.last_used_index = index;
-        let last = session.newest.as_ref().map_or(0, |newest| newest.sequence);
+        let last_sequence = session.newest.as_ref().map_or(0, |newest| newest.sequence);
         match &session.newest {
-            Some(newest) if last == tag.sequence => {
-                return ExpectedResponse::Again(newest.response.clone());
+            Some(newest) if last_sequence == tag.sequence => {
+                return ExpectedResponse::NotExecuted(newest.response.clone());
             }
-            _ if last >= tag.sequence => {
-                return ExpectedResponse::Again(CommandResult::StaleSequence { last });
+            _ if last_sequence >= tag.sequence => {
+                return ExpectedResponse::NotExecuted(CommandResult::StaleSequence {
+                    last: last_sequence,
+                });
             }
-            // The session does not cache this rejection, so a retry may still be executed.
-            _ if is_sealed => return ExpectedResponse::Again(actual.clone()),
+            // The real store rejected the write because its key is migrating to another Raft group.
+            // The session does not cache that rejection, so a retry may still be executed.
+            _ if is_sealed => return ExpectedResponse::NotExecuted(actual.clone()),
             _ => {}
         }
         let result = self.perform(index, &request.command, actual);
@@ -152,11 +159,11 @@ impl Oracle {
                 response: result.clone(),
             });
         }
-        ExpectedResponse::First(result)
+        ExpectedResponse::Executed(result)
     }
 
-    /// Executes a command, without session handling. Commands whose result depends on other groups
-    /// return the real store's response.
+    /// Executes a command, without session handling. This reference store models a single Raft
+    /// group. If a result depends on other groups, it returns `actual`, the real store's response.
     fn perform(&mut self, index: u64, command: &Command, actual: &CommandResult) -> CommandResult {
         let next_revision = self.revision + 1;
         match command {
@@ -168,13 +175,12 @@ impl Oracle {
                 actual.clone()
             }
             Command::Put { key, value } => {
-                // The last argument is the lease ID; 0 means no lease.
-                let previous = self.change(index, next_revision, key, Some(value), 0);
+                let previous = self.change(index, next_revision, key, Some(value), NO_LEASE);
                 let revision = self.revision;
                 CommandResult::Put { revision, previous }
             }
             Command::Delete { key } => {
-                let previous = self.change(index, next_revision, key, None, 0);
+                let previous = self.change(index, next_revision, key, None, NO_LEASE);
                 let revision = self.revision;
                 CommandResult::Deleted { revision, previous }
             }
@@ -186,7 +192,7 @@ impl Oracle {
                     (_, None) => false,
                 };
                 if succeeded {
-                    self.change(index, next_revision, key, value.as_ref(), 0);
+                    self.change(index, next_revision, key, value.as_ref(), NO_LEASE);
                 }
                 let revision = self.revision;
                 let current = self.item(key).cloned();
@@ -197,6 +203,8 @@ impl Oracle {
                 }
             }
             Command::OpenSession => self.open(index, actual),
+            // The reference store does not model keys that arrive from outside this Raft group or
+            // leave it, so it trusts `actual`, the real store's response.
             Command::Migration { .. } | Command::Import { .. } => actual.clone(),
             Command::CloseSession { session } => match self.sessions.remove(session) {
                 Some(_) => CommandResult::SessionClosed,
@@ -211,20 +219,21 @@ impl Oracle {
             Command::Compact { revision } => self.compact(*revision),
             Command::GrantLease { lease, .. } => self.grant(*lease),
             Command::RevokeLeases { leases } => self.revoke(index, leases),
-            // Leases that span Raft groups. Simulated clients never reuse their IDs, so releasing
-            // one is a plain revocation.
+            // A shared lease has keys in several Raft groups. Simulated clients never reuse a lease
+            // ID, so in this group, releasing a shared lease is the same as revoking it.
             Command::SharedLeases {
                 step: LeaseStep::Release,
                 leases,
             } => self.revoke(index, &Vec::from_iter(leases.iter().map(|lease| lease.id))),
-            // The other steps depend on other groups, so a cross-group checker in `raftwerk-lab`
-            // covers them.
+            // The other operations on shared leases depend on the state of other groups. A checker
+            // in `raftwerk-lab` that sees all groups covers them.
             Command::SharedLeases { .. } => actual.clone(),
             Command::SetSettings { expect, value } => self.set_settings(index, *expect, value),
         }
     }
 
-    /// Replaces the settings if `expect` is their current revision.
+    /// Replaces the cluster settings if `expect` is their current revision, which is the number of
+    /// times that they have been set.
     fn set_settings(&mut self, index: u64, expect: u64, value: &Payload) -> CommandResult {
         let succeeded = expect == self.settings.len() as u64;
         if succeeded {
@@ -260,13 +269,14 @@ impl Oracle {
         }
         let results = operations.iter().map(|operation| match operation {
             Operation::Put(put) => {
-                let lease = put.lease.unwrap_or(0);
+                let lease = put.lease.unwrap_or(NO_LEASE);
                 // A put without a value keeps the key's current value.
                 let current_value = || self.item(&put.key).map(|item| item.value.clone());
                 let value = put.value.clone().or_else(current_value);
                 let previous = self.change(index, next_revision, &put.key, value.as_ref(), lease);
                 OperationResult::Put {
                     revision: self.revision,
+                    // `put.previous` says whether the client asked for the previous value.
                     previous: previous.filter(|_| put.previous),
                 }
             }
@@ -304,6 +314,7 @@ impl Oracle {
             (Target::Value(value), Relation::Equal) => {
                 found.is_some_and(|found| found.value == *value)
             }
+            // Version 0 means that the key does not exist.
             (Target::Version(0), Relation::Equal) => found.is_none(),
             (Target::CreateRevision(revision), Relation::Equal) => {
                 found.map_or(0, |found| found.create_revision) == revision.cast_unsigned()
@@ -322,7 +333,8 @@ impl Oracle {
         }
     }
 
-    /// Opens a session. At the session limit, it evicts the least recently used one.
+    /// Opens a session, and evicts the least recently used session if the limit is reached.
+    /// `actual` is the real store's response to the same entry.
     fn open(&mut self, index: u64, actual: &CommandResult) -> CommandResult {
         if self.sessions.len() >= MAX_SESSIONS {
             // Order the sessions by last use, and then by ID.
@@ -331,8 +343,9 @@ impl Oracle {
                 self.sessions.remove(&oldest);
             }
         }
-        // A session's ID is normally the index of the entry that opens it. After a key migration
-        // between Raft groups, the real store may choose any free ID, so its choice is adopted.
+        // A session's ID is normally the index of the entry that opens it. Once keys have migrated
+        // between Raft groups, the real store may choose another ID, which the reference store
+        // cannot predict. It then accepts any ID that is not in use.
         let session = match *actual {
             CommandResult::SessionOpened { session }
                 if self.last_migration_index > 0 && !self.is_open(session) =>
@@ -355,8 +368,9 @@ impl Oracle {
         CommandResult::SessionOpened { session }
     }
 
-    /// Sets or removes a key at this revision, which may be new; returns the previous content.
-    /// Removing a missing key changes nothing.
+    /// Sets a key, or removes it if `value` is `None`, and returns its previous record. The store
+    /// moves to `revision`, unless the call removes a missing key, which changes nothing. All
+    /// changes of one transaction pass the same revision.
     fn change(
         &mut self,
         index: u64,
@@ -434,16 +448,18 @@ impl Oracle {
                 .sessions()
                 .map(|session| (session.id, session.last_sequence)),
         );
-        // The store must have no session that was opened after `index`. For a session that has
-        // since been closed, use its ID, which is normally the index of the entry that opened it.
+        // `store` is a state as of `index`, so it must have no session that was opened later. The
+        // reference store no longer knows when a closed session was opened. In that case use the
+        // session's ID, which is normally the index of the entry that opened it.
         if let Some(id) = stored_sequences
             .keys()
             .find(|id| self.opened_at(**id).unwrap_or(**id) > index)
         {
             return Some(format!("session {id}, which was opened later"));
         }
-        // The reference store keeps no history of sessions: it knows only those that are open now,
-        // and only their newest requests. Check those that were already open at `index`.
+        // Next, compare sequence numbers. The reference store may be ahead of `index`, and knows
+        // only the sessions that are open now, each with its newest request. So only sessions that
+        // were open at `index` and still are can be compared.
         let open_at_index = self
             .sessions
             .iter()
@@ -548,8 +564,10 @@ mod tests {
                 // Leave gaps in the indexes, as no-op and membership entries do.
                 let index = 2 * at as u64 + 1;
                 let expected = store.apply(index, 0, &request.encode());
+                // The oracle needs the real response only for key migrations, so pass a dummy.
                 let response = oracle.execute(index, request, &CommandResult::Malformed);
-                let (ExpectedResponse::First(result) | ExpectedResponse::Again(result)) = response;
+                let (ExpectedResponse::Executed(result) | ExpectedResponse::NotExecuted(result)) =
+                    response;
                 prop_assert_eq!(result, expected);
                 history.push((index, store.clone()));
             }

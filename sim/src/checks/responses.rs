@@ -77,14 +77,15 @@ impl Checks {
             }
             return;
         };
-        // The real store starts to keep past versions at the first entry in the request format that
-        // supports transactions, whatever the command. The reference store must start there too.
+        // The reference store must begin to keep past versions of keys at the same entry as the
+        // real store. That is the first entry whose encoding is new enough to support transactions,
+        // even if its command is not a transaction.
         if Request::version_of(entry) >= raftwerk_kv::TRANSACTION_VERSION {
             self.oracle.keep_versions();
         }
         let tag = request.session;
         let (check, expected) = match self.oracle.execute(index, request, response) {
-            ExpectedResponse::First(expected) => {
+            ExpectedResponse::Executed(expected) => {
                 if tag
                     .is_some_and(|tag| self.failed_requests.contains(&(tag.session, tag.sequence)))
                 {
@@ -94,7 +95,7 @@ impl Checks {
                 }
                 (Check::Linearizable, expected)
             }
-            ExpectedResponse::Again(expected) => (Check::SessionResponses, expected),
+            ExpectedResponse::NotExecuted(expected) => (Check::SessionResponses, expected),
         };
         if expected != *response {
             let detail = t!(
@@ -119,12 +120,13 @@ impl Checks {
                 t!("violation.acknowledged", id, found = format!("{found:?}")),
             );
         }
+        // `tag` holds the write's session and sequence number, if it was sent in a session.
         match write.tag {
             None if *write.command == Command::OpenSession => self.on_opened(&write),
             None => self.on_sessionless(&write),
-            // The write was rejected because its key is moving to another Raft group. There is
-            // nothing more to check: `execute` has verified that the request had not been executed
-            // by then, and a duplicate of it is allowed to succeed later.
+            // The write was rejected because its key is moving to another Raft group. Nothing is
+            // left to check: `execute` has verified that the request had not been executed earlier,
+            // and a retry is allowed to succeed later.
             Some(_) if is_rejected_as_sealed(write.command, write.result) => {}
             Some(tag) => self.on_executed(&write, tag),
         }
@@ -199,6 +201,8 @@ impl Checks {
                     executed.command, write.command
                 )
             }
+            // The request must take effect while its client waits: after every operation that had
+            // completed when it began, and no later than the acknowledged entry.
             Some(executed)
                 if executed.index <= write.completed_at_start
                     || executed.index > write.id.index.0 =>
@@ -208,6 +212,7 @@ impl Checks {
                     executed.index, write.completed_at_start, write.id
                 )
             }
+            // Only a request whose session has expired may get a response without being executed.
             None if !is_session_expired => {
                 format!("was never executed; its client got {:?}", write.result)
             }
@@ -246,6 +251,8 @@ impl Checks {
             );
             self.fail(Check::Linearizable, detail);
         }
+        // `completed_at_start` is the highest index that any client had seen when the read began.
+        // It is `None` for a stale read, which need not be fresh.
         let Some(completed_at_start) = read.completed_at_start else {
             return;
         };

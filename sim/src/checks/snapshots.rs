@@ -77,8 +77,8 @@ impl Checks {
         Some(base.index.0 + 1)
     }
 
-    /// Checks that a state machine matches the other nodes at the same index, for example after
-    /// loading a snapshot.
+    /// Checks a state machine that should reflect the log up to index `last`, for example after
+    /// loading a snapshot. Its digest must equal that of the other nodes at the same index.
     pub fn on_load(&mut self, node: u64, last: u64, store: &Store) {
         let applied = store.applied();
         let known = match applied {
@@ -98,8 +98,9 @@ impl Checks {
                 ),
             );
         }
-        // The store may have applied less than `last` only if no entry in between is a command.
-        // Only commands have a digest.
+        // The store never sees no-op and membership entries, so its applied index may be below
+        // `last`. But no entry in between may be a command. The checks record a digest only for
+        // commands, so a digest at such an index reveals a missing command.
         let missing = (applied + 1..=last).find(|index| self.global_log.digest(*index).is_some());
         if let Some(index) = missing {
             let detail =
@@ -114,7 +115,8 @@ impl Checks {
         self.on_load(node, last, store);
     }
 
-    /// A state machine is applying entries, which must still be in the log (pitfall S9).
+    /// A state machine that has applied up to `applied` has more entries to apply. The core must
+    /// not have compacted them yet (pitfall S9).
     pub(super) fn check_unapplied_entries_kept(&mut self, applied: u64, raft: &Raft) {
         let first = raft.view().first().0;
         if first > applied + 1 {

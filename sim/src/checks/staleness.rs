@@ -45,7 +45,8 @@ impl Checks {
         let Some(age) = age else {
             return;
         };
-        // Convert the age from the slowest allowed clock to simulation time. The extra 4
+        // The node measured the age on its own clock. Convert it to simulation time, assuming the
+        // slowest allowed clock: at 10% drift, 900 ms may really be a second. The extra 4
         // microseconds cover the durations that the core rounds down; its `staleness` module has
         // the proof.
         let slowest_rate = u64::from(MILLION.saturating_sub(drift_ppm).max(1));

@@ -113,6 +113,7 @@ fn detects_two_leaders_in_one_term() {
     // With some seeds the two nodes split the vote and elect a leader in a later term.
     let seen = (1..20).any(|seed| {
         let (mut world, leader) = stable_cluster_with_seed(seed);
+        // The followers go back one term, so their next election is for the leader's term.
         erase_followers(&mut world, leader, 1);
         failing_checks(&mut world, 2_000_000).contains(check_name(Check::ElectionSafety))
     });
@@ -194,11 +195,14 @@ fn detects_diverged_state_machine() {
     // Restart the follower's replica with a store that has applied an entry that is not in the log.
     let replica = world.node(node as usize - 1).replica().unwrap();
     let mut store = replica.store().clone();
-    store.apply(1, 0, b"junk");
+    let index = 1;
+    let timestamp = 0;
+    store.apply(index, timestamp, b"junk");
     let options = raftwerk_node::ReplicaOptions::default();
     let replica = raftwerk_node::Replica::new(replica.raft().clone(), store, options);
     let now = world.now();
-    let start = raftwerk_node::node::Input::Start(0, replica.into());
+    let group = 0;
+    let start = raftwerk_node::node::Input::Start(group, replica.into());
     world.node_mut(node as usize - 1).send_input(now, start);
     let found = failing_checks(&mut world, 1_000_000);
     assert!(found.contains(check_name(Check::SameState)), "{found:?}");
@@ -213,6 +217,7 @@ fn detects_invalid_state_transitions() {
         change(&mut world.nodes[leader as usize - 1].summary);
         failing_checks(&mut world, 200_000)
     };
+    // The commit index and the term seem to go back, and the vote seems to change within a term.
     let failed = failures_after(|summary| summary.commit += 5);
     assert!(failed.contains(check_name(Check::Monotonic)), "{failed:?}");
     let failed = failures_after(|summary| summary.term += 1);
@@ -381,10 +386,15 @@ fn detects_outputs_out_of_order() {
         from: Index(1),
         to: Index(1),
     };
-    // The first arguments are the node, its local time and the last index emitted for applying.
-    checks.on_output(1, Time(0), 0, &mut last_rank, &apply);
+    let node = 1;
+    let now = Time(0);
+    let last_emitted_index = 0;
+    checks.on_output(node, now, last_emitted_index, &mut last_rank, &apply);
     assert_eq!(checks.violation(), None);
-    checks.on_output(1, Time(0), 1, &mut last_rank, &Output::Write(empty_write()));
+    // A write in the same batch comes too late: writes must precede entries to apply.
+    let last_emitted_index = 1;
+    let write = Output::Write(empty_write());
+    checks.on_output(node, now, last_emitted_index, &mut last_rank, &write);
     assert_eq!(
         checks.violation().map(|violation| violation.check),
         Some(check_name(Check::DrainOrder))
@@ -413,6 +423,7 @@ fn checks_have_unique_names_and_statements() {
             .all(|(_, _, key)| crate::text::get(key).ends_with('.'))
     );
     let mut checks = Checks::default();
+    // Of two violations, the view shows only the first.
     assert!(checks.view().iter().all(|check| check.holds));
     checks.fail(Check::LogMatching, "seen".into());
     checks.fail(Check::OneVote, "later".into());

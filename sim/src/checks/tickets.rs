@@ -52,6 +52,7 @@ impl Tickets {
 
     /// Approximate memory use in bytes.
     pub fn memory(&self) -> u64 {
+        // An entry of the B-tree takes roughly 48 bytes.
         (self.open() * size_of::<(Ticket, TicketKind)>()) as u64 + 48 * self.lost.len() as u64
     }
 }
@@ -166,7 +167,8 @@ impl Checks {
             return;
         }
         let view = raft.view();
-        // A proposal waits only at the leader that appended it, until it is emitted for applying.
+        // A proposal stays open only while the node still leads the term in which it appended the
+        // entry, and has not yet passed the entry to the state machine.
         let is_pending = |id: LogId| {
             view.role() == Role::Leader && view.term() == id.term && view.applying() < id.index
         };
@@ -196,8 +198,9 @@ impl Checks {
             );
             return self.fail(Check::Tickets, detail);
         }
-        // The core does not list its reads by ticket, so compare their numbers. Its number also
-        // includes requests from followers, which can hide a forgotten read but never invents one.
+        // The core reports only how many reads are waiting, not their tickets, so compare the
+        // counts. The core's count also includes reads that followers have forwarded. That can hide
+        // a forgotten read, but cannot cause a false violation.
         let tracked_reads: usize = match open_reads {
             0 => 0,
             _ => view.reads().iter().map(|waiting| waiting.count).sum(),

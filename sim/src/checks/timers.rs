@@ -19,6 +19,7 @@ pub(crate) struct Arrival {
     kind: MessageKind,
     /// Whether the message is part of a leadership transfer.
     is_transfer: bool,
+    /// The receiver's role.
     role: Role,
     /// The receiver's currentTerm and votedFor.
     old_term_and_vote: (u64, Option<NodeId>),
@@ -30,7 +31,7 @@ pub(crate) struct Arrival {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum MessageKind {
-    /// Only a leader sends this.
+    /// AppendEntries or the offer of a snapshot, which only a leader sends.
     Leader,
     /// RequestVote, with the candidate's last log entry.
     Vote(LogId),
@@ -43,6 +44,8 @@ impl Arrival {
     pub fn new(raft: &Raft, message: &Message) -> Arrival {
         let view = raft.view();
         let kind = match &message.body {
+            // A message from another cluster, or with gaps between its entries, is invalid. It does
+            // not count as contact with a leader.
             _ if message.cluster != view.config().cluster => MessageKind::Other,
             Body::Append { prev, entries, .. } if !are_contiguous(*prev, entries) => {
                 MessageKind::Other
@@ -97,9 +100,11 @@ impl Checks {
             && is_current_term
             && view.leader() == Some(arrival.from);
         if is_from_leader {
-            // With leader leases, the node must not vote or campaign for a while. And now that
-            // there is a leader, a learner no longer needs to break an election deadlock.
+            // The leader's lease, if leases are enabled, relies on this node neither voting nor
+            // campaigning for an election timeout from now.
             self.start_quiet_period(raft, now);
+            // A learner may campaign only to break an election deadlock. Now that there is a
+            // leader, that permission ends.
             self.blockers.remove(&view.id());
         }
         if let MessageKind::Vote(candidate_last) | MessageKind::PreVote(candidate_last) =
@@ -120,8 +125,9 @@ impl Checks {
             );
             return self.fail(Check::ElectionTimer, detail);
         }
-        // If the message is a RequestVote from the candidate that this node has voted for in its
-        // current term, this is the last entry of that candidate's log.
+        // `chosen_candidate_last` is set only if the message is a RequestVote from the candidate
+        // that this node has voted for in the current term. It is the ID of that candidate's last
+        // log entry.
         let chosen_candidate_last = match arrival.kind {
             MessageKind::Vote(candidate_last)
                 if is_current_term && view.vote() == Some(arrival.from) =>
@@ -130,8 +136,9 @@ impl Checks {
             }
             _ => None,
         };
-        // A vote must not go to a candidate whose log is behind. votedFor alone does not show that
-        // this request was granted, because an earlier request may have set it. A timer reset does.
+        // A vote must not go to a candidate whose log is behind. votedFor may have been set by an
+        // earlier request from the same candidate, so the sign that this request was granted is
+        // that the election timer was reset.
         if let Some(candidate_last) = chosen_candidate_last
             .filter(|candidate_last| old_timer != new_timer && *candidate_last < view.last())
         {
@@ -198,10 +205,11 @@ impl Checks {
         self.pending_writes(node).clear();
     }
 
-    /// If a leader has no overdue deadline and its disk has finished nothing for an election
-    /// timeout, it must be transferring leadership (pitfall D8).
+    /// A leader whose oldest pending write has waited for a whole election timeout cannot make
+    /// progress, so it must have started to transfer its leadership (pitfall D8).
     pub(super) fn check_stalled_leader(&mut self, raft: &Raft, now: Time) {
         let view = raft.view();
+        // If one of the leader's timers is due, the leader has not had the chance to react yet.
         if view.role() != Role::Leader || raft.deadline() <= now {
             return;
         }
@@ -217,7 +225,7 @@ impl Checks {
         let mut voters = members
             .into_iter()
             .flat_map(|members| members.voters.iter().chain(&members.outgoing));
-        // If it is the only voter, no other node could take over.
+        // If the leader is the only voter, no other node could take over.
         let has_other_voters = voters.any(|voter| *voter != view.id());
         if has_other_voters && view.transfer().is_none() {
             let detail = format!(

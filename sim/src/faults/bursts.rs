@@ -43,6 +43,7 @@ impl BurstInjector {
         let gap = rng.within(1, plan.gap_max.max(1));
         let pause = rng.within(plan.pause_min.max(1), plan.pause_max);
         self.next = now + if self.remaining == 0 { pause } else { gap };
+        // Draw the values for both kinds of burst, so that later draws do not depend on the kind.
         let node = rng.within(1, state.nodes);
         let choice = rng.bits();
         let duration = rng.bits();

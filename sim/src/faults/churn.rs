@@ -26,8 +26,9 @@ pub(crate) enum AdminAction {
     SetRole { node: u64, role: TargetRole },
     /// Change to these members, given as bit sets.
     SetMembers { voters: u16, learners: u16 },
-    /// Replace a wiped member with the new node on its machine, which joins as a learner first.
-    /// With an autopilot, the operator performs only that first step.
+    /// Replace member `old`, whose disk was wiped, with `new`, the ID under which its machine has
+    /// returned. `new` is first added as a learner and then promoted. If the cluster has an
+    /// autopilot, the autopilot does the promotion and removes `old`.
     Replace {
         old: u64,
         new: u64,
@@ -68,6 +69,8 @@ impl ChurnInjector {
         const TRANSFER: usize = 0;
         const CHANGE_ONE_NODE: usize = 1;
         let kind = rng.weighted(&[churn.transfer, churn.change_one, churn.change_many])?;
+        // Draw the values for all kinds of request, so that later draws do not depend on the kind.
+        // `one_of_four` selects a variant of the request.
         let leader_choice = rng.bits();
         let node = rng.within(1, nodes);
         let one_of_four = rng.below(4);

@@ -88,6 +88,8 @@ mod tests {
             .filter(|((from, to), _)| *from == 2 || *to == 2)
             .map(|(_, count)| count)
             .sum();
+        // Without the bias, two thirds of the clogs (200) would involve the leader, S2. With it,
+        // five sixths (250) are expected.
         assert!(at_leader > 220, "{at_leader} of 300");
     }
 }

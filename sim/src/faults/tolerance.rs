@@ -12,39 +12,46 @@
 //! - The membership can change without the wiped nodes, so they can be replaced.
 //!
 //! Log or snapshot corruption (bit rot, misdirected and lost writes) never affects safety: a node
-//! that detects it abstains until it is repaired (`suspect` in the core). But only a leader can
-//! repair it, and none is elected if too many nodes abstain. So unrepaired corruption also counts,
-//! on any node: a spare with a corrupt log may become a voter.
+//! that detects it *abstains* from elections until it is repaired (`suspect` in the core). But only
+//! a leader can repair the node, and no leader is elected if too many nodes abstain. So unrepaired
+//! corruption counts against the quorum too. That includes a spare node, which may become a voter
+//! later.
 //!
-//! A corrupt hard state ends in a wiped disk: the node cannot know how it voted, so it never
-//! restarts under its ID (`World::fail_start`). It counts as corrupt from the moment of
-//! injection, even while it still runs, unless it rewrites the hard state in time. After the wipe
-//! it counts as lost.
+//! A node whose currentTerm and votedFor are corrupt cannot know how it voted, so its next start
+//! wipes its disk and retires its ID (`World::fail_start`). The node counts as abstaining from the
+//! moment of the corruption, even while it still runs, unless it overwrites the corrupt values
+//! first. After the wipe, it counts as *lost*.
 //!
-//! **Which memberships count.** All that can take effect without a new request:
+//! **Which memberships must keep a quorum.** Every membership that can take effect without a new
+//! request:
 //!
 //! - the latest committed membership;
 //! - every uncommitted membership, which may be in a log, on a disk or in flight, and take effect
 //!   again after a truncation;
 //! - each node's active membership;
 //! - a membership that a leader has accepted but not yet appended;
-//! - all remaining nodes, because healing makes them voters.
+//! - the set of all nodes that are not lost, because the recovery phase at the end of a run makes
+//!   them all voters.
 //!
-//! A conflicting entry at or below the commit index is active only on nodes about to truncate it.
+//! A membership entry does not count once a different entry is committed at its index. Every node
+//! that still has it is about to truncate it.
 //!
-//! **A membership request** is sent only if the new membership tolerates the existing losses and
-//! corruption (`World::send_admin_request`). A fault, in turn, is injected only if all memberships
-//! above tolerate it, so the rule holds at all times. It also holds for a joint membership, which
-//! needs a majority of each set. Spare nodes that have not started count as lost. The operator only
-//! removes lost nodes and adds new nodes, so its requests always pass.
+//! **Membership requests and faults are checked against each other.** A request is sent only if the
+//! new membership keeps a quorum despite the existing losses and corruption
+//! (`World::send_admin_request`). A fault is injected only if all memberships above keep a quorum
+//! despite it. Spare nodes that have not started count as lost. The simulated operator who replaces
+//! wiped nodes only removes lost nodes and adds new ones, so those requests always pass.
 //!
-//! **An autopilot** changes the membership without a request. It never reduces the voter count
-//! below both the current count and its target. So if requests may have added voters, every set of
-//! the target size must keep a quorum, including the set with all lost and abstaining nodes.
-//! Without such requests the cluster has the target size from the start. A node that **fails
-//! permanently** then counts as corrupt until it is down and no longer a voter, because the
-//! autopilot must manage without it. In runs with membership requests, healing restarts that node
-//! with its disk, so it does not count as lost.
+//! **An autopilot** changes the membership without a request, and may remove voters down to its
+//! target count. There are two cases:
+//!
+//! - The run has random membership requests, which may add voters. Any of the voters may then be
+//!   the ones that the autopilot keeps. For example, with five voters and a target of three, only
+//!   one may be lost or abstaining, because two would leave no quorum among those three.
+//! - The run has no such requests, so the cluster has the target size from the start. A node that
+//!   is scheduled to **fail permanently** then counts as abstaining until it is down and no longer
+//!   a voter, because the autopilot must replace it without its vote. (In the first case, that node
+//!   is restarted with its disk at the end of the run, so it does not count.)
 
 use raftwerk_core::{Members, NodeId};
 

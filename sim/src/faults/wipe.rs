@@ -13,14 +13,18 @@ const RETRY_DELAY: u64 = 300_000;
 /// The operator's maximum polling interval, in microseconds.
 const MAX_POLL_INTERVAL: u64 = 800_000;
 
-/// The wipe schedule and the operator's state.
+/// Wipes one node's disk, and then simulates a human operator. The wiped machine returns under a
+/// new node ID, and the operator keeps asking a leader to replace the old ID with the new one.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct WipeInjector {
     wipe_at: u64,
+    /// When the operator sends the next request.
     poll_at: u64,
+    /// The node whose disk is to be wiped.
     node: u64,
     has_autopilot: bool,
-    /// Whether there is an operator. A replay repeats the operator's recorded requests instead.
+    /// Whether the operator is simulated. A replay has none, because it repeats the recorded
+    /// requests.
     has_operator: bool,
     /// The old and new node IDs of the machines that have returned.
     replacements: Vec<(u64, u64)>,
@@ -36,6 +40,7 @@ impl WipeInjector {
             poll_at: NEVER,
             node: plan.wiped,
             has_autopilot: setup.autopilot.is_some(),
+            // Corrupting a node's term and vote also ends in a wiped disk.
             has_operator: is_enabled || plan.corruption.vote > 0,
             replacements: Vec::new(),
             stream: Stream::new(setup.seed, Purpose::Wipe, 0),
@@ -57,7 +62,8 @@ impl WipeInjector {
     /// Records that node `old` has lost its disk and that its machine has restarted as node `new`,
     /// so that the simulated operator replaces `old` with `new` in the membership.
     pub fn on_machine_returned(&mut self, now: u64, old: u64, new: u64) {
-        // If `old` was meant to replace an earlier node, `new` must now replace that node too.
+        // `old` may itself be a replacement. If S4 was to replace S1 and is wiped in turn, its
+        // successor S5 must replace both S1 and S4.
         let superseded = self
             .replacements
             .iter_mut()

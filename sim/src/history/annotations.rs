@@ -58,6 +58,8 @@ impl<S: Simulation> History<S> {
 
     /// The annotations visible on this branch, as (branch, position, text).
     fn visible_annotations(&self) -> impl Iterator<Item = (usize, u64, &str)> {
+        // Walk from this branch up to the root. An ancestor's annotations are visible only up to
+        // the earliest fork on the way to it.
         let mut last_visible = u64::MAX;
         self.ancestry().flat_map(move |(branch, last)| {
             last_visible = last_visible.min(last);

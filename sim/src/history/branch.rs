@@ -16,11 +16,13 @@ const TIMES_PER_BASE: usize = 1_024;
 pub(super) struct Branch<S: Simulation = World> {
     pub id: usize,
     pub parent: Option<usize>,
-    /// Number of the last event shared with the parent.
+    /// The position at which this branch leaves its parent. A position is a count of simulation
+    /// events, such as message deliveries, timers and actions.
     pub fork_position: u64,
     pub fork_time: u64,
-    /// Last trace event shared with the parent.
-    pub fork_event: u64,
+    /// The ID of the last trace event shared with the parent. Trace events are what the nodes
+    /// report during a simulation event, and are numbered separately.
+    pub last_shared_trace_id: u64,
     /// The last recorded position.
     pub end: u64,
     /// Actions and their times, by position.
@@ -32,7 +34,9 @@ pub(super) struct Branch<S: Simulation = World> {
     pub snapshot_bytes: u64,
     /// Events between two snapshots.
     pub snapshot_interval: u64,
+    /// The trace events after the fork.
     pub events: EventLog,
+    /// The time of each simulation event after the fork.
     pub times: Times,
     pub timeline: Recorder,
 }
@@ -45,7 +49,7 @@ impl<S: Simulation> Branch<S> {
             parent,
             fork_position: world.events(),
             fork_time: world.now(),
-            fork_event: world.as_world().map_or(0, |world| world.trace_count),
+            last_shared_trace_id: world.as_world().map_or(0, |world| world.trace_count),
             end: world.events(),
             actions: BTreeMap::new(),
             annotations: BTreeMap::new(),
@@ -108,7 +112,8 @@ impl<S: Simulation> Branch<S> {
     }
 }
 
-/// The time of each event, stored in four bytes as an offset from a shared base timestamp.
+/// The time of each event. To save memory, each block of `TIMES_PER_BASE` events shares one full
+/// timestamp in `bases`, and each event stores only a four-byte offset from it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Times {
     bases: Vec<u64>,

@@ -35,7 +35,7 @@ struct Chunk {
 
 #[derive(Serialize, Deserialize)]
 struct StoredEvent<E> {
-    /// The distance back to the causing event; 0 if unknown.
+    /// This event's ID minus the ID of the event that caused it; 0 if no cause is known.
     cause_back: u64,
     event: E,
 }
@@ -86,8 +86,8 @@ impl Chunk {
 impl EventLog {
     /// Adds the next event.
     pub fn push(&mut self, view: &EventView) {
-        // Start a new chunk if the last one is full, or if the step offset would not fit in 31
-        // bits.
+        // A header stores the event's simulation step as a 31-bit offset from the chunk's first
+        // step. Start a new chunk if that offset would overflow, or if the last chunk is full.
         let overflows_step =
             |chunk: &Chunk| view.step - chunk.first_step > u64::from(u32::MAX >> 1);
         if self
@@ -268,6 +268,7 @@ mod tests {
     #[test]
     fn oldest_events_are_dropped_at_limit() {
         let mut log = EventLog::default();
+        // An event takes more than 12 bytes with its header, so this many exceed the limit.
         let count = MAX_BYTES / 12;
         (1..count).for_each(|id| log.push(&event(id, id, false)));
         assert!(log.bytes <= MAX_BYTES);

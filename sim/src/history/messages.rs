@@ -45,16 +45,18 @@ pub struct TracedMessage {
     pub is_heartbeat: bool,
 }
 
-/// A cache of one branch's reconstructed messages.
+/// The messages of one branch of a run. A history does not store messages, so this cache
+/// reconstructs them by replaying events on its own copy of the world.
 #[derive(Clone, Debug)]
 pub struct MessageCache {
-    /// Identifies the run by pointer equality with the same field of its `History`.
+    /// A clone of `History::run`. The cache is valid only for a history that has the same pointer.
     run: Arc<()>,
     branch: usize,
     replay_world: World,
     /// The intervals `(from, to]` of event numbers that have been replayed, sorted and disjoint.
     cached_intervals: Vec<(u64, u64)>,
     by_id: BTreeMap<u64, TracedMessage>,
+    /// The notable trace events, such as elections and commits, by ID.
     events: BTreeMap<u64, EventView>,
     /// IDs of the messages in flight in the replayed world.
     in_flight: Vec<u64>,
@@ -77,7 +79,8 @@ impl MessageInFlight {
         }
     }
 
-    /// Updates the fields that can change in flight.
+    /// Updates the fields that can change in flight. `new_due` is the arrival time, or `None` while
+    /// the message is held back.
     fn update(&mut self, new_due: Option<u64>, is_lost: bool) {
         let (due, held, lost) = match self {
             MessageInFlight::Peer(packet) => (&mut packet.due, &mut packet.held, &mut packet.lost),
@@ -115,7 +118,7 @@ impl MessageCache {
             newest_message_id: 0,
         };
         let is_start = true;
-        messages.record_step(is_start);
+        messages.record_messages(is_start);
         messages
     }
 
@@ -147,21 +150,21 @@ impl MessageCache {
         self.in_flight.clear();
         self.newest_message_id = 0;
         let is_start = true;
-        self.record_step(is_start);
+        self.record_messages(is_start);
     }
 
     /// Compares the messages now in flight with those before the last replayed event, to find which
     /// messages that event sent, delivered or lost. With `is_start`, no event has been replayed
     /// yet: the messages in flight were sent at some unknown earlier event.
-    fn record_step(&mut self, is_start: bool) {
+    fn record_messages(&mut self, is_start: bool) {
         let replay_world = &self.replay_world;
         let messages = &mut self.by_id;
         let event = replay_world.events();
         let time = replay_world.now();
         let envelopes = replay_world.network.in_flight(replay_world.index);
-        // A successful AppendEntries response is shown as heartbeat traffic if the event that sent
-        // it also delivered a heartbeat. At the start of a replay that is unknown, so assume it
-        // did.
+        // The UI treats the response to a heartbeat as a heartbeat too. A response does not say
+        // what it responds to, so it counts if the event that sent it also delivered a heartbeat.
+        // For a response that is already in flight when the replay starts, assume that it does.
         let mut delivered_heartbeat = is_start;
         // Update the messages that were in flight. Those that are gone have arrived or were lost.
         self.in_flight.retain(|id| {
@@ -187,7 +190,8 @@ impl MessageCache {
             }
             found.is_ok()
         });
-        // Add the messages that this event sent.
+        // Add the messages that this event sent: those with an ID above `newest_message_id`. The
+        // cache needs only a summary of each message, not its fields.
         let with_fields = |_| false;
         let (peers, clients) = replay_world.in_flight_messages(self.newest_message_id, with_fields);
         let clients = clients.into_iter().map(MessageInFlight::Client);
@@ -220,7 +224,9 @@ impl MessageCache {
             .extend(notable.map(|event| (event.id, event.clone())));
     }
 
-    /// The position just before the first uncached event in a range.
+    /// The position from which a replay must continue to cache all events in `(from, to]`, or
+    /// `None` if they are all cached. For example, with `(0, 50]` cached, the range `(20, 80]`
+    /// gives 50.
     fn first_missing(&self, from: u64, to: u64) -> Option<u64> {
         let intervals = self.cached_intervals.iter();
         let mut intervals = intervals.filter(|(first, last)| *first <= from && from <= *last);
@@ -297,7 +303,7 @@ impl History {
             let position = cache.replay_world.events();
             replay_event(&mut cache.replay_world, self.action_at(position));
             let is_start = false;
-            cache.record_step(is_start);
+            cache.record_messages(is_start);
             cache.mark_cached(position);
         }
         max_events

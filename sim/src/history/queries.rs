@@ -89,6 +89,7 @@ impl History {
         let requests = actions.filter(|(_, (_, action))| matches!(action, Action::Request { .. }));
         let to_marker = |(position, (time, action)): (&u64, &(u64, Action))| TimelineMarker {
             time: *time,
+            // An action is stored under the position before it.
             position: position + 1,
             kind: TimelineMarkerKind::Request,
             text: action.to_string(),
@@ -103,10 +104,14 @@ impl History {
     #[must_use]
     pub fn last_event(&self) -> u64 {
         let branch = &self.branches[self.current];
-        branch.events.last_id().unwrap_or(branch.fork_event)
+        branch
+            .events
+            .last_id()
+            .unwrap_or(branch.last_shared_trace_id)
     }
 
-    /// A log entry, if the node has it now or at the end of the branch.
+    /// The entry at this index on a node's disk. If the disk does not have it now, looks in the
+    /// last saved copy of the world on this branch.
     #[must_use]
     pub fn entry_view(&self, node: u64, index: u64) -> Option<EntryView> {
         let read = |world: &World| {
@@ -114,6 +119,7 @@ impl History {
                 .nodes
                 .get(usize::try_from(node.checked_sub(1)?).ok()?)?;
             let device = node.disk.device();
+            // `device.entries` starts after `base`, the last compacted index.
             let at = usize::try_from(index.checked_sub(device.base + 1)?).ok()?;
             Some(EntryView::from(device.entries.get(at)?))
         };
@@ -138,8 +144,9 @@ impl History {
         view
     }
 
-    /// A reduced view that is cheap enough to draw in every frame. Only the in-flight message with
-    /// the ID `message` includes its fields.
+    /// A reduced view for the animated cluster diagram (the *stage*), cheap enough to build for
+    /// every frame. `playhead` is the displayed time, between now and the next event. Only the
+    /// in-flight message with the ID `message` includes its fields.
     #[must_use]
     pub fn stage(&self, playhead: u64, message: Option<u64>) -> ClusterView {
         self.world.stage(playhead, message)
@@ -151,12 +158,15 @@ impl<S: Simulation> History<S> {
     /// is none.
     pub fn previous_notable_event(&mut self) -> bool {
         let position = self.position();
+        // Search this branch, then its ancestors. Only an ancestor's events up to `last`, where its
+        // child forks, lead to this position.
         let found = self.ancestry().find_map(|(branch, last)| {
             branch
                 .events
                 .notable_step_before(position.min(last.saturating_add(1)))
         });
-        // A simulation without trace events has timeline notes instead.
+        // Some simulations record no trace events, and mark their notable events with notes on the
+        // timeline instead.
         let note = || self.note_until(position.checked_sub(1)?);
         let found = found.or_else(|| Some(note()?.position));
         if let Some(found) = found {
@@ -165,7 +175,7 @@ impl<S: Simulation> History<S> {
         found.is_some()
     }
 
-    /// The last events before this position, newest last.
+    /// The last `count` trace events up to this position, newest last.
     #[must_use]
     pub fn recent_events(&self, count: usize) -> Vec<EventView> {
         let last = self.world.as_world().map_or(0, |world| world.trace_count);
@@ -173,11 +183,13 @@ impl<S: Simulation> History<S> {
         (first..=last).filter_map(|id| self.event(id)).collect()
     }
 
-    /// An event by number, for following a chain of causes. `None` if it never happened on this
-    /// branch or is no longer stored.
+    /// The trace event with this ID, for following a chain of causes. `None` if it never happened
+    /// on this branch or is no longer stored.
     #[must_use]
     pub fn event(&self, id: u64) -> Option<EventView> {
-        let (branch, _) = self.ancestry().find(|(branch, _)| id > branch.fork_event)?;
+        let (branch, _) = self
+            .ancestry()
+            .find(|(branch, _)| id > branch.last_shared_trace_id)?;
         branch.events.get(id)
     }
 

@@ -40,6 +40,7 @@ impl<S: Simulation> History<S> {
                 .map(|at| (at, branch.fork_position)),
             actions: (branch.actions.iter())
                 .map(|(position, (at, action))| RecordedAction {
+                    // An action is stored under the position before it.
                     event: position + 1,
                     at: *at,
                     action: action.clone(),
@@ -74,10 +75,14 @@ impl<S: Simulation> History<S> {
     #[must_use]
     pub fn replayed<T>(start: S, recording: &Recording<T, S::Action>) -> Self {
         let mut history = History::starting_at(start);
+        // The claim describes the failure, if any, that the recording reproduces.
         let claim = recording.claim.as_ref();
         let panic_claim = claim.filter(|claim| claim.check == PANIC);
+        // If the recorded run ended in a panic, stop at the last event before it, so that the
+        // replay does not panic too.
         let last = panic_claim.map_or(MAX_POSITION, |claim| claim.event);
         for branch in &recording.branches {
+            // Every branch except the root starts at an event of its parent.
             if let Some((parent, event)) = branch.from {
                 history.switch(parent);
                 history.seek(event);
@@ -118,13 +123,13 @@ impl<S: Simulation> History<S> {
             // means that only the action's time is known.
             match action.event.checked_sub(1) {
                 Some(event) => self.play_to(event.min(last)),
-                // An action without an event number follows all events up to its time. Further
-                // actions with the same time follow it immediately.
-                // (`replace` stores this action's time and returns that of the previous one.)
-                None if previous_time.replace(action.at) != Some(action.at) => {
-                    self.play_until(action.at, last)
+                // Of several such actions with the same time, only the first waits for the events
+                // up to that time. The others follow it immediately.
+                None if previous_time == Some(action.at) => {}
+                None => {
+                    previous_time = Some(action.at);
+                    self.play_until(action.at, last);
                 }
-                None => {}
             }
             if self.position() >= last {
                 return;

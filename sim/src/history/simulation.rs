@@ -104,6 +104,8 @@ impl Simulation for World {
 
     fn marks(&self, action: Option<&Action>) -> Vec<MarkSubject> {
         use Action::{ConfirmMap, Propose, Request};
+        // Requests from clients and from the nodes themselves get no mark. Every other action is
+        // shown as a fault.
         match action {
             None | Some(Request { .. } | Propose { .. } | ConfirmMap(_)) => Vec::new(),
             Some(fault) => vec![MarkSubject::Fault(fault.clone())],

@@ -46,10 +46,12 @@ pub fn from_json(setup: &Value) -> Result<Setup, RecordingError> {
     build_setup(number("nodes")?, number("seed")?, setup)
 }
 
+/// The default setup, as JSON. A recording stores only its differences from this.
 fn base(nodes: u64, seed: u64) -> Value {
     serde_json::to_value(Setup::playground(nodes, seed)).expect("a setup is serializable")
 }
 
+/// The fields in which a setup differs from the default.
 fn changes(setup: &Setup) -> Map<String, Value> {
     let all = serde_json::to_value(setup).expect("a setup is serializable");
     match difference(&base(setup.nodes, setup.seed), &all) {
@@ -87,6 +89,7 @@ fn build_setup(nodes: u64, seed: u64, changes: &Value) -> Result<Setup, Recordin
     }
 }
 
+/// Merges `changes` into `value`, recursively.
 fn apply(value: &mut Value, changes: &Value) {
     match (value, changes) {
         (Value::Object(value), Value::Object(changes)) => {

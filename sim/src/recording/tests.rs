@@ -115,6 +115,7 @@ fn corrupt_tokens_are_detected() {
 #[test]
 fn invalid_recordings_are_explained() {
     let token = sample_recording().to_token();
+    // A token starts with its format version, which is currently 2.
     let newer = format!("3{}", &token[1..]);
     let mut missing_branch = sample_recording();
     missing_branch.position.branch = 9;

@@ -32,8 +32,9 @@ pub struct Source {
 }
 
 impl ScenarioFile {
-    /// The variant without the mutant, in which the shared steps have no captions. Returns `None`
-    /// if the scenario has no mutant or `same_until` names no step.
+    /// The same scenario without its deliberate bug (mutant), for comparison. The steps up to
+    /// `same_until` play without pausing, and `steps_without_mutant` replace the rest. Returns
+    /// `None` if the scenario has no mutant or `same_until` names no step.
     #[must_use]
     pub fn without_mutant(&self) -> Option<ScenarioFile> {
         let mut file = self.clone();
@@ -57,6 +58,8 @@ impl ScenarioFile {
 #[cfg(feature = "mutants")]
 pub fn break_rule(setup: &mut Setup, name: &str) -> Result<(), ScenarioError> {
     use crate::setup::{CoreMutant, HostMutant};
+    // The name is either that of a bug in the state machine (a host mutant) or that of a bug in the
+    // Raft core.
     let host_mutants = [HostMutant::Sessions, HostMutant::SnapshotSessions];
     let has_name = |rule: &HostMutant| rule.name_and_effect().0 == name;
     // Bit n stands for node n. The mask has 16 bits, so it holds nodes 1 to 15.

@@ -85,6 +85,7 @@ impl ScenarioFile {
         let mut file = self.clone();
         let challenge = file.challenge.as_mut()?;
         file.steps.append(&mut challenge.solution);
+        // Without goals, the file plays as an ordinary lesson.
         challenge.goals.clear();
         file.id += SOLUTION_SUFFIX;
         Some(file)
@@ -169,7 +170,8 @@ impl Attempt {
         replay_event(&mut self.world, action);
         let position = self.world.events();
         let (start, hash) = self.start;
-        // The reader must start from the state that the challenge sets up.
+        // The events up to `start` are the challenge's own setup steps. A saved run could have
+        // altered them, so the state hash at `start` must be the expected one.
         if position <= start {
             return (position == start && self.world.hash() != hash).then_some(Verdict::Invalid);
         }
@@ -190,13 +192,16 @@ impl Attempt {
         if challenge.fail.as_ref().is_some_and(holds) {
             return Some(Verdict::Failed);
         }
+        // Goals must be reached in order, but one event may reach several.
         while challenge.goals.get(self.reached.len()).is_some_and(holds) {
             self.reached.push(position);
         }
         if self.reached.len() == challenge.goals.len() {
             return Some(Verdict::Solved);
         }
-        // If several hold, the last one listed is the closest to the goal.
+        // A near miss is a condition that comes close to a goal and has a hint for the reader. If
+        // several hold, take the last one listed, which is the closest. Record it unless it is
+        // already the latest one recorded.
         if let Some(miss) = challenge.near_misses.iter().rposition(holds)
             && self
                 .near_misses

@@ -84,9 +84,12 @@ pub enum Command {
     Rejected(Action),
 }
 
-/// One example of each command, for error messages and documentation. The keywords are a released
-/// format: `beat` is a heartbeat, `rot` is corruption, `calm` ends all faults, and `ask` is a
-/// client request.
+/// One example of each command, for error messages and documentation. Lesson files use the
+/// keywords, so they cannot change. The less obvious ones are:
+///
+/// - `beat` sends a heartbeat, `write` completes a disk write, and `ask` is a client request.
+/// - `rot` corrupts data on disk (bit rot), and `mend-disk` cancels `fail-disk`.
+/// - `calm` ends all faults. With `calm-but-gone`, a permanently failed node stays down.
 pub const COMMANDS: &[&str] = &[
     "crash 1",
     "restart 1",
@@ -304,7 +307,9 @@ impl Action {
                 .map(Action::Partition),
             "cut-off" => numbers(rest.split_whitespace()).map(Action::CutOff),
             "rejoin" => numbers(rest.split_whitespace()).map(Action::Rejoin),
-            // The keywords are a released format, so they differ from the action names.
+            // `calm` ends all faults. `calm-but-gone` does too, except that a node that is gone
+            // (has failed permanently) stays down. Lesson files use these keywords, so they cannot
+            // change.
             "calm" if rest.is_empty() => Ok(Action::StopFaults),
             "calm-but-gone" if rest.is_empty() => Ok(Action::StopTransientFaults),
             "heal" if rest.is_empty() => Ok(Action::Heal),
@@ -320,6 +325,7 @@ impl Action {
             "fill-disk" => {
                 parse_node_and_amount(rest).map(|(node, left)| Action::FillDisk { node, left })
             }
+            // Bit rot. `before` counts log records back from the end of the log.
             "rot" => parse_node_and_amount(rest)
                 .map(|(node, before)| Action::CorruptRecord { node, before }),
             "misdirect" => {

@@ -102,7 +102,8 @@ impl fmt::Display for Value {
     }
 }
 
-/// Valid field names, for lookup and error messages.
+/// The fields that an expression can read from a node, as in `S1.commit`; `node_field` defines
+/// them. This list and those below serve both to validate names and as the text of error messages.
 const NODE_FIELDS: &str = "role, term, vote, leader, commit, applied, last, last_term, first, durable, \
                     disk_term, disk_vote, writing, up, condition, yes, revision, keys, voters, \
                     learners, snapshot, fenced, entry(3), key(x), peer(2), hears, heard";
@@ -236,7 +237,7 @@ fn compare(left: &Value, operator: Comparison, right: &Value) -> Result<bool, Sc
             match operator {
                 Comparison::Equal if comparable => Ok(left == right),
                 Comparison::Unequal if comparable => Ok(left != right),
-                // A missing value is unordered.
+                // `none` is neither less nor greater than another value.
                 _ if comparable && !same_kind => Ok(false),
                 _ => Err(evaluation_error(format!(
                     "{left} cannot be compared with {right} like this"
@@ -422,7 +423,8 @@ fn node_field(
     })
 }
 
-/// Counts the directed links that are not cut.
+/// Counts a node's links that are not cut, in one direction. `link` maps each node ID to the
+/// (sender, receiver) pair to test.
 fn open_links(view: &ClusterView, link: impl Fn(u64) -> (u64, u64)) -> Value {
     let links = view.nodes.iter().map(|node| link(node.id));
     let open = links.filter(|link| link.0 != link.1 && !view.cuts.contains(link));
@@ -438,6 +440,7 @@ fn numeric_field(view: &NodeView, name: &str) -> Option<Value> {
         "applied" => Value::Number(view.applied),
         "last" => Value::Number(view.log.last),
         "last_term" => Value::Number(view.log.last_term),
+        // The first index that has not been compacted.
         "first" => Value::Number(view.first),
         "durable" => Value::Number(view.disk.durable),
         "disk_term" => Value::Number(view.disk.term),

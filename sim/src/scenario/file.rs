@@ -107,7 +107,8 @@ pub struct ScenarioFile {
     pub texts: BTreeMap<String, Captions>,
     /// The steps, in order.
     pub steps: Vec<ScenarioStep>,
-    /// Set if every node runs the mutant that the ID names. The `harm` text describes the
+    /// Set if the scenario demonstrates a deliberate bug (a mutant). Every node then runs the
+    /// mutant whose name is the scenario's `id`, and the text with the key `harm` describes the
     /// consequence.
     #[serde(default)]
     #[serde(rename = "broken")]
@@ -166,7 +167,8 @@ impl Default for Times {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ScenarioStep {
-    /// An id that `ask` can refer to.
+    /// A name for this step, so that a question's `answer_at` or a mutant's `same_until` can refer
+    /// to it.
     pub id: Option<String>,
     /// The start condition; see [`When`]. By default, the step starts immediately.
     pub when: Option<String>,
@@ -309,8 +311,9 @@ impl ScenarioFile {
         };
         validator.steps("step", &file.steps);
         if let Some(mutant) = &file.mutant {
-            // `broken` is the mutant's key in the file, and the `harm` text describes its
-            // consequence.
+            // A scenario with a deliberate bug (a mutant) needs a text with the key `harm`, which
+            // describes the bug's consequence. Errors name the file's own keys: `broken` for the
+            // mutant, and `kept` for the steps that show the same run without it.
             validator.require_text("broken", "harm");
             validator.steps("kept step", &mutant.steps_without_mutant);
             if file.without_mutant().is_none() {
@@ -355,6 +358,7 @@ impl ScenarioFile {
     pub fn setup(&self) -> Result<Setup, Vec<String>> {
         let mut setup = Setup::playground(self.nodes, self.seed);
         let mut errors = Vec::new();
+        // `playground` clamps the node count. Restore it, so that validation reports a bad value.
         setup.nodes = self.nodes;
         setup.clients = self.clients;
         setup = setup.with_autopilot(self.autopilot);
@@ -463,7 +467,8 @@ impl<'a> Validator<'a, '_> {
     /// Validates a challenge's goals, texts and solution.
     fn challenge(&mut self, challenge: &'a Challenge, setup_steps: &[ScenarioStep]) {
         let location = "challenge";
-        // The steps that set up a challenge must run without pausing until the last one.
+        // The reader takes over at the first step that pauses the lesson, so that must be the last
+        // of the steps that set up the challenge.
         let pauses = |step: &ScenarioStep| {
             step.caption.is_some() || step.task.is_some() || step.question.is_some()
         };

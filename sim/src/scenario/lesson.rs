@@ -73,7 +73,7 @@ pub struct Lesson {
     branch: usize,
     /// The script's next instruction, if it has been fetched but not executed.
     directive: Option<Directive>,
-    /// Whether the reader is asked to perform the pending directive.
+    /// Whether the lesson is paused until the reader performs the script's next action.
     awaits_reader: bool,
     /// The playback speed between captions.
     tempo: Tempo,
@@ -179,7 +179,8 @@ impl Lesson {
         }
     }
 
-    /// Executes the script's next instruction (*directive*) at the end of the branch.
+    /// Extends the recorded run by executing the script's next instruction (*directive*). Stops
+    /// instead if the reader has something to read or do first.
     fn extend_run(&mut self, history: &mut History, until: u64) -> Advance {
         if self.awaits_reader {
             return Advance::Stop;
@@ -191,6 +192,7 @@ impl Lesson {
             let Some(directive) = self.directive.take() else {
                 return Advance::Uncontrolled;
             };
+            // After each caption, work out the playback speed up to the next one.
             if !self.is_tempo_planned {
                 self.plan_tempo(history.world(), &directive);
             }
@@ -212,7 +214,8 @@ impl Lesson {
                 Directive::Step => {
                     self.status = LessonStatus::Failed("there are no more events".to_string());
                 }
-                // `prepare` has already offered the fork.
+                // This does not occur: `prepare` turns a fork into a choice for the reader and
+                // fetches the next instruction.
                 Directive::Fork(_) => {}
                 Directive::End => self.status = LessonStatus::Finished,
             }
@@ -254,7 +257,7 @@ impl Lesson {
 
     /// Takes the new captions, questions and tasks from the script; returns whether there were any.
     fn collect_notes(&mut self, history: &History) -> bool {
-        // A lesson does not show the text trace.
+        // Discard the player's text trace, which a lesson does not show.
         self.player.take_lines();
         let notes = self.player.take_notes();
         let has_notes = !notes.is_empty();
@@ -295,6 +298,7 @@ impl Lesson {
                 break;
             }
         }
+        // The last time in the list ends the interval.
         notable_times.push(world.now());
         self.tempo.add(from, &notable_times);
         self.is_tempo_planned = true;
@@ -319,7 +323,8 @@ impl Lesson {
         if !self.awaits_reader || !self.is_at_its_end(history) {
             return false;
         }
-        // There is more than one way to cut the same links.
+        // Accept any action that leads to the same state as the requested one. For example,
+        // isolating S1 cuts the same links as a partition between S1 and the rest.
         let hash_after = |action| {
             let mut world = history.world().clone();
             world.act_at(action, *at).ok().map(|()| world.hash())
@@ -330,7 +335,8 @@ impl Lesson {
         accepted
     }
 
-    /// Performs the requested action, if any, on the reader's behalf.
+    /// Stops waiting for the reader, so that the next call of [`Lesson::advance`] performs the
+    /// requested action itself.
     pub fn perform_task(&mut self) {
         self.awaits_reader = false;
     }
@@ -381,6 +387,7 @@ impl Lesson {
         self.directive = None;
         self.awaits_reader = false;
         self.is_tempo_planned = false;
+        // Forget what the lesson did after the fork, and stop offering the fork that was taken.
         self.tempo.truncate(fork.time);
         self.notes_shown
             .retain(|shown| shown.position <= fork.position);

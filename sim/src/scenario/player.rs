@@ -58,19 +58,21 @@ pub struct Player {
     has_started: bool,
     /// When the previous step ended, in microseconds.
     step_ended_at: u64,
-    /// The length of the trace before the previous step's commands ran.
+    /// The trace position from which a step looks for the event that it waits for. It is the start
+    /// of the previous step, whose commands may have caused that event.
     trace_start: usize,
     /// The current step's commands that have not run yet.
     commands: VecDeque<Command>,
-    /// Messages that the current command has yet to process.
+    /// The remaining actions of a command that selects several messages, as (action, message ID).
     targets: VecDeque<(MessageAction, u64)>,
     /// The active `always` commands, each of which acts on every new message that matches it.
     always_commands: Vec<(MessageAction, Pattern)>,
     /// The last message checked against the `always` commands.
     last_checked_message: u64,
+    /// The questions that have been put to the reader.
     open_questions: Vec<QuestionSpec>,
     trace: Trace,
-    /// The last event in the trace.
+    /// The number of the last simulation event whose trace events have been added to `trace`.
     recorded: Option<u64>,
     /// New lines of the trace.
     lines: Vec<String>,
@@ -181,6 +183,7 @@ impl Player {
             let Some(step) = self.steps.get(self.step_index).cloned() else {
                 return Ok(Directive::End);
             };
+            // The step's commands have all run.
             if self.has_started {
                 self.finish(&step, world)?;
                 if let Some(fork) = step.fork {
@@ -237,6 +240,8 @@ impl Player {
     fn is_ready(&self, step: &ScenarioStep, world: &World) -> Result<bool, ScenarioError> {
         let when = step.when.as_deref().map_or(Ok(When::Now), When::parse)?;
         if let Some(due) = self.due(&when) {
+            // Time only advances with events. If no event comes before the start time, the step can
+            // start now, and its commands are scheduled for that time.
             return Ok(world.now() >= due || world.next_time().is_none_or(|next| next > due));
         }
         let is_ready = match &when {
@@ -329,6 +334,7 @@ impl Player {
                 self.targets.extend(first.map(|id| (message_action, id)));
             }
             Command::Always(message_action, pattern) => {
+                // Skip the messages that are already in flight: `always` applies to new ones.
                 if self.always_commands.is_empty() {
                     self.last_checked_message =
                         world.peer_messages().last().map_or(0, |message| message.id);

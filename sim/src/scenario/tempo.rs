@@ -47,7 +47,8 @@ impl Tempo {
             self.push_segment(slow_from, slow_until, NORMAL_RATE);
             at = slow_until;
         }
-        // If the interval still takes too long, speed all of it up.
+        // If playing the interval would still take longer than `MAX_INTERVAL`, speed up all of its
+        // segments by the same factor, so that it takes that long.
         let playback_time: u64 = self.segments[first..]
             .iter()
             .map(Segment::playback_time)
@@ -83,6 +84,8 @@ impl Tempo {
                 ..*segment
             };
             if rest.playback_time() > remaining {
+                // The time runs out within this segment. Advance by at least a microsecond, so that
+                // playback never stalls.
                 return Some(at + (remaining * segment.rate / NORMAL_RATE).max(1));
             }
             remaining -= rest.playback_time();

@@ -14,7 +14,8 @@ impl Setup {
                 Some(mutant) => (mutant.rule.name(), mutant.rule.what()),
                 None => self.host_mutant?.name_and_effect(),
             };
-            // Only the mutants of "Break a rule" are in the catalog.
+            // The catalog has translated descriptions only for the mutants that the web UI's "Break
+            // a rule" lessons use. For the others, keep the English text.
             let effect = CATALOG.find(&format!("mutant.{name}")).unwrap_or(effect);
             // A core mutant has a bit set of the nodes that it affects. A host mutant affects all.
             let breaks = |node: &u64| {

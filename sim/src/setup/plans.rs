@@ -43,8 +43,8 @@ pub struct FaultPlan {
     pub stall_min: u64,
     /// Longest duration of a disk stall, microseconds.
     pub stall_max: u64,
-    /// Shortest time between two write errors, microseconds. The affected node fences itself and is
-    /// restarted as after a crash.
+    /// Shortest time between two write errors, microseconds. The affected node stops working, and
+    /// is later restarted as after a crash.
     #[serde(default)]
     pub fail_pause_min: u64,
     /// Longest time between two write errors, microseconds; 0 disables them.
@@ -69,7 +69,8 @@ pub struct FaultPlan {
     /// writes.
     #[serde(default)]
     pub fill_left_max: u64,
-    /// The node that fails permanently, until full healing; 0 for none.
+    /// The node that crashes and is not restarted, unless
+    /// [`Action::StopFaults`](crate::Action::StopFaults) ends all faults; 0 for none.
     #[serde(default, rename = "gone")]
     pub permanent_failure: u64,
     /// The time of the permanent failure, microseconds.

@@ -21,8 +21,9 @@ pub(crate) fn is_rejected_as_sealed(command: &Command, result: &CommandResult) -
     }
 }
 
-/// Whether this is a node's search for the conflicting key to name in an abort message. Simulated
-/// clients never read key ranges.
+/// When a key migration is aborted because of a conflicting key, a node reads a key range to name
+/// that key in its message. Returns whether this transaction is such a read. Simulated clients
+/// never read key ranges, so every range read is one.
 pub(super) fn is_conflict_search(transaction: &Transaction) -> bool {
     let first = transaction.success.first();
     transaction.is_read_only()
@@ -32,18 +33,21 @@ pub(super) fn is_conflict_search(transaction: &Transaction) -> bool {
 impl Checks {
     /// Records a node's store after one step of a key migration between Raft groups.
     pub fn on_migration(&mut self, store: &Store) {
+        // Every node applies the step, but only the first one to do so is recorded.
         if store.applied() > self.oracle.last_migration_index {
             self.oracle.copy_changes_from(store);
         }
     }
 
-    /// The index of the newest migration's first step; 0 if there was none.
+    /// A key migration takes several steps, each of which is a log entry. Returns the log index of
+    /// the newest migration's first step, or 0 if there has been no migration.
     pub fn migration_began(&self) -> u64 {
         let (_, first_index) = self.oracle.migration;
         first_index
     }
 
-    /// The store after the last migration step up to an index.
+    /// The copy of the real store that was saved after the last migration step at or before this
+    /// log index.
     pub fn store_after_step(&self, index: u64) -> Option<&Store> {
         let stores = &self.oracle.stores_after_migration_steps;
         stores.iter().rfind(|store| store.applied() <= index)

@@ -1,7 +1,7 @@
 //! The parts of the reference store that the playground does not use: leases, compaction, and the
 //! changes that watches must return.
 
-use super::Oracle;
+use super::{NO_LEASE, Oracle};
 use crate::checks::Checks;
 use raftwerk_kv::{Command, CommandResult, KeyValue, Operation, StoreError};
 
@@ -21,7 +21,8 @@ pub struct ModelChange<'a> {
 }
 
 impl Checks {
-    /// The change at this position in the history.
+    /// The reference store's change with this zero-based number, counting the changes of all keys
+    /// in log order.
     pub fn model_change(&self, number: usize) -> Option<ModelChange<'_>> {
         let changes = &self.oracle.changes;
         let change = changes.get(number)?;
@@ -38,8 +39,8 @@ impl Checks {
 }
 
 impl Oracle {
-    /// The store keeps past versions of keys only from the first command that needs them, even if
-    /// that command is not executed.
+    /// The real store keeps no past versions of keys until it first sees one of these commands,
+    /// even if it then rejects the command. The reference store must start at the same entry.
     pub(super) fn start_versions_if_needed(&mut self, command: &Command) {
         if let Command::Transaction(_)
         | Command::Compact { .. }
@@ -55,8 +56,9 @@ impl Oracle {
 
     /// Starts the version history, unless it has started.
     pub fn keep_versions(&mut self) {
-        // Versions before the current revision were not kept, so they count as compacted. At
-        // revision 1 the store is still empty and no version is missing, which 0 stands for.
+        // `compacted` is the oldest readable revision. Earlier versions were not kept, so that is
+        // the current revision. The exception is a store that has never been written, which is at
+        // revision 1: nothing is missing there, and `compacted` is 0.
         let oldest = if self.revision == 1 { 0 } else { self.revision };
         self.compacted.get_or_insert(oldest);
     }
@@ -66,8 +68,8 @@ impl Oracle {
         if target > revision {
             return CommandResult::Rejected(StoreError::Future { revision });
         }
-        // Reject a target that is already compacted. An oldest revision of 0 means that nothing is,
-        // so `max(1)` keeps it from matching a target of 0.
+        // Reject a target at or below the last compaction. `Some(0)` means that there has been no
+        // compaction, so `max(1)` lets even a target of 0 pass in that case.
         if let Some(revision) = self.compacted.filter(|oldest| *oldest >= target.max(1)) {
             return CommandResult::Rejected(StoreError::Compacted { revision });
         }
@@ -100,8 +102,7 @@ impl Oracle {
 
     /// Whether a put names a lease that does not exist.
     pub(super) fn lacks_lease(&self, operations: &[Operation]) -> bool {
-        // Lease ID 0 means that the put has no lease.
-        let is_missing = |lease| lease != 0 && !self.leases.contains(&lease);
+        let is_missing = |lease| lease != NO_LEASE && !self.leases.contains(&lease);
         operations
             .iter()
             .any(|operation| matches!(operation, Operation::Put(put) if put.lease.is_some_and(is_missing)))
@@ -117,8 +118,8 @@ impl Oracle {
         let items = self.newest.keys().filter_map(|key| self.item(key));
         let deleted: Vec<KeyValue> = items.filter(|item| is_selected(item)).cloned().collect();
         for item in &deleted {
-            // No value deletes the key, and lease ID 0 means no lease.
-            self.change(index, revision, &item.key, None, 0);
+            let no_value = None;
+            self.change(index, revision, &item.key, no_value, NO_LEASE);
         }
         deleted
     }

@@ -41,6 +41,7 @@ fn detects_isolated_leader_staying_on() {
     // timeout.
     let failure = |contacted: &[u64]| {
         let mut checks = Checks::default();
+        // The first call starts the timeout, and the second checks it.
         checks.check_quorum_contact(&raft, now - limit);
         for node in contacted {
             checks.on_peer_contact(leader, NodeId(*node), now);
@@ -121,6 +122,8 @@ fn detects_incorrect_backtracking() {
     let valid_rejection = rejection(last, entry_id(last.index.0 - 1));
     let backtrack = |raft: &mut Raft| raft.receive(now, valid_rejection.clone());
     assert_eq!(failure(&raft, &valid_rejection, &backtrack), None);
+    // In the next two cases, the leader still reacts to `valid_rejection`, but the check is shown a
+    // different rejection, for which that reaction is wrong.
     let hint_at_origin = rejection(last, LogId::ORIGIN);
     assert_eq!(
         failure(&raft, &hint_at_origin, &backtrack),
@@ -140,8 +143,9 @@ fn detects_incorrect_backtracking() {
     let is_connected = false;
     probing.link(now, peer, is_connected);
     while probing.poll().is_some() {}
-    // A correct leader does ignore it, so imitate a faulty leader: reconnecting changes the
-    // follower's replication state, and the check attributes that change to the rejection.
+    // The real core does ignore the stale rejection, so a faulty leader has to be imitated.
+    // Reporting the connection as restored changes the leader's record of the follower, which looks
+    // to the check like a reaction to the rejection.
     let reconnect = |raft: &mut Raft| raft.link(now, peer, true);
     assert_eq!(
         failure(&probing, &valid_rejection, &reconnect),
@@ -182,21 +186,24 @@ fn detects_promotion_of_slow_learner() {
     let peers = view.peers();
     let learner = peers.iter().find(|peer| peer.id == NodeId(4)).unwrap();
     let mut checks = Checks::default();
-    let is_too_slow = |checks: &Checks, last_index| {
-        checks.is_too_slow_to_promote(view, learner.id, last_index, now)
+    // Whether it would be a violation to promote the learner now, if the leader's log ended at
+    // `last_index`.
+    let is_too_early = |checks: &Checks, last_index| {
+        checks.is_promoted_too_early(view, learner.id, last_index, now)
     };
     assert!(
-        !is_too_slow(&checks, view.last().index),
+        !is_too_early(&checks, view.last().index),
         "no round has been observed"
     );
-    // This check also starts timing the catch-up round.
+    // Let the checks observe the leader, as they do after each batch of its outputs. They notice
+    // the unfinished catch-up round during the quorum check.
     checks.check_quorum_contact(raft, now);
     assert!(
-        is_too_slow(&checks, view.last().index),
+        is_too_early(&checks, view.last().index),
         "the catch-up round is still running"
     );
     assert!(
-        !is_too_slow(&checks, learner.matched),
+        !is_too_early(&checks, learner.matched),
         "the learner has the whole log"
     );
 }
@@ -205,7 +212,8 @@ fn detects_promotion_of_slow_learner() {
 fn detects_timeout_now_to_non_voter() {
     let (_, raft, _) = leader_and_peer();
     let mut checks = Checks::default();
-    checks.on_timeout_now(&raft, NodeId(9), raft.view().last());
+    let non_member = NodeId(9);
+    checks.on_timeout_now(&raft, non_member, raft.view().last());
     assert_eq!(
         failed_check(&checks),
         Some(check_name(Check::LeadershipTransfer))

@@ -23,11 +23,12 @@ fn detects_leader_without_votes() {
 
 #[test]
 fn detects_voting_without_membership() {
+    // Node 1 starts with an empty disk, so it has no membership. It may neither campaign nor vote.
     let config = Setup::playground(3, 1).config(1, 1);
     let raft = Raft::boot(config, Durable::default(), Time(0)).unwrap();
     for participate in [
         |checks: &mut Checks, raft: &Raft| checks.on_campaign(raft, false),
-        |checks: &mut Checks, raft: &Raft| checks.on_vote_without_members(raft, NodeId(2)),
+        |checks: &mut Checks, raft: &Raft| checks.check_voter_has_membership(raft, NodeId(2)),
     ] {
         let mut checks = Checks::default();
         participate(&mut checks, &raft);
@@ -39,6 +40,8 @@ fn detects_voting_without_membership() {
 /// A learner whose newer log made it reject a candidate may campaign once, to break the deadlock.
 #[test]
 fn blocking_learner_may_campaign_once() {
+    // Node 1 is a learner. Its log has the membership entry at index 1 and a no-op of term 2 at
+    // index 2.
     let mut members = Members::of_voters([NodeId(2), NodeId(3)]);
     members.learners.push(NodeId(1));
     let mut disk = Durable::bootstrap(&members);
@@ -48,10 +51,11 @@ fn blocking_learner_may_campaign_once() {
     disk.hard_state.term = Term(2);
     let config = Setup::playground(3, 1).config(1, 1);
     let mut raft = Raft::boot(config, disk, Time(0)).unwrap();
-    // Mark the whole log as committed, so that the learner role is certain.
+    // `recall` sets the commit index. Under an uncommitted membership, any node may campaign.
     assert!(raft.recall(id));
     // The learner may campaign once, and only after rejecting a candidate whose log goes beyond the
-    // learner's membership entry but is behind the learner's log.
+    // learner's membership entry but is behind the learner's log. Each pair is the (term, index) of
+    // the candidate's last entry.
     let not_beyond_membership = (0, 1);
     let behind_learner = (1, 2);
     let same_as_learner = (2, 2);
@@ -127,24 +131,28 @@ fn detects_premature_membership_change() {
         checks.on_members(&world.nodes, &raft, &before, &after);
         checks.violation().map(|violation| violation.check)
     };
-    assert_eq!(failure(None, 0), None);
+    let real_commit = None;
+    let same_term = 0;
+    let next_term = 1;
+    assert_eq!(failure(real_commit, same_term), None);
     assert_eq!(
-        failure(Some(0), 0),
+        failure(Some(0), same_term),
         Some(check_name(Check::Members)),
         "the previous membership, at index 1, is not committed"
     );
     assert_eq!(
-        failure(Some(1), 0),
+        failure(Some(1), same_term),
         Some(check_name(Check::Members)),
         "the leader has committed no entry of its term"
     );
     assert_eq!(
-        failure(None, 1),
+        failure(real_commit, next_term),
         None,
         "an earlier leader appended the entry"
     );
     let mut world = world.clone();
     demote_follower(&mut world, leader).unwrap();
+    // Without a falsified state, the same change completes and passes all checks.
     run(&mut world, 1_000_000);
     assert_eq!(world.violation(), None);
     assert_eq!(world.members().voters.len(), 2);

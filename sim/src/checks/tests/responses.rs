@@ -19,6 +19,8 @@ const SECOND_WRITE_INDEX: u64 = 3;
 /// Index 1 opens a session; indexes 2 and 3 set x to 1 and to 2 in it; all in term 1.
 fn checks_after_two_writes() -> Checks {
     let mut checks = Checks::default();
+    // Each request with its response. An empty store is at revision 1, so the puts create revisions
+    // 2 and 3.
     let entries = [
         (Request::from(Command::OpenSession), opened(1)),
         (request(1), put(2, None)),
@@ -99,8 +101,8 @@ fn acknowledge(
 
 #[test]
 fn detects_false_write_acknowledgement() {
-    // The true acknowledgement: the session's second request was committed in term 1 and replaced
-    // x=1. The request began after the first write had completed.
+    // The true acknowledgement: the session's second request was committed in term 1, created
+    // revision 3 and replaced x=1. The request began after the first write had completed.
     let id = LogId::new(1, SECOND_WRITE_INDEX);
     let response = put(3, Some(item(1)));
     let sequence = 2;
@@ -224,6 +226,7 @@ fn detects_wrong_state_machine_response() {
     };
     // The third request must create revision 4 and return the second request's value.
     assert_eq!(apply(request(3), &put(4, Some(item(2)))), None);
+    // A wrong previous value or a wrong revision is a violation.
     let violation_name = Some(check_name(Check::Linearizable));
     assert_eq!(apply(request(3), &put(4, Some(item(1)))), violation_name);
     assert_eq!(apply(request(3), &put(5, Some(item(2)))), violation_name);

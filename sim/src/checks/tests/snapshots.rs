@@ -37,19 +37,20 @@ fn detects_wrong_snapshot_membership() {
         snapshot.meta.membership.members = Members::of_voters([NodeId(1)]);
     });
     assert_eq!(found, only(Check::Snapshots));
-    // The same members under another entry ID: a later change would be indistinguishable from this
-    // one.
+    // The members are right, but the snapshot names the wrong log entry as their source.
     let found = failing_checks(|snapshot, _| snapshot.meta.membership.id = LogId::new(1, 2));
     assert_eq!(found, only(Check::Snapshots));
 }
 
 #[test]
 fn detects_uncommitted_or_missing_data() {
+    // The snapshot ends at an entry that was never committed.
     let found = failing_checks(|snapshot, _| snapshot.meta.last.term.0 += 1);
     assert_eq!(found, only(Check::CommittedStays));
+    // The snapshot has the right metadata but an empty store, although writes were committed.
     let found = failing_checks(|snapshot, world| {
-        let before = Snapshot::of(&Store::new(), snapshot.meta.clone());
-        *snapshot = before;
+        let empty = Snapshot::of(&Store::new(), snapshot.meta.clone());
+        *snapshot = empty;
         assert!(world.committed() > 3);
     });
     let expected = BTreeSet::from([check_name(Check::SameState), check_name(Check::Snapshots)]);

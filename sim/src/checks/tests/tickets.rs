@@ -38,9 +38,11 @@ fn failure(kind: TicketKind, outputs: &[Output]) -> Option<&'static str> {
                 quorum,
             });
     }
-    checks.on_ticket_opened(1, Ticket(7), kind);
+    let node = 1;
+    let last_emitted_index = 2;
+    checks.on_ticket_opened(node, Ticket(7), kind);
     for output in outputs {
-        checks.check_ticket_resolution(1, 2, output);
+        checks.check_ticket_resolution(node, last_emitted_index, output);
     }
     checks.violation().map(|violation| violation.check)
 }
@@ -115,6 +117,7 @@ fn detects_wrong_proposal_outcome() {
         violation_name,
         "not committed"
     );
+    // Entry 3 is committed, so it must not be reported as lost. Entry 4 may be.
     assert_eq!(
         failure(entry(3), &[settled_output(7, Outcome::Lost)]),
         violation_name
@@ -147,14 +150,16 @@ fn detects_leaked_ticket() {
     let (world, leader) = stable_cluster();
     let raft = world.node(leader as usize - 1).raft().unwrap();
     let last = raft.view().last();
+    let follower = leader % 3 + 1;
     let unappended_entry = |term| TicketKind::Entry(LogId::new(term, last.index.0 + 1));
-    // Each case opens a ticket that the node's core is not working on.
+    // Each case opens a ticket that the node's core is not working on: a read that it never
+    // received, an entry that it has already applied, or an entry that it never appended.
     let cases = [
         (leader, TicketKind::Read),
         (leader, TicketKind::Entry(last)),
         (leader, unappended_entry(last.term.0 - 1)),
-        (leader % 3 + 1, TicketKind::Read),
-        (leader % 3 + 1, unappended_entry(last.term.0)),
+        (follower, TicketKind::Read),
+        (follower, unappended_entry(last.term.0)),
     ];
     for (node, leaked) in cases {
         let mut world = world.clone();

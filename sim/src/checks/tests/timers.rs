@@ -38,8 +38,8 @@ fn append(raft: &Raft, from: u64) -> Message {
     message(raft, from, body)
 }
 
-/// Gives a follower a message, lets it react correctly or incorrectly, and checks the verdict.
-/// Also covers a vote for a candidate with an outdated log.
+/// Gives a follower a message, lets it react correctly or incorrectly, and asserts which check
+/// fails. Also covers a vote for a candidate with an outdated log.
 #[test]
 fn detects_wrong_election_timer_reset() {
     let (world, leader) = stable_cluster();
@@ -88,8 +88,8 @@ fn detects_wrong_election_timer_reset() {
     assert_eq!(failure(foreign.clone(), ignore), None);
     assert_eq!(failure(foreign, reset_timer), violation_name);
 
-    // The leader asks again for the vote it already has: with its current log, then with a shorter
-    // one.
+    // The leader repeats its RequestVote to a follower that voted for it: first with an up-to-date
+    // log, then with an empty log. The real follower handles both correctly.
     let request_vote = |last| {
         let body = Body::Vote {
             last,
@@ -100,6 +100,8 @@ fn detects_wrong_election_timer_reset() {
     let outdated_request = request_vote(LogId::ORIGIN);
     assert_eq!(failure(request_vote(follower.view().last()), receive), None);
     assert_eq!(failure(outdated_request.clone(), receive), None);
+    // Imitate a follower that grants the outdated request. A heartbeat resets the election timer
+    // just as a granted vote would.
     let reset_like_a_voter = |raft: &mut Raft, now: Time, message: Message| {
         let heartbeat = append(raft, message.from.0);
         raft.receive(now, heartbeat);
@@ -159,7 +161,7 @@ fn detects_vote_or_campaign_in_quiet_period() {
     assert_eq!(failure(just_before_end, no_transfer, &after_commit), None);
 }
 
-/// Two writes were submitted 400 ms ago, which exceeds the election timeout. Leading on is a
+/// Two writes were submitted 400 ms ago, which exceeds the election timeout. Staying leader is a
 /// violation unless both have completed.
 #[test]
 fn detects_leader_staying_on_with_stalled_disk() {
@@ -190,7 +192,9 @@ fn detects_invalid_leadership_transfer() {
     let violation_name = Some(check_name(Check::LeadershipTransfer));
     let (mut world, leader) = stable_cluster();
     let to = followers(leader).next().unwrap();
-    // Returns the checks that fail if the leader sends TimeoutNow, and if it accepts a proposal.
+    // Returns two results: the check that fails if the leader sends TimeoutNow, and the check that
+    // fails if it accepts a proposal. `extra_entries` pretends that the leader's log has that many
+    // more entries, which the follower lacks.
     let failures = |world: &crate::World, extra_entries: u64| {
         let raft = world.node(leader as usize - 1).raft().unwrap();
         let mut last = raft.view().last();
@@ -201,10 +205,12 @@ fn detects_invalid_leadership_transfer() {
         on_proposal.on_accepted(raft);
         (failed_check(&on_timeout_now), failed_check(&on_proposal))
     };
+    // Before the transfer, only a TimeoutNow to a follower that is behind is a violation.
     assert_eq!(failures(&world, 0), (None, None));
     assert_eq!(failures(&world, 1), (violation_name, None));
     let node = leader;
     let to = Some(to);
     world.act(&Action::Transfer { node, to }).unwrap();
+    // During the transfer, accepting a proposal is a violation.
     assert_eq!(failures(&world, 0), (None, violation_name));
 }

@@ -33,13 +33,26 @@ impl fmt::Display for CommandText<'_> {
             Action::CutOff(group) => write!(f, "cut-off {}", list(group)),
             Action::Rejoin(group) => write!(f, "rejoin {}", list(group)),
             Action::FailDisk(node) => write!(f, "fail-disk {node}"),
+            // Lesson files use these keywords, so they stay even where the action has another name.
             Action::RepairDisk(node) => write!(f, "mend-disk {node}"),
             Action::StopFaults => f.write_str("calm"),
+            // Calm, except that a node that is gone (has failed permanently) stays down.
             Action::StopTransientFaults => f.write_str("calm-but-gone"),
+            // The rate is in parts per million.
             Action::SetClockRate { node, rate } => write!(f, "clock-rate {node} {rate}"),
-            Action::FillDisk { node, left } => write!(f, "fill-disk {node} {left}"),
-            Action::CorruptRecord { node, before } => write!(f, "rot {node} {before}"),
-            Action::Misdirect { node, before } => write!(f, "misdirect {node} {before}"),
+            Action::FillDisk {
+                node,
+                left: free_bytes,
+            } => write!(f, "fill-disk {node} {free_bytes}"),
+            // `rot` is short for bit rot.
+            Action::CorruptRecord {
+                node,
+                before: records_from_end,
+            } => write!(f, "rot {node} {records_from_end}"),
+            Action::Misdirect {
+                node,
+                before: records_skipped,
+            } => write!(f, "misdirect {node} {records_skipped}"),
             Action::Clog { from, to } => write!(f, "clog {from}->{to}"),
             Action::Unclog { from, to } => write!(f, "unclog {from}->{to}"),
             Action::CorruptVote(node) => write!(f, "rot-vote {node}"),
@@ -47,7 +60,7 @@ impl fmt::Display for CommandText<'_> {
             Action::LoseWrite(node) => write!(f, "lose-write {node}"),
             Action::Wipe(node) => write!(f, "wipe {node}"),
             Action::FreeDisk(node) => write!(f, "free-disk {node}"),
-            Action::JumpClock { node, by } => write!(f, "clock-ahead {node} {by}"),
+            Action::JumpClock { node, by: micros } => write!(f, "clock-ahead {node} {micros}"),
             Action::Join(node) => write!(f, "join {node}"),
             Action::Link { ends, quality } => {
                 match ends {
@@ -69,6 +82,7 @@ impl fmt::Display for CommandText<'_> {
                 write!(f, "timeouts {min} {max} {}", timeouts.heartbeat)
             }
             Action::Propose { node, entry } => write!(f, "propose {node} {entry}"),
+            // The node confirms that its routing table (range map) is current.
             Action::ConfirmMap(node) => write!(f, "confirm {node}"),
             Action::Heal => f.write_str("heal"),
             Action::Drop(id) => write!(f, "drop #{id}"),

@@ -120,6 +120,8 @@ impl<'a> Parser<'a> {
             return Ok(Expression::Value(Value::Text(quoted.to_string())));
         }
         let word = self.word();
+        // A literal skips the whitespace after it. A path does not yet, because `.` or `(`
+        // continues the path only if it follows the word directly.
         let after_word = self.rest;
         self.rest = after_word.trim_start();
         match word {
@@ -222,6 +224,9 @@ fn check_names(segments: &[Segment]) -> Result<(), ScenarioError> {
             "unknown name {unknown:?}; the names are: {list}"
         )))
     };
+    // `S1` is a node, and a bare `S` is each node in turn inside `nodes(...)`. `least.commit` and
+    // `most.commit` are the minimum and maximum of a field over the running nodes. `C1` is a
+    // client.
     let is_node = name(0) == "S" || parse_numbered(name(0), 'S').is_some();
     if is_node || ["least", "most"].contains(&name(0)) {
         return match name(1) {

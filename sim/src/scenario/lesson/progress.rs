@@ -28,9 +28,12 @@ impl Lesson {
         })
     }
 
-    /// Restores a lesson for a recorded history by replaying it on a separate one. Captions may
-    /// have been added or moved since it was saved. Returns `None` if the file now produces a
-    /// different run.
+    /// Restores the lesson that belongs to a saved run. `history` holds that run, but not the
+    /// lesson's state, so the script is played again on a scratch history (`replay`) up to the same
+    /// point.
+    ///
+    /// Captions may have been added or moved since the run was saved. Returns `None` if the script
+    /// now produces a different run.
     #[must_use]
     pub fn resume(
         file: Arc<ScenarioFile>,
@@ -38,6 +41,8 @@ impl Lesson {
         history: &mut History,
     ) -> Option<Lesson> {
         let (mut lesson, mut replay) = Lesson::begin(file).ok()?;
+        // A challenge has no script to replay. Its progress follows from the reader's actions in
+        // `history`.
         if lesson.is_challenge() {
             if history.setup() != replay.setup() {
                 return None;

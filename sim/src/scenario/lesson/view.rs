@@ -38,13 +38,15 @@ pub struct LessonView {
     pub title: String,
     /// The paper and thesis sections that the lesson illustrates.
     pub sections: Vec<String>,
-    /// The current caption's number and the total number of captions.
+    /// The current caption's number and the total number of captions, as in "3 of 12".
     pub caption_number: (usize, usize),
     /// The current caption.
     pub text: String,
-    /// Whether the lesson stopped at this event, so that the caption describes the current state.
+    /// Whether the caption appeared at exactly this position. If not, the run has moved on, and the
+    /// caption may describe an earlier state.
     pub is_current: bool,
-    /// The last question. It stays until the caption that follows its answer.
+    /// The latest question. It stays visible until the run has revealed the answer and the next
+    /// caption appears.
     pub question: Option<Question>,
     /// The action that the lesson is waiting for.
     pub task: Option<Task>,
@@ -71,7 +73,9 @@ impl Lesson {
             .unwrap_or(first)
     }
 
-    /// The position up to which the reader has followed the lesson.
+    /// The position up to which the lesson's captions and questions count as shown. On the lesson's
+    /// own branch, that is the current position. In a challenge or on another branch, the reader
+    /// has left the script, so everything shown so far counts.
     fn position(&self, history: &History) -> u64 {
         if history.branch() == self.branch && !self.is_challenge() {
             history.position()
@@ -109,6 +113,7 @@ impl Lesson {
     pub fn view(&self, history: &History, language: &str) -> LessonView {
         let position = self.position(history);
         let text = self.caption(history);
+        // The captions shown so far, plus those that the script has not reached yet.
         let total_captions = self.captions(u64::MAX).count() + self.player.remaining_captions();
         let title = self.file.text(language, "title");
         let forks = self.forks.iter().filter(|fork| fork.position <= position);
@@ -116,6 +121,7 @@ impl Lesson {
             let label = self.file.text(language, &fork.name).unwrap_or_default();
             (fork.name.clone(), label.to_string())
         };
+        // If the reader seeks back in a finished lesson, show it as running again.
         let status = match &self.status {
             LessonStatus::Finished if position < history.end() => LessonStatus::Running,
             status => status.clone(),

@@ -108,7 +108,8 @@ fn workload(rng: &mut Stream) -> Workload {
     }
 }
 
-/// Small windows and batches reach states that large ones skip.
+/// Draws the core's replication limits. Small values are included because a short run would never
+/// reach the default limits.
 fn limits(rng: &mut Stream, limits: &mut Limits) {
     limits.append_bytes = [64, 200, 1_000, 16 << 10][rng.below(4) as usize];
     limits.window_messages = rng.between(1, 6) as usize;

@@ -17,6 +17,8 @@ pub(super) fn clocks(rng: &mut Stream, setup: &mut Setup) {
     if !is_enabled {
         return;
     }
+    // Leases are safe only if clocks never jump and stay within the drift that the core is
+    // configured for. Without leases, safety must not depend on clocks at all.
     if leases {
         setup.timing.drift_ppm = lease_drift;
     }
@@ -73,7 +75,8 @@ pub(super) fn corruption(rng: &mut Stream, other_rng: &mut Stream, faults: &mut 
     }
 }
 
-/// In a quarter of all runs, a disk is wiped once the cluster can tolerate it (`tolerance`).
+/// In a quarter of all runs, one voter's disk is wiped. The wipe is postponed until the cluster can
+/// keep a quorum without that node (see `faults::tolerance`).
 pub(super) fn wipe(rng: &mut Stream, setup: &mut Setup) {
     if rng.below(4) == 0 {
         setup.faults.wiped = rng.within(1, setup.nodes - setup.learners);
@@ -98,6 +101,9 @@ pub(super) fn bursts(rng: &mut Stream, faults: &mut FaultPlan) {
     if is_enabled {
         faults.bursts = bursts;
     }
+    // Low disk space. The free space ranges from none to well above `SPACE_RESERVE`, below which a
+    // node rejects client writes. As above, the values are drawn even if they are not used, so that
+    // a seed keeps its meaning.
     let fill_pause_min = rng.between(200_000, 2_000_000);
     let max_free_bytes = rng.between(0, 3 * SPACE_RESERVE);
     if rng.below(4) == 0 {

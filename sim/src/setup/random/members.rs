@@ -23,7 +23,8 @@ pub(super) fn requests(rng: &mut Stream, setup: &mut Setup) {
     }
 }
 
-/// The intervals cover both overlapping and isolated requests.
+/// Draws the schedule of leadership transfers and membership changes. With short pauses, a request
+/// arrives while the previous one is still running; with long pauses, each runs alone.
 fn churn(rng: &mut Stream) -> Churn {
     let pause_min = rng.between(10_000, 400_000);
     // A weight is from 1 to 9, multiplied by 0 or 1. Zero disables that kind of request.
