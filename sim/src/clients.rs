@@ -89,8 +89,8 @@ pub(crate) struct Operation {
     deadline: u64,
     /// An attempt may have been executed.
     may_have_executed: bool,
-    /// The highest completed index when the operation began. A linearizable operation must reflect
-    /// it.
+    /// The highest log index that any completed linearizable operation had seen when this operation
+    /// began. To be linearizable, this operation must see that index too.
     completed_at_start: u64,
     /// The number of leader hints followed since the last backoff.
     hops: u32,

@@ -39,9 +39,10 @@ pub(crate) struct Disk {
     /// Bytes left for the log; `None` for no limit. Term and vote are overwritten in place, and
     /// snapshots have their own space (pitfall D7).
     pub free_bytes: Option<u64>,
-    /// With a real WAL (`world::real_files`): whether the WAL is using its reserved space, and the
-    /// last applied entry that it has recorded for the next start.
+    /// Whether the WAL has run out of space and is using its emergency reserve. Set only by tests
+    /// that back this disk with a real WAL (`world::real_files`).
     pub uses_reserve: bool,
+    /// The last applied entry that such a real WAL has recorded for the next start.
     pub applied: Option<LogId>,
     /// Injected corruption.
     pub corruption: Corruption,
@@ -94,7 +95,7 @@ impl Disk {
     }
 
     /// Records the trace event that issued the pending writes from position `from` on.
-    pub fn caused_by(&mut self, from: usize, cause: u64) {
+    pub fn set_cause_of_new_writes(&mut self, from: usize, cause: u64) {
         self.pending
             .iter_mut()
             .skip(from)
@@ -185,7 +186,7 @@ impl Disk {
     }
 
     /// Records that a leader has repaired the corrupt log. Returns the first index that was lost.
-    pub fn on_trusted(&mut self) -> Option<Index> {
+    pub fn on_log_repaired(&mut self) -> Option<Index> {
         self.corruption.copies_before_loss.clear();
         self.injected.count(Class::CorruptLogRepaired);
         Some(self.corruption.suspicion.take()?.from)
@@ -210,18 +211,20 @@ impl Disk {
         }
     }
 
-    /// Corrupts the record `before` positions from the end. Returns false if there is none.
-    pub fn corrupt_record(&mut self, before: u64) -> bool {
+    /// Corrupts the log entry that is `distance_from_end` entries before the last one. Returns
+    /// false if the log has no such entry.
+    pub fn corrupt_record(&mut self, distance_from_end: u64) -> bool {
         let last = self.device.end().0 - 1;
         let index = last
-            .checked_sub(before)
+            .checked_sub(distance_from_end)
             .filter(|index| *index > self.device.base);
         self.corruption.corrupt_indexes.extend(index);
         index.is_some()
     }
 
-    /// Whether only the reserve for writes that cannot be rejected is left.
-    pub fn is_low(&self) -> bool {
+    /// Whether the disk is nearly full. The node then rejects new client writes, and keeps the
+    /// remaining space (the *reserve*) for writes that Raft cannot do without.
+    pub fn is_nearly_full(&self) -> bool {
         self.uses_reserve
             || self
                 .free_bytes

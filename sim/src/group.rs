@@ -40,7 +40,8 @@ pub struct Group {
     pub(crate) journal: Option<Vec<TimedAction>>,
     /// For a range: the cut links that its journal has recorded.
     pub(crate) recorded_cuts: Vec<(u64, u64)>,
-    /// Failures and lock steps of the test workloads' requests, until the workloads take them.
+    /// Outputs for the test workloads, until they take them: their failed requests, and the reads
+    /// and writes that their lock waiters need.
     pub(crate) call_events: Vec<CallEvent>,
 }
 

@@ -25,11 +25,12 @@ pub const HEALING_EVENTS: u64 = 200_000;
 /// Ends every fault and runs the liveness checks. If the membership has changed, all nodes first
 /// become voters again or, with an autopilot, as many as its target.
 pub fn heal(world: &mut World) {
-    // If the cluster recovers with all nodes, also check on a copy that a bare majority suffices.
-    let copy = world.clone();
+    // If the cluster recovers with all nodes, go back to the state before healing, and check that
+    // it also recovers if only a bare majority of the nodes runs.
+    let before_healing = world.clone();
     heal_all(world);
     if world.violation().is_none()
-        && let Some(detail) = majority::failure(copy)
+        && let Some(detail) = majority::failure(before_healing)
     {
         world.report_stuck(detail);
     }
@@ -42,7 +43,7 @@ fn heal_all(world: &mut World) {
     }
     let _ = world.act(&Action::StopFaults);
     let is_healthy =
-        becomes_idle(world) && removed::learn_of_removal(world) && are_voters_again(world);
+        becomes_idle(world) && removed::learn_of_removal(world) && restore_voters(world);
     // With `paper_log`, clients have no sessions and do not retry a write at another node, so the
     // test write is tried at each node in turn. Otherwise it is enough to start at node 1.
     let contact_nodes = if world.setup().paper_log {
@@ -57,7 +58,7 @@ fn heal_all(world: &mut World) {
         && final_checks::every_node_serves(world)
         && becomes_idle(world)
         && final_checks::survives_restart(world)
-        && final_checks::logs_are_trusted(world);
+        && final_checks::corrupt_logs_are_repaired(world);
 }
 
 /// Waits until no request is pending and every member has applied all committed entries. Joint
@@ -89,7 +90,7 @@ fn becomes_idle(world: &mut World) -> bool {
 }
 
 /// Restores the voters: all nodes or, with automatic membership management, its target number.
-fn are_voters_again(world: &mut World) -> bool {
+fn restore_voters(world: &mut World) -> bool {
     if world.setup().autopilot.is_some() {
         return autopilot::reaches_target(world) && becomes_idle(world);
     }
@@ -114,7 +115,8 @@ fn readmit(world: &mut World) -> bool {
     let done = run_until(world, |world| {
         // Request the change at most once per heartbeat interval.
         let leader = world.leaders().next().filter(|_| world.now() >= retry_at);
-        // Rejected during another change, or before the leader's first commit.
+        // The leader rejects the request during another change, or before its first commit. It is
+        // then sent again.
         if let Some(NodeId(node)) = leader.filter(|_| !all_are_voters(world)) {
             retry_at = world.now() + world.setup().timing.heartbeat.0;
             let voters = nodes.clone();
@@ -181,11 +183,12 @@ fn run_until(world: &mut World, mut holds: impl FnMut(&mut World) -> bool) -> bo
     }
 }
 
-/// The current step's timeout, in microseconds.
+/// The timeout of one liveness check, in microseconds. It is longer if a node has yet to catch up:
+/// each entry that the slowest node has not applied adds a round trip and an fsync.
 fn step_timeout(world: &World) -> u64 {
     let setup = world.setup();
     let mut time_per_entry = 2 * setup.network.delay_max + setup.disk.sync_max;
-    // With the simulator's small apply budget, a single entry can fill a batch.
+    // If this run limits the work per apply batch, each entry may need a batch of its own.
     if setup.as_server && ApplyLimiter::of(setup).is_some() {
         time_per_entry += setup.host.apply_max;
     }

@@ -18,7 +18,8 @@ use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 
-/// How long a range map confirmation is valid, in microseconds.
+/// How long a node may rely on its routing table after confirming that it is current, in
+/// microseconds.
 pub(crate) const MAP_CONFIRMATION_TTL: u64 = 1_000_000;
 /// How long a heartbeat or leader report is valid, in microseconds.
 pub(crate) const PEER_TIMEOUT: u64 = 250_000;
@@ -32,7 +33,8 @@ const TIMING: Timing = Timing {
     dead_after: Span::millis(2_000),
     return_after: Span::millis(100),
     retry: Span::millis(2_000),
-    // Exceeds the checker's timeout, so that a stuck move is reported.
+    // How long a leaving node waits for one of its replicas to move away. This exceeds the timeout
+    // of the liveness checks, so that they report a stuck move.
     leave: Span::millis(120_000),
     leave_blocked: Span::millis(3_000),
 };

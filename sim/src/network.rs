@@ -206,7 +206,8 @@ impl Network {
         let route = (main_group, Endpoint::Node(from), Endpoint::Node(to));
         let lost = false;
         self.enqueue(queue, sent, due, route, lost, Content::Packet(packet));
-        // Packets have no trace event, so they are not attributed to this step's cause.
+        // `enqueue` has listed the packet to be labeled with the trace event that caused it.
+        // Packets have no such event, so take it off that list.
         self.sent_this_step.pop();
     }
 
@@ -270,8 +271,9 @@ impl Network {
         }
     }
 
-    /// Records the event that caused the messages of this step.
-    pub fn caused_by(&mut self, cause: u64) {
+    /// Labels the messages sent since the last call with the ID of the trace event that caused
+    /// them.
+    pub fn set_cause_of_new_messages(&mut self, cause: u64) {
         for slot in self.sent_this_step.drain(..) {
             if let Some(envelope) = &mut self.in_flight[slot as usize] {
                 envelope.cause = cause;
@@ -369,7 +371,7 @@ impl Network {
         let route = (envelope.group, envelope.from, envelope.to);
         let lost = self.blocks(&envelope);
         self.enqueue(queue, now, now + delay, route, lost, envelope.content);
-        self.caused_by(envelope.cause);
+        self.set_cause_of_new_messages(envelope.cause);
     }
 
     /// Whether the direction from `from` to `to` is cut.
@@ -474,15 +476,15 @@ impl Network {
 
     /// Hashes all state that affects future events.
     pub fn hash(&self, group: usize, hasher: &mut impl Hasher) {
-        // Shared run links store this hash, so it must not change. Hash each node's set of cut
-        // links 16 bits at a time, so that the upper bits take part only in clusters that need
-        // them.
+        // Links to saved runs contain this hash, so it must not change. They expect each node's bit
+        // set of cut links as a `u16`. So hash the sets 16 bits at a time, and include the upper
+        // bits only if the cluster has node IDs that need them.
         for shift in (0..=self.nodes).step_by(16) {
             let part: Vec<u16> = self.cuts.iter().map(|set| (set >> shift) as u16).collect();
             part.hash(hasher);
         }
         self.clogs.hash(hasher);
-        // Likewise, older run links were hashed without overrides.
+        // Likewise, the older links predate overrides, so hash overrides only if there are any.
         if !self.overrides.is_default() {
             self.overrides.hash(hasher);
         }

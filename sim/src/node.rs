@@ -196,7 +196,8 @@ impl Node {
         self.condition = NodeCondition::Crashed;
         self.apply_batch_end = 0;
         self.apply_at = NEVER;
-        // Crash the log last: losing a volatile cache also rolls back the snapshot files.
+        // Crash the snapshot files before the disk. A disk that loses its volatile cache returns to
+        // an earlier state, which must also undo any snapshot that survives here.
         self.snapshots
             .crash(&mut self.disk, model, &mut self.crash_rng);
         self.disk.crash(model, &mut self.crash_rng);
@@ -208,10 +209,13 @@ impl Node {
         self.has_unloadable_snapshot = false;
     }
 
-    /// Consumes the random numbers of a start and an immediate crash. When one Raft group is
-    /// replayed alone, a replica that has not started yet appears as a node that joins and crashes
-    /// at once. The original run must draw the same numbers as that replay.
-    pub fn skip_first_start(&mut self, model: &DiskModel) {
+    /// Draws the random numbers that a start and an immediate crash would draw, without starting.
+    ///
+    /// In a sharded cluster, a replica can be planned long before it starts. When its Raft group is
+    /// replayed without the rest of the cluster, the replay imitates that by starting the node and
+    /// crashing it at once. The original run calls this function instead, so that the node's later
+    /// random numbers are the same in both.
+    pub fn draw_as_if_started_and_crashed(&mut self, model: &DiskModel) {
         self.boot_rng.bits();
         self.power_off(model);
     }
@@ -219,8 +223,9 @@ impl Node {
     /// The replica's options: the defaults or, with `setup.as_server`, those of the real server.
     fn options(&self, setup: &Setup, now: u64) -> ReplicaOptions {
         let options = if setup.as_server {
-            // Keep little MVCC history, because runs are short and values small. The limits differ
-            // between members, as they may in a real cluster.
+            // Keep little MVCC history, because runs are short and values small. The time limit
+            // differs between members, as it may in a real cluster. The size limit varies with the
+            // seed, from 1 to 128 kB.
             let time = Some(Span::millis(100 * self.id));
             let bytes = 1_000 << (setup.seed % 8);
             ReplicaOptions {
@@ -237,10 +242,13 @@ impl Node {
         ReplicaOptions {
             node: self.id,
             group: setup.group,
-            // A range's replica serves only while its node's routing table is known to be current.
+            // In runs that migrate keys between Raft groups, a replica pauses unless its node has
+            // recently confirmed that its routing table is current. `main` is exempt, because it is
+            // the group that stores that table.
             needs_confirmed_map: setup.has_migrations && setup.group != MAIN,
             last_ticket: self.last_ticket,
-            // After a restart, the store must first catch up with its earlier state.
+            // Any start after time 0 may be a restart, after which the store must first catch up
+            // with its earlier state.
             starting: setup.as_server && now > 0,
             ..options
         }
@@ -274,21 +282,21 @@ impl Node {
         if self.stalled { NEVER } else { self.sync_at }
     }
 
-    /// When the node's own snapshot is on disk.
+    /// When the write of the node's own snapshot completes.
     pub fn snapshot_write_due(&self) -> u64 {
         if self.stalled {
             NEVER
         } else {
-            self.snapshots.taken_at()
+            self.snapshots.write_done_at()
         }
     }
 
-    /// When a received snapshot is on disk.
+    /// When the fsync of a received snapshot completes.
     pub fn snapshot_sync_due(&self) -> u64 {
         if self.stalled {
             NEVER
         } else {
-            self.snapshots.synced_at()
+            self.snapshots.sync_done_at()
         }
     }
 
@@ -317,9 +325,9 @@ impl Node {
         self.disk.fail_sync(&mut self.crash_rng)
     }
 
-    /// Whether an input that arrives now has to wait. A busy host stays busy until it has processed
-    /// everything.
-    pub fn is_busy(&mut self, now: u64, model: &HostModel) -> bool {
+    /// Starts a busy period at random, unless one is in progress, and returns whether the host is
+    /// busy. Inputs then wait until the period has ended and the host has processed its backlog.
+    pub fn draw_is_busy(&mut self, now: u64, model: &HostModel) -> bool {
         if self.busy_until.is_none() && self.busy_rng.chance(model.busy_per_million) {
             self.injected.count(Class::BusyHost);
             self.busy_until = Some(now + self.busy_rng.within(1, model.busy_max));
@@ -343,13 +351,15 @@ impl NodeMut<'_> {
         let raft = Raft::boot(config, durable, self.time(now));
         let mut raft = raft.map_err(StartError::Boot)?;
         raft.listen(is_tracing);
-        // As in the Raft paper, the initial members are not a log entry.
+        // `paper_log` makes the run match the figures of the Raft paper: the initial members are
+        // not a log entry, and leaderCommit is always the leader's full commitIndex.
         if setup.paper_log {
             raft.set_initial_members(&setup.initial_members());
             raft.set_uncapped_leader_commit(true);
         }
         let mut options = self.options(setup, now);
-        // With a real WAL, the node knows its last applied entry and can restore its commit index.
+        // Some tests back the disk with the real WAL, which records the last applied entry. The
+        // core can then restore (`recall`) its commit index from that entry.
         if let Some(applied) = self.disk.applied.take() {
             let has_restored_commit = raft.recall(applied);
             if has_restored_commit {
@@ -387,7 +397,8 @@ impl NodeRef<'_> {
         replica.map_or(self.last_ticket, |replica| replica.last_ticket())
     }
 
-    /// Whether the replica drops peer messages at simulation time `now`.
+    /// Whether the replica drops peer messages at simulation time `now`, because its node has not
+    /// confirmed recently enough that its routing table is current.
     pub fn is_paused(&self, now: u64) -> bool {
         let is_paused = |replica: &SimReplica| replica.is_paused(self.time(now));
         self.replica().is_some_and(is_paused)

@@ -127,7 +127,7 @@ impl Queue {
     }
 
     /// Drops arrivals from the front until one satisfies `is_live`.
-    pub fn drop_stale(&mut self, is_live: impl Fn(u32, u64) -> bool) {
+    pub fn drop_cancelled_arrivals(&mut self, is_live: impl Fn(u32, u64) -> bool) {
         while let Some(Reverse((_, seq, message_slot))) = self.arrivals.peek().copied() {
             if is_live(message_slot, seq) {
                 break;
@@ -146,35 +146,33 @@ impl Queue {
 mod tests {
     use super::*;
 
+    /// The only Raft group in these tests.
+    const GROUP: usize = 0;
+
     #[test]
     fn events_are_ordered_by_time_then_sequence() {
         let mut queue = Queue::default();
         queue.add_group(2);
         // Schedule three events for time 5: slot 1, a message, then slot 0. They must run in that
-        // order. The arguments are `set(group, slot, time)` and `arrive(time, message_slot)`.
-        queue.set(0, 1, 5);
-        let seq = queue.arrive(5, 9);
-        queue.set(0, 0, 5);
-        assert_eq!(queue.peek(), Some((5, Next::Slot(0, 1))));
-        queue.set(0, 1, NEVER);
-        assert_eq!(
-            queue.peek(),
-            Some((
-                5,
-                Next::Arrival {
-                    message_slot: 9,
-                    seq
-                }
-            ))
-        );
+        // order.
+        let time = 5;
+        let message_slot = 9;
+        queue.set(GROUP, 1, time);
+        let seq = queue.arrive(time, message_slot);
+        queue.set(GROUP, 0, time);
+        assert_eq!(queue.peek(), Some((time, Next::Slot(GROUP, 1))));
+        queue.set(GROUP, 1, NEVER);
+        let arrival = Next::Arrival { message_slot, seq };
+        assert_eq!(queue.peek(), Some((time, arrival)));
         queue.pop_arrival();
-        assert_eq!(queue.peek(), Some((5, Next::Slot(0, 0))));
+        assert_eq!(queue.peek(), Some((time, Next::Slot(GROUP, 0))));
         // An earlier time comes first, although it was scheduled last.
-        queue.arrive(4, 3);
-        assert_eq!(queue.peek().map(|next| next.0), Some(4));
+        let other_message_slot = 3;
+        queue.arrive(time - 1, other_message_slot);
+        assert_eq!(queue.peek().map(|(due, _)| due), Some(time - 1));
         // Cancel everything.
-        queue.drop_stale(|_, _| false);
-        queue.set(0, 0, NEVER);
+        queue.drop_cancelled_arrivals(|_, _| false);
+        queue.set(GROUP, 0, NEVER);
         assert_eq!(queue.peek(), None);
     }
 
@@ -182,9 +180,10 @@ mod tests {
     fn rescheduling_to_same_time_keeps_order() {
         let mut queue = Queue::default();
         queue.add_group(2);
-        queue.set(0, 0, 5);
-        queue.set(0, 1, 5);
-        queue.set(0, 0, 5);
-        assert_eq!(queue.peek(), Some((5, Next::Slot(0, 0))));
+        let time = 5;
+        for slot in [0, 1, 0] {
+            queue.set(GROUP, slot, time);
+        }
+        assert_eq!(queue.peek(), Some((time, Next::Slot(GROUP, 0))));
     }
 }

@@ -85,7 +85,7 @@ pub struct Cluster {
     /// The keys that the writers use in a run that tests key migrations; otherwise empty.
     keys: &'static [&'static str],
     /// The latest progress report of a key migration.
-    copying: Option<MigrationProgress>,
+    migration_progress: Option<MigrationProgress>,
     rng: Stream,
     totals: Totals,
     /// The reason for the latest rejected operator request.
@@ -94,8 +94,9 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Creates a cluster without ranges in `zones` zones, or unlabeled if that is 0. Every group
-    /// uses the setup's network, disks and limits. The setup must have no faults or workload.
+    /// Creates a cluster that has no ranges yet. Its machines are spread over `zones` availability
+    /// zones, or have no zone if that is 0. Every Raft group uses the setup's network, disks and
+    /// limits. The setup must have no faults or workload.
     ///
     /// # Panics
     /// If the setup is invalid.
@@ -123,8 +124,7 @@ impl Cluster {
             request_count: 0,
             writers: Writers::default(),
             keys: &[],
-
-            copying: None,
+            migration_progress: None,
             rng: Stream::new(setup.seed, Purpose::Ranges, 0),
             totals: Totals::default(),
             rejection: None,
@@ -233,8 +233,9 @@ impl Cluster {
         })
     }
 
-    /// A group's store after the last migration step up to `index`, for [`Store::check_keys`].
-    /// `None` before the first step.
+    /// A Raft group's store as of log index `index`, but updated only by the steps of key
+    /// migrations between groups. Pass a key to [`Store::check_keys`] to learn whether the group
+    /// owned it then. `None` before the first such step.
     #[must_use]
     pub fn store_at(&self, group: u32, index: u64) -> Option<&Store> {
         self.group(group).group.checks.store_after_step(index)
@@ -244,9 +245,9 @@ impl Cluster {
     #[must_use]
     pub fn copying(&self) -> Option<&MigrationProgress> {
         let id = self.map().migration.as_ref()?.id;
-        self.copying
+        self.migration_progress
             .as_ref()
-            .filter(|copying| copying.migration_id == id)
+            .filter(|progress| progress.migration_id == id)
     }
 
     /// All group numbers, including those of retired ranges.

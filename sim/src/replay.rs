@@ -16,7 +16,8 @@ impl Run {
             .count()
     }
 
-    /// Replays the run in a new world with its setup, until healing starts or a check fails.
+    /// Replays the run's actions in `world`, which must be newly created from the run's setup.
+    /// Stops when a check fails, or just before the action that ends all faults (*healing*).
     pub fn replay(&self, world: &mut World) {
         let (faults, healing) = self.actions.split_at(self.fault_phase_len());
         let mut previous_time = None;
@@ -40,13 +41,14 @@ impl Run {
             run_to(world, heal.at);
         }
         if world.violation().is_none() {
-            // The last event may have been a random fault without effect, which only advanced the
-            // time.
+            // In the original run, the clock may have reached `heal.at` through a random fault that
+            // had no effect. Such a fault is not recorded, so advance the clock here.
             world.now = world.now.max(heal.at);
         }
     }
 }
 
+/// Runs all events up to `time`. Stops early after a violation or `MAX_EVENTS` events.
 fn run_to(world: &mut World, time: u64) {
     let limit = world.events() + MAX_EVENTS;
     let is_due = |world: &World| world.next_time().is_some_and(|next| next <= time);

@@ -61,10 +61,11 @@ impl Run {
     /// Converts one Raft group's recorded actions into a run that needs no fault plan or workload.
     pub(crate) fn of_group(group: GroupView) -> Run {
         let plan = &group.initial_setup.faults;
-        // The recorded actions replace all random faults, so the fault plan is cleared. Only the
-        // permanent failure of a node is kept, because the final liveness checks must know about
-        // it. In runs with membership requests, those checks restart the failed node, so it is
-        // cleared too: 0 means that no node fails.
+        // The recorded actions replace all random faults, so the new fault plan is empty, with one
+        // exception. If the old plan made a node fail permanently, the new plan names that node
+        // too, because the final liveness checks test that the cluster replaces it. They skip that
+        // test in runs with random membership changes (`churn`), so for those runs the plan names
+        // node 0, which means no node.
         let is_failure_permanent = !plan.churn.changes_membership();
         let faults = FaultPlan {
             permanent_failure: if is_failure_permanent {

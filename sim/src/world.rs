@@ -226,7 +226,8 @@ impl World {
     fn add_group(&mut self, setup: &Setup) -> usize {
         let index = self.groups.all.len();
         self.groups.all.push(Group::new(index, setup, self.now));
-        // One queue slot per client, and one for the fault plan.
+        // The event queue holds one deadline (a *slot*) for each client, and one for the fault
+        // plan.
         self.queue.add_group(setup.clients as usize + 1);
         self.network.add_group(setup.seed, setup.clients);
         index
@@ -328,8 +329,9 @@ impl World {
         true
     }
 
-    /// Delivers a message and returns the receiving machine. `envelope` is `None` if its link is
-    /// clogged and holds it back.
+    /// Delivers a message, and returns the receiving machine unless a client receives it.
+    /// `envelope` is `None` if the message's link is *clogged*: it queues its messages until the
+    /// fault ends.
     fn deliver(&mut self, envelope: Option<Envelope>) -> Option<u64> {
         let Some(envelope) = envelope else {
             // The delayed arrival still counts as an event.
@@ -341,7 +343,7 @@ impl World {
             // Traffic between processes belongs to no Raft group, and is not a numbered event.
             Content::Packet(_) => {
                 self.in_group(MAIN_INDEX, |world| world.on_packet(envelope));
-                self.drop_stale();
+                self.drop_cancelled_arrivals();
             }
             _ => self.event_in(envelope.group, |world| world.arrive(envelope)),
         }
@@ -370,16 +372,16 @@ impl World {
     }
 
     /// Removes cancelled events from the front of the queue.
-    fn drop_stale(&mut self) {
+    fn drop_cancelled_arrivals(&mut self) {
         let network = &self.network;
         self.queue
-            .drop_stale(|message_slot, seq| network.is_in_flight(message_slot, seq));
+            .drop_cancelled_arrivals(|message_slot, seq| network.is_in_flight(message_slot, seq));
     }
 
     /// Ends an event and notifies the observers.
     fn end_event(&mut self) {
         self.notify_observers();
-        self.drop_stale();
+        self.drop_cancelled_arrivals();
     }
 
     /// Handles a due *slot*, the queue entry that holds one owner's next deadline. A group's slots
@@ -434,10 +436,13 @@ impl World {
         let from = Endpoint::Client(client_index as u64 + 1);
         let to = Endpoint::Node(node);
         self.transmit(from, to, Content::Request(request));
-        self.network.caused_by(NO_CAUSE);
+        // No trace event causes a client's request. Without this label, the request would get the
+        // cause of the next message that a node sends.
+        self.network.set_cause_of_new_messages(NO_CAUSE);
     }
 
     pub(crate) fn schedule_client(&mut self, client_index: usize) {
+        // A group's deadlines in the event queue are ordered: nodes, clients, then the fault plan.
         let slot = self.nodes.len() + client_index;
         let due = self.clients[client_index].due();
         self.queue.set(self.groups.selected, slot, due);

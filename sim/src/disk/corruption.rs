@@ -87,7 +87,8 @@ impl Corruption {
         self.corrupt_indexes.insert(last)
     }
 
-    /// Keeps only the corrupt indexes that satisfy the predicate. Used after a truncation.
+    /// Forgets the corrupt indexes that fail the predicate, because their records have left the
+    /// log.
     pub fn retain(&mut self, predicate: impl Fn(u64) -> bool) {
         if !self.corrupt_indexes.is_empty() {
             self.corrupt_indexes.retain(|index| predicate(*index));
@@ -206,9 +207,12 @@ mod tests {
         let log_base = 0;
         assert!(corruption.on_append(log_base, 9));
         assert_eq!(corruption.corrupt_indexes, BTreeSet::from([6, 9]));
+        // Entry 9 is truncated and appended again, but this time the write is lost.
         corruption.retain(|index| index < 9);
         corruption.next = Some(NextWrite::Lost);
-        assert!(corruption.on_append(0, 9) && !corruption.on_append(0, 10));
+        assert!(corruption.on_append(log_base, 9));
+        // The fault affects only one append.
+        assert!(!corruption.on_append(log_base, 10));
         assert_eq!(corruption.corrupt_indexes, BTreeSet::from([6, 9]));
     }
 }

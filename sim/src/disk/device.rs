@@ -295,8 +295,9 @@ mod tests {
             let config = Setup::playground(3, 1).config(1, 1);
             let raft = Raft::boot(config, durable, Time(0)).expect("the recovered state is valid");
             assert_eq!(raft.view().last(), device.last());
-            // The core's log follows a *base* entry, of which it keeps only the ID. That is the old
-            // log's first entry, or else the new snapshot's last.
+            // The core keeps only the ID of the entry at which its log begins, its *base*. With the
+            // old log, the core uses the first stored entry as the base, which is 4. Otherwise the
+            // base is the new snapshot's last entry, 7.
             let has_old_log = device.base == before.base;
             let base = if has_old_log { 4 } else { 7 };
             assert_eq!(raft.view().base().index.0, base);

@@ -81,7 +81,9 @@ fn crash_loses_only_unsynced_writes() {
 #[test]
 fn pending_writes_share_one_fsync() {
     let mut disk = Disk::default();
+    // Write 1 appends entries 1 and 2 of term 1. Write 2 replaces entry 2 with an entry of term 2.
     disk.submit(write(1, None, &[(1, 1), (1, 2)]), NO_CAUSE);
+    // The ID of the trace event that issued write 2, which the result must report.
     let last_cause = 7;
     disk.submit(write(2, Some(2), &[(2, 2)]), last_cause);
     assert!(disk.wants_sync());
@@ -98,7 +100,8 @@ fn state(disk: &Disk) -> (u64, Vec<LogId>) {
     (disk.device.hard_state.term.0, ids)
 }
 
-/// Three synced entries, then pending writes that append and that truncate a stale suffix.
+/// A disk with entries 1 to 3 synced, and three pending writes. The first appends entries 4 and 5,
+/// the second replaces them with entries 4 to 6 of term 3, and the third only sets currentTerm.
 fn disk_with_pending_writes() -> Disk {
     let mut disk = Disk::default();
     disk.submit(write(1, None, &[(1, 1), (1, 2), (1, 3)]), NO_CAUSE);
@@ -129,8 +132,9 @@ fn prefix_states() -> BTreeSet<(u64, Vec<LogId>)> {
 /// In whatever order the writes reach the device, a prefix of them is recovered.
 #[test]
 fn crash_leaves_a_prefix_of_the_writes() {
-    assert_recovers_every_prefix(&TEARS_WRITES, 2_000);
-    assert_recovers_every_prefix(&REORDERS_WRITES, 8_000);
+    let seeds = 2_000;
+    assert_recovers_every_prefix(&TEARS_WRITES, seeds);
+    assert_recovers_every_prefix(&REORDERS_WRITES, 4 * seeds);
 }
 
 /// Crashes the disk once per seed. Exactly the prefix states must occur, with clean and torn tails.
@@ -196,8 +200,8 @@ fn d3_entries_after_a_hole_are_discarded() {
         subsets_with_gap += u64::from(has_records_after_gap);
         let is_torn = matches!(disk.open().condition, Condition::TornTail { .. });
         assert_eq!(is_torn, has_records_after_gap, "{subset:b}");
-        // Write over the recovered log: nothing from behind the gap may show up after the new
-        // entry.
+        // Replace the log from index 4 on with a single entry of term 9. No record that followed
+        // the gap may reappear after that entry.
         disk.submit(write(9, Some(4), &[(9, 4)]), NO_CAUSE);
         disk.start_sync();
         disk.finish_sync();

@@ -130,7 +130,8 @@ impl Group {
             && self.checks.open_tickets() == 0
     }
 
-    /// The reference model's change with this zero-based number.
+    /// The `number`th change of a key, counted from 0, in the reference store that the checks
+    /// compare the nodes with.
     #[must_use]
     pub fn model_change(&self, number: usize) -> Option<ModelChange<'_>> {
         self.checks.model_change(number)
@@ -155,9 +156,11 @@ impl Group {
             .map_or(0, |client| client.last_read_index)
     }
 
-    /// Whether a client's write was rejected because the latest key migration has *sealed* its key
-    /// against writes. A rejection by an older migration proves nothing: another attempt may have
-    /// been executed since.
+    /// Whether a client's write was rejected because its key is moving to another Raft group, and
+    /// is therefore *sealed* against writes.
+    ///
+    /// Only a rejection during the latest migration counts. An earlier migration may have been
+    /// aborted, after which another attempt of the same write may have been executed.
     pub(crate) fn is_rejected_as_sealed(&self, client: u64) -> bool {
         let migration_start = self.checks.migration_began();
         self.client(client)

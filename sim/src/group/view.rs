@@ -27,26 +27,29 @@ impl Deref for GroupView<'_> {
 }
 
 impl<'a> GroupView<'a> {
-    /// The group's number, and the number of times its range had been recovered when it was
-    /// created.
+    /// Identifies the group as (group number, recovery count). The number alone is not unique: when
+    /// an operator recovers a range by force, a new group takes over the old group's number.
     #[must_use]
     pub fn incarnation(self) -> (u32, u64) {
         (self.number, self.recoveries)
     }
 
-    /// Whether the group served a key at a log index. A server redirects reads of other keys.
+    /// Whether this Raft group was responsible for a key when its log was at `index`.
     #[must_use]
     pub fn serves(self, key: &[u8], index: u64) -> bool {
         let is_in_range = || self.world.sharding.maps.at(index).range_of(key).is_some();
         let rejects = |store: &Store| {
             store.is_importing() || store.check_keys(&Keys::One(key.into())).is_err()
         };
-        // The group `main` serves only the keys that no range has taken over.
+        // The routing table assigns ranges of keys to other groups. The group `main` serves only
+        // the keys outside all those ranges.
         if self.number == raftwerk_node::node::MAIN && is_in_range() {
             return false;
         }
-        // A key migration may also have moved the key out, or may still be moving it in.
-        !self.checks.store_after_step(index).is_some_and(rejects)
+        // Keys also migrate between groups. The store as of the last migration step shows whether
+        // the key had left this group, or had not fully arrived.
+        let store_after_migration_step = self.checks.store_after_step(index);
+        !store_after_migration_step.is_some_and(rejects)
     }
 
     pub(crate) fn replicas(self) -> impl Iterator<Item = NodeRef<'a>> + Clone {

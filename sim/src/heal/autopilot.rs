@@ -14,7 +14,9 @@ pub(super) fn replaces_failed_voter(world: &mut World) -> bool {
     let Some(policy) = world.setup().autopilot else {
         return true;
     };
-    // Membership requests may have left the dead node as the only voter.
+    // There is nothing to check unless a node has failed permanently. Also skip runs with random
+    // membership requests (`churn`): those may have made the failed node the only voter, and then
+    // no leader can be elected to replace it.
     if world.faults.failed_node().is_none() || world.setup().faults.churn.changes_membership() {
         return true;
     }
@@ -37,8 +39,12 @@ pub(super) fn replaces_failed_voter(world: &mut World) -> bool {
     done
 }
 
-/// Waits for the target number of voters. A removed node first returns as a learner, because
-/// without leader stickiness it would disrupt every leader (thesis 4.2.3).
+/// Waits until automatic membership management (the *autopilot*) has reached its target number of
+/// voters.
+///
+/// Nodes that were removed during the run are still running. Unless leader stickiness is enabled,
+/// their elections would depose every leader (thesis 4.2.3). So this function adds them back as
+/// learners, which stops those elections.
 pub(super) fn reaches_target(world: &mut World) -> bool {
     let Some(policy) = world.setup().autopilot else {
         return true;
@@ -59,7 +65,8 @@ pub(super) fn reaches_target(world: &mut World) -> bool {
                 voters,
                 learners,
             };
-            // Rejected during another change.
+            // The leader rejects the request while another change is in progress. It is then sent
+            // again at `retry_at`.
             let _ = world.act(&change);
         }
         let members = world.members();

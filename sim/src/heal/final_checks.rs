@@ -59,7 +59,8 @@ fn serves(world: &mut World, node: u64, mut ops: VecDeque<Op>) -> bool {
     // Each client's operation in flight, indexed by client ID, which starts at 1.
     let mut pending: Vec<Option<Op>> = vec![None; clients as usize + 1];
     run_until(world, |world| {
-        // At most one request is sent per event. Run links depend on this order.
+        // Send at most one request, and then let the simulation run one event. Saved runs replay
+        // correctly only with this order.
         for client in 1..=clients {
             if !world.is_idle(client) {
                 continue;
@@ -96,9 +97,9 @@ pub(super) fn survives_restart(world: &mut World) -> bool {
     world.violation().is_none() && becomes_idle(world)
 }
 
-/// Every node whose log was corrupted must have recovered all that it acknowledged, and trust its
-/// log again (pitfall D3).
-pub(super) fn logs_are_trusted(world: &mut World) -> bool {
+/// Waits until every node whose log was corrupted has received all the entries that it lost, and so
+/// trusts its log again (pitfall D3).
+pub(super) fn corrupt_logs_are_repaired(world: &mut World) -> bool {
     let trusted = |world: &World| world.nodes_with_corrupt_log().next().is_none();
     if trusted(world) {
         return true;

@@ -26,13 +26,16 @@ pub(super) fn failure(mut world: World) -> Option<String> {
             down.pop();
         }
     }
-    // A client that starts at a down node may time out before it reaches a running node.
+    // Send the test write only to running nodes. A client that starts at a crashed node could time
+    // out before it reaches a running node.
     let up = Vec::from_iter(world.present().filter(|node| !down.contains(node)));
     if down.is_empty() || accepts_write(&mut world, &up) {
         return None;
     }
     let violation = world.violation()?;
-    // The autopilot may have promoted a node that it had not yet seen fail.
+    // The write may be stuck for a valid reason. Automatic membership management may have promoted
+    // one of the crashed nodes before it noticed the crash, so that the running nodes are no longer
+    // a quorum.
     let is_excused = Check::named(violation.check) == Check::Progress
         && !world.selected().has_quorum_without(&down);
     let check = violation.check;

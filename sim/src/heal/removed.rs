@@ -24,14 +24,14 @@ pub(super) fn learn_of_removal(world: &mut World) -> bool {
     false
 }
 
-/// A removed node that could have learned of its removal but has not.
+/// Finds a removed node that still acts as a voter, although it could have learned of its removal.
 fn uninformed(world: &World) -> Option<NodeId> {
     let members = world.members();
     if members.is_empty() {
         return None;
     }
     let leader = world.leaders().next();
-    let term = leader.and_then(|leader| {
+    let leader_term = leader.and_then(|leader| {
         let leader = world.replicas().find(|node| node.id == leader.0)?;
         Some(leader.raft()?.view().term())
     });
@@ -44,12 +44,14 @@ fn uninformed(world: &World) -> Option<NodeId> {
             return false;
         };
         let considers_itself_voter = membership.members.is_voter(NodeId(node.id));
-        // A node can only be told by a leader that it knows as a voter, and whose term it accepts.
-        let contacts_leader = leader.is_none_or(|leader| membership.members.is_voter(leader));
-        let accepts_leader_term = term.is_none_or(|term| view.term() <= term);
+        // A node learns of its removal by asking the voters that it knows. So it is exempt if the
+        // leader is not among them, if its own term is too high to accept the leader's response, or
+        // if its log is corrupt, in which case it asks nobody.
+        let knows_leader_as_voter = leader.is_none_or(|leader| membership.members.is_voter(leader));
+        let accepts_leader_term = leader_term.is_none_or(|term| view.term() <= term);
         let has_corrupt_log = view.suspect().is_some();
         (considers_itself_voter || view.role() != Role::Follower)
-            && contacts_leader
+            && knows_leader_as_voter
             && accepts_leader_term
             && !has_corrupt_log
     };

@@ -19,8 +19,8 @@ pub(crate) struct ApplyLimiter {
 }
 
 impl ApplyLimiter {
-    /// Creates a limiter for one seed in sixteen (the remainder 6 is arbitrary), since measuring is
-    /// slow.
+    /// Creates a limiter in one run out of sixteen, because measuring the work is slow. The seed
+    /// decides which runs, and the remainder 6 is arbitrary.
     pub fn of(setup: &crate::Setup) -> Option<ApplyLimiter> {
         let budget = ApplyBudget::new(KEYS_PER_ITERATION);
         (setup.seed % 16 == 6).then_some(ApplyLimiter {
@@ -36,8 +36,11 @@ impl ApplyLimiter {
         self.work = 0;
     }
 
-    /// Whether the entry may execute now. A large entry first spends one iteration in the
-    /// background.
+    /// Whether the entry may execute in this iteration of the event loop.
+    ///
+    /// The server executes an entry that is too large for one iteration in the background. The
+    /// simulator imitates that with a delay: the first call for such an entry returns false and
+    /// remembers its index, and the next call returns true.
     pub fn can_execute(&mut self, store: &Store, index: u64, entry: &DecodedEntry) -> bool {
         if self.background_index == Some(index) {
             return true;
@@ -52,7 +55,7 @@ impl ApplyLimiter {
         self.background_index.is_some() || self.budget.is_exhausted()
     }
 
-    /// Drops the background entry after a snapshot has superseded it.
+    /// Forgets the delayed large entry, because an installed snapshot already includes it.
     pub fn drop_background_entry(&mut self) {
         self.background_index = None;
     }
@@ -60,11 +63,11 @@ impl ApplyLimiter {
     /// Executes an entry, and counts the changes that it adds to or removes from the MVCC history
     /// as work. This checks the budget independently of the store's own cost estimate.
     pub fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> CommandResult {
-        let before = kept_changes(store);
+        let before = history_len(store);
         let response = store.apply_decoded(index, super::clients::NO_TIMESTAMP, entry);
         // Work done in the background does not count against the iteration.
         if self.background_index.take().is_none()
-            && let (Some(before), Some(after)) = (before, kept_changes(store))
+            && let (Some(before), Some(after)) = (before, history_len(store))
         {
             self.work += before.abs_diff(after);
         }
@@ -78,6 +81,6 @@ impl ApplyLimiter {
 }
 
 /// The number of changes in the store's MVCC history, if it keeps one.
-fn kept_changes(store: &Store) -> Option<u64> {
+fn history_len(store: &Store) -> Option<u64> {
     store.keeps_versions().then(|| store.past_changes())
 }

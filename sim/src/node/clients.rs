@@ -120,9 +120,9 @@ impl Host for CheckedHost<'_> {
         if let Some(registry) = &mut self.registry {
             command = registry.encode_for_members(command, members, store)?;
         }
-        // Only nodes with the real server's options upgrade key migration commands to the newest
-        // format. Runs that were saved in the web UI depend on the old format.
-        // A node has a `state` only if it runs with the server's options.
+        // The real server upgrades the commands of a key migration to the newest format. Do so only
+        // in runs with the server's options, which are those in which a node has a `state`. Other
+        // runs keep the old format, because runs that were saved in the web UI depend on it.
         let has_server_options = self.state.is_some();
         if !has_server_options || !Request::is_migration(&command) {
             return Ok(command);
@@ -190,8 +190,8 @@ impl Host for CheckedHost<'_> {
         let digest = store.digest();
         self.checks
             .on_apply(self.node, index, digest, command, response);
-        // The reference store cannot predict a key migration step or an import, so it copies the
-        // result.
+        // The reference store cannot compute the effect of importing keys, or of a step in moving
+        // keys between Raft groups (`Staged`). So it copies the real store's new state.
         if matches!(
             response,
             CommandResult::Staged { .. } | CommandResult::Imported { .. }
@@ -211,7 +211,7 @@ impl NodeMut<'_> {
         let host = CheckedHost {
             node: self.id,
             group: self.group,
-            disk_full: self.disk.is_low(),
+            disk_full: self.disk.is_nearly_full(),
             registry: (self.host.group == node::MAIN).then_some(&mut self.machine.member_registry),
             state: &mut self.host.host_state,
             checks: self.checks,
@@ -257,8 +257,9 @@ impl NodeMut<'_> {
         let (process, mut host) = self.process_and_host()?;
         process.handle(now, Input::Call(Call::direct(host.group, request), caller));
         if !runs_event_loop {
-            // The process now asks for the replica to be run. A single-group simulation has no
-            // event loop that would take that output, so discard it; the replica runs below anyway.
+            // The process has queued an output that asks its event loop to run the replica. A
+            // single-group simulation has no such loop, and runs the replica directly below, so
+            // discard that output.
             while process.poll().is_some() {}
         }
         process.step(now, host.group, ReplicaWork::Queued, &mut host);
@@ -274,7 +275,8 @@ impl NodeMut<'_> {
     }
 
     /// The next client reply that needs no disk or network I/O, such as a rejection or a stale
-    /// read. Call this only after an input and before the core's outputs are polled.
+    /// read. Call this only directly after an input, when the replica's outputs can only be
+    /// replies: any other output would be lost.
     pub fn next_reply(&mut self, now: Time) -> Option<Reply> {
         while let Some(ReplicaOutput::Reply(caller, reply)) = self.poll(now) {
             if let Some(reply) = self.route_reply(now, caller, reply) {
@@ -315,8 +317,9 @@ impl NodeMut<'_> {
                 return None;
             }
             Some(_) => return None,
-            // The process issued the request itself. Group `main` stores the routing table, so a
-            // successful read of it confirms that the node's copy is current.
+            // There is no caller, so the process issued the request itself. It reads from `main`,
+            // the Raft group that stores the routing table, to confirm that its own copy of that
+            // table is current. Note the confirmation for the check in `World::run_replica`.
             None => {
                 let is_successful_read = matches!(reply, runtime::Reply::Read(Ok(_)));
                 self.machine.has_confirmed_map |=
@@ -355,7 +358,8 @@ impl NodeMut<'_> {
 }
 
 impl NodeRef<'_> {
-    /// Hashes the waiting clients. Run links store this hash, so its form must not change.
+    /// Hashes the waiting clients. Links to saved runs contain this hash, so what is hashed, and in
+    /// which order, must not change.
     pub(super) fn hash_waiting(&self, hasher: &mut impl Hasher) {
         // The pending requests of simulated clients, as (request ID, attempt, state). Other callers
         // are not hashed.
@@ -383,10 +387,12 @@ impl NodeRef<'_> {
     }
 }
 
-/// The entry that a waiting client needs the store to reach.
+/// The log entry that the store must apply before a waiting client gets its reply.
 #[derive(Hash)]
 enum AwaitedEntry {
+    /// The committed entry that holds the client's write.
     Written(LogId),
+    /// The read index of the client's read.
     Read(u64),
 }
 

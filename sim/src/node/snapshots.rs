@@ -102,13 +102,13 @@ impl Snapshots {
         )
     }
 
-    /// When the node's own snapshot is on disk.
-    pub fn taken_at(&self) -> u64 {
+    /// When the write of the node's own snapshot completes.
+    pub fn write_done_at(&self) -> u64 {
         self.taking.as_ref().map_or(NEVER, |(_, done_at)| *done_at)
     }
 
-    /// When a received snapshot is on disk.
-    pub fn synced_at(&self) -> u64 {
+    /// When the fsync of a received snapshot completes.
+    pub fn sync_done_at(&self) -> u64 {
         self.syncing
             .as_ref()
             .map_or(NEVER, |syncing| syncing.done_at)
@@ -125,7 +125,8 @@ impl Snapshots {
     fn receive(&mut self, from: u64, chunk: &Chunk, now: u64, setup: &Setup) -> Option<u64> {
         let lane = chunk.lane;
         let meta = &chunk.meta;
-        // The snapshot is already complete and being synced, so only the sender to notify changes.
+        // If this snapshot has already arrived in full and is being synced, the chunk adds nothing.
+        // Only remember its sender, which gets the acknowledgement when the fsync completes.
         let syncing = self.syncing.as_mut();
         if let Some(syncing) = syncing.filter(|syncing| syncing.snapshot.meta == *meta) {
             syncing.from = from;

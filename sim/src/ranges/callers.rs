@@ -16,7 +16,7 @@ pub(super) struct MachineState {
     pub id: u64,
     /// The number of the operator's request in progress there.
     request: Option<u64>,
-    /// Whether it is processing a request to add a new machine.
+    /// Whether this machine, as leader, is processing a request to add a new machine.
     is_adding: bool,
     /// Whether it has asked to be decommissioned.
     pub is_stopping: bool,
@@ -63,7 +63,7 @@ impl Cluster {
                     self.apply_action(Action::Crash(node));
                 }
                 Notice::RangesChanged(..) => {}
-                Notice::MigrationProgress(copying) => self.copying = Some(copying),
+                Notice::MigrationProgress(progress) => self.migration_progress = Some(progress),
                 Notice::MigrationSwitched {
                     source,
                     target,

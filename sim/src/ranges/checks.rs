@@ -53,8 +53,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Whether every group has a leader, and no leader will change anything unless something
-    /// happens.
+    /// Whether every Raft group has a leader, and the cluster has no work left: no request, key
+    /// migration, replica move or membership change is pending.
     #[must_use]
     pub fn is_idle(&self) -> bool {
         self.busy_reason().is_none()
@@ -75,7 +75,8 @@ impl Cluster {
             let is_busy = machine.is_stopping || (self.is_up(machine.id) && !is_idle);
             view.health(machine.id) == health && !is_busy
         };
-        // No replica of the range is moving, and its leader has no membership step left.
+        // A range has converged if none of its replicas is moving to another node, and its leader
+        // reports a committed membership (`settled`) that needs no further change.
         let is_converged = |range: &KeyRange| {
             let report = view.report(range.group).filter(|report| report.settled);
             let is_moving = range.moving != 0;
@@ -140,8 +141,9 @@ impl Cluster {
                 .filter(|machine| machine.is_stopping)
                 .count()
         };
-        // Wait for each decommission to end. A node that is not allowed to leave shuts down anyway,
-        // so `heal` restarts it: the next decommission may need it for a majority.
+        // Wait for the nodes that have asked to leave the cluster, one at a time. A node whose
+        // request is denied shuts down anyway, but stays a member. `heal` restarts that node,
+        // because removing the next node may need its vote.
         while stopping_count(self) > 0 {
             let before = stopping_count(self);
             self.wait("a node neither leaves nor stops", &|cluster| {
@@ -319,14 +321,17 @@ mod tests {
 
     #[test]
     fn detects_hidden_write_lost_write_and_destroyed_voter() {
+        // The checks expect the write in `main`, but the routing table sends its key elsewhere.
         assert!(
             failure_after(|cluster| cluster.writers.acked_writes[0].group = MAIN)
                 .contains("is hidden")
         );
+        // The checks expect a newer revision than any replica has.
         assert!(
             failure_after(|cluster| cluster.writers.acked_writes[0].revision += 1)
                 .contains("is lost")
         );
+        // The data of a voter of the first range is gone.
         assert!(
             failure_after(|cluster| cluster.world.groups.all[1].nodes[0].stage = Stage::Destroyed)
                 .contains("was destroyed")

@@ -36,8 +36,8 @@ pub enum Event {
     },
     /// Sets the probability, per million, that a random write starts in a tick.
     Load(u32),
-    /// A link, disk or clock fault. It names machines, and affects all their replicas, except that
-    /// corruption affects only `main`.
+    /// A link, disk or clock fault, whose node IDs are machine IDs. It affects every replica on the
+    /// machine, except that corruption affects only the replica of the group `main`.
     Machine(Action),
     /// An action on this machine that only an installed [`Platform`](crate::Platform) can perform,
     /// such as failing a real file write.
@@ -183,7 +183,8 @@ impl Cluster {
     /// held up.
     pub fn heal(&mut self) {
         self.writers.rate = 0;
-        // `Action::StopFaults` would also start the machines that were removed.
+        // End the faults one by one, because `Action::StopFaults` would also restart the machines
+        // that were removed from the cluster.
         let model = &mut self.world.network.model;
         model.loss_per_million = 0;
         model.reorder_per_million = 0;

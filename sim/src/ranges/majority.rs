@@ -37,9 +37,10 @@ impl Cluster {
             .groups()
             .map(|number| self.group(number))
             .filter(|group| !self.map().is_retired(group.number));
-        // Before a range's group commits anything, only the routing table may know its members, so
-        // count a majority of the initial replicas listed there.
-        let can_start = |range: &KeyRange| {
+        // Each range of keys has its own Raft group. Until a new group has committed an entry, its
+        // members may be known only from the routing table, which `has_quorum_without` below does
+        // not read. So also require a majority of the initial replicas in that table.
+        let has_initial_quorum = |range: &KeyRange| {
             let initial = range
                 .replicas
                 .iter()
@@ -47,7 +48,7 @@ impl Cluster {
             let running = initial.clone().filter(|replica| !is_down(replica.node));
             self.group(range.group).committed() > 0 || 2 * running.count() > initial.count()
         };
-        self.map().groups().all(can_start)
+        self.map().groups().all(has_initial_quorum)
             && groups.all(|group| {
                 let replicas = (1..).zip(&group.nodes);
                 let down_replicas = replicas.filter(|(_, replica)| is_down(replica.machine_id));

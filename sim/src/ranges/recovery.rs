@@ -91,14 +91,16 @@ impl Cluster {
     }
 }
 
-/// A replaced group must not acknowledge a write that began more than one confirmation period after
-/// the recovery. A node serves a range only for that long after it last confirmed that its routing
-/// table is current.
+/// Checks that a Raft group stops acknowledging writes after a forced recovery has replaced it.
+///
+/// A node serves a range only for `MAP_CONFIRMATION_TTL` after it last confirmed that its routing
+/// table is current. Any confirmation after the recovery reveals the new group. So the old group
+/// must not acknowledge a write that began more than that long after the recovery.
 fn check_no_late_write(replaced: &Group) -> Result<(), ClusterError> {
     let Some(last_write) = replaced.last_operation(STALE_CLIENT) else {
         return Ok(());
     };
-    // The slowest allowed clock stretches that period.
+    // A node with the slowest allowed clock takes this long to see the TTL expire.
     let million = u64::from(MILLION);
     let confirmation_ttl =
         MAP_CONFIRMATION_TTL * million / (million - replaced.setup.timing.drift_ppm);

@@ -27,7 +27,8 @@ impl Cluster {
         cluster
     }
 
-    /// Waits until placement is idle, and then performs the actions that are possible.
+    /// Waits until the cluster has no work left, and then performs the events. An event that is not
+    /// possible is skipped.
     pub fn act_when_idle(&mut self, events: Vec<Event>) {
         self.run_until(&Cluster::is_idle);
         for event in events {

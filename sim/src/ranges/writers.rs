@@ -138,9 +138,10 @@ impl Cluster {
         }
         let group = self.rng.below(self.groups().len() as u64) as u32;
         let key_suffix = self.rng.below(8);
-        // A key that starts with a range's lower bound (`from`) is meant for that range. The first
-        // group, `main`, has no range. A range cannot be created over ordinary keys in `main`, so
-        // write only keys with the prefix for DNS records to that group.
+        // To hit the chosen group, start the key with the lower bound (`from`) of its range. The
+        // first group, `main`, has no range, and owns all keys outside ranges. Ordinary keys in
+        // `main` would prevent later ranges from being created over them, so use the prefix of DNS
+        // records, which always stays in `main`.
         let prefix = self
             .map()
             .group(group)
@@ -156,9 +157,10 @@ impl Cluster {
     /// new value unless `resent_value` is given. Returns `None` if the write could not be sent.
     fn send_write(&mut self, node: u64, key: String, resent_value: Option<String>) -> Option<()> {
         let writer = self.writers.waiting.iter().position(Option::is_none)?;
-        // A new value is the current time in milliseconds. A test that has added its own clients
-        // identifies writes by their values, so for such a test the writer's index is added to make
-        // the values unique. Other runs keep the plain time, because saved runs depend on it.
+        // A new value is the current time in milliseconds, so two writers could write the same
+        // value. Tests that have added their own clients identify each write by its value, so for
+        // them, add the writer's index. Other runs keep the plain time, because saved runs depend
+        // on it.
         let needs_unique_value = self.world.setup.clients > super::WRITER_CLIENTS;
         let offset = if needs_unique_value { writer as u64 } else { 0 };
         let new_value = self.world.now / 1_000 + offset;
@@ -196,9 +198,10 @@ impl Cluster {
         let client = writer as u64 + 1;
         let group = self.writers.waiting[writer].as_ref()?.group;
         let group_view = self.world.group_at(self.group(group).index);
-        // While keys migrate to another group, their old group rejects writes to them as *sealed*,
-        // and the client keeps retrying. A group that has given away all its keys rejects them
-        // forever, so its client would not finish: treat that write as misrouted.
+        // While a key migrates to another Raft group, its old group rejects writes to it as
+        // *sealed*, and the client keeps retrying in case the migration is aborted. If the old
+        // group has since given away all its keys, the client would retry forever. End such a write
+        // here, and count it as misrouted.
         let group_owns_keys =
             || group == MAIN || self.map().ranges.iter().any(|range| range.group == group);
         let is_sealed_forever = group_view.is_rejected_as_sealed(client) && !group_owns_keys();
@@ -223,12 +226,15 @@ impl Cluster {
         // The group rejected the write because it no longer owns the key, so route it again.
         self.totals.misrouted += 1;
         if group == MAIN {
-            // The node that rejected the write knows the key's new owner, so route through it.
-            // `main` rejects a write without looking for a duplicate in the client's session, so an
-            // earlier attempt may have been executed. Send a new value instead of repeating it.
+            // The node that rejected the write knows the key's new owner, so use that node's
+            // routing table.
+            //
+            // An earlier attempt of this write may have been executed, because `main` rejects a key
+            // without first checking the client's session for a duplicate. Resending the same value
+            // could then write it twice, so start a new write with a new value.
             return self.begin_write(group_view.last_operation(client)?.node, record.key);
         }
-        // The leader of `main` has the newest routing table.
+        // The group `main` stores the routing table, so its leader has the newest version.
         let node = self.group(MAIN).newest_leader()?;
         self.send_write(node, record.key, Some(value))
     }

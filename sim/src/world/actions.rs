@@ -71,6 +71,7 @@ impl World {
     /// Ends all faults and stops injecting new ones: nodes run and are never busy for long, disks
     /// and links work, no message is lost, and clocks do not drift.
     fn stop_faults(&mut self) {
+        // Even a node that the fault plan has crashed permanently restarts.
         self.faults.allow_restart();
         self.stop_transient_faults();
     }
@@ -167,8 +168,9 @@ impl World {
             Action::Link { ends, quality } => self.network.overrides.set(*ends, *quality),
             Action::Timeouts(timeouts) => self.set_timeouts(timeouts.as_ref()),
             Action::JumpClock { node, by } => self.jump_clock(*node, *by),
-            // In a sharded cluster, nodes propose routing tables themselves. This action repeats
-            // such a proposal when a group is replayed alone.
+            // In a sharded cluster, nodes propose new routing tables on their own. A Raft group
+            // that is replayed without its cluster gets each proposal from this action instead. The
+            // entry is recorded as its difference from the settings in the node's store.
             Action::Propose { node, entry } => {
                 let entry = self
                     .store(*node)

@@ -15,7 +15,8 @@ pub struct MemberRegistry {
     /// The newest request format (*feature level*) that each node supports; `None` if all nodes run
     /// the same version.
     pub levels: Option<Levels>,
-    /// With `levels`: each proposal's level and the members at that time, buffered for a checker.
+    /// For each proposed command, its request format and the members at that time. A checker takes
+    /// them, and verifies that every member could read the command. Empty unless `levels` is set.
     pub proposals: Vec<(u8, Members)>,
 }
 
@@ -57,8 +58,8 @@ impl World {
         self.checks.on_new_disk(node);
     }
 
-    /// Whether a running node ignores Raft messages, because it waits for its peers or has lost its
-    /// disk.
+    /// Whether a running machine ignores Raft messages because it is not admitted to the cluster:
+    /// its peers have yet to accept its handshake, or have reported that it lost its disk.
     pub(crate) fn is_excluded(&self, machine: u64) -> bool {
         self.admission(machine)
             .is_some_and(|admission| !admission.is_open())

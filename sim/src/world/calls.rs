@@ -42,11 +42,12 @@ pub enum LockInput {
     Leave,
 }
 
-/// The low bits of a waiter's number. The higher bits hold the group index, which routes the
-/// waiter's steps.
+/// A process runs the lock waiters of all its Raft groups, and identifies each by one number. This
+/// many low bits hold the workload's own number for the waiter. The bits above them hold the
+/// group's index, so that the waiter's outputs can be returned to the right group.
 const LOCK_NUMBER_BITS: u32 = 48;
 
-/// Converts an `Output::Lock` to its group index and event.
+/// Splits a waiter's number. Returns the group's index, and the event for that group's workload.
 pub(crate) fn lock_event(number: u64, step: LockStep) -> (usize, CallEvent) {
     let group = (number >> LOCK_NUMBER_BITS) as usize;
     (
@@ -92,6 +93,7 @@ impl World {
             return false;
         }
         call.group = node.group;
+        // If the machine serves the call itself, it must use exactly this replica.
         call.replica = LocalReplicaPolicy::Only(node.id);
         let caller = Caller::Workload {
             group: self.index,
@@ -123,7 +125,7 @@ impl World {
         self.send_input(machine, input);
     }
 
-    /// Takes the call and lock waiter events since the last call.
+    /// Takes the events of calls and lock waiters that have not been taken yet.
     pub fn take_call_events(&mut self) -> Vec<CallEvent> {
         std::mem::take(&mut self.call_events)
     }
@@ -155,8 +157,9 @@ impl World {
                 .journal
                 .as_ref()
                 .and_then(|_| self.action_for(node, work));
-            // Leave out an admin request that the core is going to reject, because it changes
-            // nothing. Runs with the real server's options (`as_server`) skip this validation.
+            // Do not record an admin request that the core is going to reject, because the request
+            // changes nothing. Runs with the real server's options (`as_server`) record it
+            // regardless.
             let action = action.filter(|action| match work {
                 Work::Request(Request::Admin(_)) => {
                     self.setup.as_server || self.validate_action(action).is_ok()
@@ -190,8 +193,8 @@ impl World {
             },
             // A process reads only to confirm that its routing table is current.
             Request::Read { .. } => Action::ConfirmMap(node),
-            // No action can express a request that is conditional on a lease guard. Only the test
-            // workloads of `raftwerk-lab` send such requests.
+            // No action can express a request that is valid only while a lease is held. Only the
+            // test workloads of `raftwerk-lab` send such requests.
             Request::Guarded(..) => return None,
             Request::Admin(AdminRequest::Transfer(to)) => Action::Transfer { node, to: *to },
             Request::Admin(AdminRequest::Reconfigure(members)) => reconfigure(node, members),

@@ -15,9 +15,12 @@ impl World {
         self.nodes.iter().position(is_spare)
     }
 
-    /// Corrupts the record `before` positions from the end of the node's log.
-    pub(super) fn corrupt_record(&mut self, node: u64, before: u64) {
-        self.nodes[node as usize - 1].disk.corrupt_record(before);
+    /// Corrupts the entry that is `distance_from_end` entries before the last one in the node's
+    /// log.
+    pub(super) fn corrupt_record(&mut self, node: u64, distance_from_end: u64) {
+        self.nodes[node as usize - 1]
+            .disk
+            .corrupt_record(distance_from_end);
     }
 
     /// Corrupts the node's currentTerm and votedFor.

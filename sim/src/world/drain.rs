@@ -76,16 +76,18 @@ impl World {
             match self.node_mut(node_index).poll(now) {
                 None => break,
                 Some(ReplicaOutput::Raft(output)) => {
-                    self.check_polled(node_index);
+                    self.check_after_poll(node_index);
                     self.checks
                         .on_output(id, now, emitted_index, &mut last_rank, &output);
                     self.handle_core_output(node_index, output);
                 }
                 Some(ReplicaOutput::Drained) => {
-                    // The core has no more outputs. If applying takes no time, do it now, which may
-                    // produce more.
+                    // The core has no more outputs, so its order of outputs starts over. If
+                    // applying entries takes no simulated time, apply them now, which may produce
+                    // more outputs.
                     last_rank = 0;
-                    if !self.check_polled(node_index) {
+                    let has_halted = !self.check_after_poll(node_index);
+                    if has_halted {
                         continue;
                     }
                     let mut node = self.groups.host(node_index, &mut self.machines);
@@ -130,7 +132,7 @@ impl World {
     }
 
     /// Checks a replica whose core was just polled. Returns false if it has halted.
-    fn check_polled(&mut self, node_index: usize) -> bool {
+    fn check_after_poll(&mut self, node_index: usize) -> bool {
         let node = self.node(node_index);
         let replica = node.replica().expect("a polled replica is running");
         if replica.halted().is_some() {
@@ -173,7 +175,7 @@ impl World {
             // A leader has repaired this node's corrupt log. Check that the entries that were lost
             // are on a quorum of disks again.
             Output::Trusted => {
-                if let Some(from) = group.nodes[node_index].disk.on_trusted() {
+                if let Some(from) = group.nodes[node_index].disk.on_log_repaired() {
                     group.check_disks_from(from.0);
                 }
             }
@@ -221,8 +223,10 @@ impl World {
         self.transmit(from, to, Content::Reply(reply));
     }
 
-    /// Records which trace event caused this step's writes, messages and timer, so that the web UI
-    /// can follow chains of causes. That is the node's last event in this step, or else `cause`.
+    /// Labels the writes, messages and timer that a node has just produced with the ID of the trace
+    /// event that caused them, so that the web UI can show chains of cause and effect. The label is
+    /// the node's last trace event in this step or, if it emitted none, the input's own `cause`.
+    /// `first_new_write` is the position of the first new write in the disk's queue.
     fn attribute_causes(&mut self, node_index: usize, cause: u64, first_new_write: usize) {
         self.collect_trace_events(node_index, cause);
         if !self.is_tracing {
@@ -234,9 +238,11 @@ impl World {
         let newest_event = self.step_events.last();
         let node_event = newest_event.filter(|event| event.event.node.0 == node.id);
         let new_cause = node_event.map_or(cause, |event| event.id);
-        node.disk.caused_by(first_new_write, new_cause);
-        self.network.caused_by(new_cause);
-        // A batch of entries to apply and the timer keep their cause, unless they are new.
+        node.disk
+            .set_cause_of_new_writes(first_new_write, new_cause);
+        self.network.set_cause_of_new_messages(new_cause);
+        // Label the batch of entries to apply only if it has no cause yet, and the timer only if
+        // its deadline has changed.
         if node.apply_cause == NO_CAUSE {
             node.apply_cause = new_cause;
         }

@@ -46,7 +46,7 @@ impl World {
         let now = self.now;
         let node = &mut self.groups.nodes[node_index];
         let must_wait = match node.condition {
-            NodeCondition::Up => node.is_busy(now, &self.host_model),
+            NodeCondition::Up => node.draw_is_busy(now, &self.host_model),
             NodeCondition::Frozen => true,
             NodeCondition::Crashed | NodeCondition::Unknown => return,
         };
@@ -78,7 +78,7 @@ impl World {
         if node.busy_until.is_some_and(|until| until <= now) {
             return self.process_backlog(node_index);
         }
-        if node.is_busy(now, &self.host_model) {
+        if node.draw_is_busy(now, &self.host_model) {
             return self.schedule_node(node_index);
         }
         let [(_, earliest), ..] = self.local_events(node_index);
@@ -86,13 +86,15 @@ impl World {
         self.drain(node_index, cause);
     }
 
-    /// Ends a host's busy period: feeds all queued inputs, then drains once.
+    /// Ends a host's busy period. Feeds all inputs that have waited to the core, and only then
+    /// handles the core's outputs (`drain`).
     fn process_backlog(&mut self, node_index: usize) {
         let now = self.now;
         let local_events = self.local_events(node_index);
         let node = &mut self.groups.nodes[node_index];
         node.busy_until = None;
-        // A real host may see its disk and timer events anywhere among its messages.
+        // A real host may see its disk and timer events anywhere among its messages. So split the
+        // messages at a random point, and handle those events between the two parts.
         let mut early = std::mem::take(&mut node.inbox);
         let split_at = node.busy_rng.within(0, early.len() as u64) as usize;
         let late = early.split_off(split_at);
@@ -139,8 +141,10 @@ impl World {
                 let raft = node
                     .raft()
                     .filter(|_| !node.is_paused(self.now) && !self.is_excluded(node.machine_id));
-                // The election timer checks compare the state before and after the message. `raft`
-                // is `None` if the node is going to drop the message.
+                // The checks of the election timer compare the core's state before and after the
+                // message, so save that state in `arrival`. Skip those checks if the message will
+                // never reach the core: the replica is paused, or its machine is not admitted to
+                // the cluster.
                 let arrival = raft.map(|raft| Arrival::new(raft, &message));
                 if let Some(arrival) = &arrival {
                     self.checks.on_arrival(arrival);
@@ -259,7 +263,8 @@ impl World {
     fn handle_client_request(&mut self, node_index: usize, request: ClientRequest) -> u64 {
         let now = self.nodes[node_index].time(self.now);
         if let Some(reply) = self.node_mut(node_index).handle_request(now, request) {
-            // Only a stale read is served at once. Check the age that it reports.
+            // Only a stale read is served at once. Its reply states a maximum `age` of the data,
+            // which the checks verify, allowing for clock drift.
             if let ReplyBody::Read { applied, age, .. } = &reply.result {
                 let drift = self.setup.faults.clocks.drift_ppm;
                 self.checks.on_stale_read(reply.node, *applied, *age, drift);

@@ -24,8 +24,9 @@ impl World {
         self.selected().store(node)
     }
 
-    /// Sends a command that no [`Op`] represents, with the usual session, retries and checks. The
-    /// client's history shows it as a put of `label`. The journal does not record it.
+    /// Makes a client send an arbitrary command, for which there is no [`Op`]. The usual session,
+    /// retries and checks apply. The client's history shows the command as a put of the key
+    /// `label`. It is not recorded for replay.
     ///
     /// # Panics
     /// If the client does not exist or is not idle.

@@ -41,8 +41,9 @@ impl Maps {
         map
     }
 
-    /// Adds the next map that `main` has applied, and returns false if there is none. Fails if it
-    /// is not a valid successor of the previous map.
+    /// Adds the next version of the routing table that the Raft group `main` has applied. The table
+    /// is part of the cluster settings, a JSON document in that group's store. Returns false if
+    /// there is no new version, and fails if the version does not directly follow the previous one.
     pub fn add_next(
         &mut self,
         main: &Group,
@@ -55,9 +56,9 @@ impl Maps {
         };
         let unused_revision = 0;
         let settings = Settings::read(unused_revision, json);
-        // Each new map must be a successor of the previous map, with one exception. The settings
-        // also hold reserved node IDs and permissions, and a write to those leaves the map as it
-        // is.
+        // Each write of the settings must increment the map's generation by one, unless the write
+        // changes something else and leaves the map as it is. Such a write is possible only if the
+        // settings also hold reserved node IDs (`last_id`) or users.
         let has_other_settings = settings.last_id > 0 || !settings.access.users.is_empty();
         let old_map = self.at(*index);
         let new_map = settings.ranges;

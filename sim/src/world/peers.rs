@@ -17,9 +17,9 @@ use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::LeaderReport;
 use raftwerk_wire::view::NodeCondition::{Crashed, Up};
 
-/// The minimum rate of broken connections in key migration tests, so that migration steps often
-/// arrive late.
-const BROKEN_PER_MILLION: u32 = 40_000;
+/// In tests that migrate keys between Raft groups, at least this share of forwarded requests breaks
+/// its connection, so that the steps of a migration often arrive late.
+const MIN_BREAKS_PER_MILLION: u32 = 40_000;
 /// How late a request may arrive after its connection broke, microseconds.
 const MAX_LATE_DELAY: u64 = 3_000_000;
 const RETRANSMIT_INTERVAL: u64 = 50_000;
@@ -53,7 +53,7 @@ impl World {
         // Connections break at the message loss rate. In key migration tests, some break even if
         // no messages are lost.
         let min_break_rate = if self.setup.has_migrations {
-            BROKEN_PER_MILLION
+            MIN_BREAKS_PER_MILLION
         } else {
             0
         };
@@ -154,8 +154,12 @@ impl World {
             .send_packet(&mut self.queue, self.now, due, (from, to), packet.into());
     }
 
-    /// Handles an arriving packet. Forwarding traffic is retransmitted across a cut, and otherwise
-    /// waits in the inbox for the process's next loop iteration. Other packets are handled at once.
+    /// Handles a packet that arrives from another machine.
+    ///
+    /// Forwarded client requests and their responses behave as on a TCP connection. If the link is
+    /// cut, they are retransmitted. Otherwise they wait in the inbox for the next iteration of the
+    /// receiver's event loop. All other packets are lost on a cut link, and otherwise handled at
+    /// once.
     pub(super) fn on_packet(&mut self, envelope: Envelope) {
         let is_blocked = envelope.lost || self.network.blocks(&envelope);
         if !is_blocked && !self.is_accepted(&envelope) {
@@ -187,6 +191,7 @@ impl World {
                 inbox.push((from, *packet));
             }
         } else if condition == Up || matches!(*packet, Packet::Platform(_)) {
+            // Test hooks receive their own packets even while the machine's process is down.
             self.receive(from, to, *packet);
         }
         self.schedule_process(to);

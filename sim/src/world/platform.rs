@@ -95,7 +95,7 @@ pub enum HostAction {
     FillDisk(u64),
     /// Undoes [`FillDisk`](Self::FillDisk).
     FreeDisk,
-    /// The process restarts, even if it is still discovering its cluster.
+    /// The process is killed and restarts, even if it has not found its cluster yet.
     Kill,
     /// The process restarts with an empty disk and the same flags.
     EraseDisk,
@@ -114,7 +114,7 @@ pub enum HostAction {
 /// The result of a peer handshake.
 #[derive(Clone, Debug)]
 pub enum Handshake {
-    /// These peer disk IDs are now durable.
+    /// The node has durably recorded the IDs of its peers' disks, by which it detects a lost disk.
     DiskIdsStored(PeerDiskIds),
     /// This peer has accepted the node.
     Accepted(u64),
@@ -122,7 +122,8 @@ pub enum Handshake {
     DataLossReported(u64, bool),
 }
 
-/// Open files cannot be copied, so a copy of a world continues without platforms.
+/// The installed test hooks. They may own open files, which cannot be copied, so a clone of a world
+/// has no hooks.
 #[derive(Default)]
 pub(super) struct Platforms(Vec<Box<dyn Platform>>);
 
@@ -195,7 +196,8 @@ impl World {
         let survives = self.run_hooks(call);
         if !survives {
             let crash = self.in_group(MAIN_INDEX, |world| world.act(&Action::Crash(machine)));
-            // A machine that failed to start cannot crash, but the platforms must still be told.
+            // The crash action is rejected if the machine is already down, because it failed to
+            // start. The `before_crash` hooks must run in that case too.
             if crash.is_err() {
                 self.before_crash(machine);
             }
@@ -230,7 +232,8 @@ impl World {
         });
     }
 
-    /// Whether every platform lets a message between two nodes through.
+    /// Whether the `accepts` hook of every test platform lets a message through. Messages to or
+    /// from clients, and the platforms' own messages, always pass.
     pub(super) fn is_accepted(&mut self, envelope: &Envelope) -> bool {
         self.run_hooks(|platform, world| {
             let (Endpoint::Node(from), Endpoint::Node(to)) = world.network.link_of(envelope) else {
@@ -273,8 +276,9 @@ impl World {
 
     /// Sets the range replicas and tombstones that a starting process finds in its WAL.
     pub fn restore_replicas(&mut self, machine: u64, replicas: Vec<(u32, Replica)>) {
-        // A *tombstone* records that a replica was destroyed. It may have reached the disk although
-        // its write failed, in which case the simulator has not marked the replica yet.
+        // A *tombstone* records that a replica was destroyed. A tombstone may have reached the disk
+        // although its write reported an error. The simulator then never saw the replica being
+        // destroyed, so mark the replica now.
         for (group, Replica { id, .. }) in replicas.iter().filter(|(_, replica)| replica.destroyed)
         {
             self.in_replica(*group, *id, |world| world.mark_destroyed(*id));
@@ -282,7 +286,8 @@ impl World {
         self.machines[machine as usize - 1].replica_records = replicas;
     }
 
-    /// Whether and why a machine's process may take part in Raft; `None` while it is down.
+    /// The state that decides whether a machine's process may take part in Raft; `None` while the
+    /// machine is down.
     #[must_use]
     pub fn admission(&self, machine: u64) -> Option<&Admission> {
         Some(

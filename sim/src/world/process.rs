@@ -80,8 +80,9 @@ impl World {
         }
     }
 
-    /// Runs the test hooks that load a starting replica's files. For group `main`, also starts the
-    /// machine's server process. Returns false if a hook fails.
+    /// Prepares the start of a replica by running the test hooks that load its files. Every machine
+    /// has a replica of the Raft group `main`, whose start stands for that of the whole machine, so
+    /// for `main` this also creates the server process. Returns false if a hook fails.
     pub(super) fn prepare_start(&mut self, node_index: usize) -> bool {
         let Node {
             id,
@@ -133,7 +134,7 @@ impl World {
             }
         }
         let machine = &mut self.machines[id as usize - 1];
-        // Keep its routing table for the web UI.
+        // The web UI still shows a crashed machine's routing table, so keep a copy.
         Rc::make_mut(&mut machine.last_view).map = machine.view().map.clone();
         machine.peers.clear();
         machine.inbox.clear();
@@ -208,13 +209,14 @@ impl World {
                 };
                 self.respond(machine, caller, served);
             }
-            Output::MigrationProgress(copying) => self.notify(Notice::MigrationProgress(copying)),
+            Output::MigrationProgress(progress) => self.notify(Notice::MigrationProgress(progress)),
             // The other outputs are for the server's logs, handlers and sockets.
             _ => {}
         }
     }
 
-    /// Runs the work that a process has queued for its replica of a group.
+    /// Runs the work that a process has queued for its replica of a Raft group. `has_confirmed_map`
+    /// is whether the process has just confirmed that its routing table is current.
     fn run_replica(&mut self, machine: u64, group: u32, has_confirmed_map: bool) {
         let Some((_, replica)) = self
             .replicas_on(machine)
@@ -223,10 +225,11 @@ impl World {
         else {
             return;
         };
-        // A process changes a range's membership to match its own copy of the routing table. With
-        // an outdated copy, that could revert a replica move. So it is a violation to request such
-        // a change with an outdated copy, unless the process has just confirmed that it was
-        // current.
+        // Safety check. A process changes the members of a range's Raft group to match its own copy
+        // of the routing table (`map`). If that copy is outdated, the change could undo a replica
+        // move, so the process must confirm its copy first. The copy may become outdated right
+        // after the confirmation, which is unavoidable. The violation is therefore a change that is
+        // based on a copy that is both outdated and unconfirmed.
         let process = self.machines[machine as usize - 1]
             .process
             .as_ref()

@@ -67,7 +67,8 @@ impl World {
         self.check_disks_from(1);
     }
 
-    /// Records that a node's WAL has started to use its reserved space (`low`), or has restored it.
+    /// Records whether a node's WAL is low on space, and so uses its emergency reserve. A node that
+    /// is running and not busy is told at once when the WAL becomes low.
     pub fn set_disk_low(&mut self, node: u64, low: bool) {
         let node_index = node as usize - 1;
         let node = &mut self.nodes[node_index];

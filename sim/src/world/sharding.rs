@@ -159,13 +159,17 @@ impl World {
         setup.seed ^= (u64::from(range.group) << 32) ^ (range.recoveries << 48);
         setup.nodes = range.last_initial_replica;
         if range.recoveries > 0 {
-            // A recovered range does not start with its initial replicas. `plan_replica` adds each
-            // ID above 1 as a node that joins later.
+            // This group replaces one that an operator has given up. Its replica IDs continue after
+            // the old group's, so its members are not simply the nodes 1 to n. Start with the
+            // smallest valid setup, and let `plan_replica` add each further ID as a node that
+            // joins.
             setup.nodes = 1;
-            // The IDs up to `last_lost_replica` belong to the replaced group. Set their bits, so
-            // that clients do not try them.
+            // The IDs up to `last_lost_replica` belong to the old group. Set bits 0 to
+            // `last_lost_replica` in the set of replicas that clients must not try.
             setup.dead_replicas = (2 << range.last_lost_replica) - 1;
         }
+        // The replicas learn their group number and creation time from the setup only in these
+        // runs. In other runs, the setup keeps the values of `main`.
         if setup.as_server || setup.has_migrations {
             setup.group = range.group;
             setup.created_at = self.now;
@@ -178,27 +182,28 @@ impl World {
         index
     }
 
-    /// Adds the simulated disk and clock of a range replica that its machine has yet to create.
+    /// Adds the simulated disk and clock of a replica that the routing table lists, but that its
+    /// machine has not created yet.
     ///
-    /// The group's actions are recorded, so that the range can be replayed without the rest of the
-    /// cluster. Such a replay has no replicas that are merely planned, so the new replica is
-    /// recorded as a node that joins, unless it is an initial member, and crashes at once.
+    /// The group's actions are recorded, so that the group can be replayed without the rest of the
+    /// cluster. Such a replay knows only running and crashed nodes. So the replica is recorded as a
+    /// node that joins and crashes at once; an initial member only crashes.
     fn plan_replica(&mut self, range: &KeyRange, id: u64) {
         if id > self.setup.nodes {
             let setup = Arc::make_mut(&mut self.setup);
             setup.nodes = id;
             setup.spares += 1;
             self.record_action(Action::Join(id));
-            // In a replay, `Join` would cut the new node off from every node that the leader cannot
-            // reach, which may differ from the real cuts. So record that all links heal, and forget
-            // the recorded cuts: `record_cuts` then records the real cuts again.
+            // In a replay, `Join` gives the new node the same broken links as the leader, but the
+            // links of its real machine may differ. So record that all links are restored, and
+            // clear `recorded_cuts`. The next `record_cuts` then records the broken links afresh.
             if !std::mem::take(&mut self.recorded_cuts).is_empty() {
                 self.record_action(Action::Heal);
             }
         }
         self.record_action(Action::Crash(id));
         let mut node = Node::new(&self.setup, id);
-        node.skip_first_start(&self.setup.disk);
+        node.draw_as_if_started_and_crashed(&self.setup.disk);
         node.group = range.group;
         node.presence = Presence::Present;
         // An ID that the routing table does not place on any machine, such as one from before a
@@ -214,8 +219,8 @@ impl World {
         let main_replica = self.main_node(node.machine_id);
         node.clock = main_replica.clock;
         node.stalled = main_replica.stalled;
-        // `Node::new` has bootstrapped the disk from the setup, but a recovered range derives its
-        // first entries from the routing table.
+        // `Node::new` has derived the first log entries from the setup. After a forced recovery
+        // they come from the routing table instead, so replace the disk.
         if range.recoveries > 0 {
             node.wipe(initial_log(range, id));
         }

@@ -30,19 +30,22 @@ impl World {
         self.validate_node_loss(node, PlannedChange::Corruption(node))
     }
 
-    /// Requires a spare node ID for the machine, and a quorum without the node.
+    /// Whether a fault may destroy the node's identity. The node's machine then starts over under
+    /// an unused (*spare*) node ID, so such an ID must be left. The other nodes must also keep a
+    /// quorum.
     fn validate_node_loss(&self, node: u64, change: PlannedChange) -> Result<(), ActionError> {
         self.require_present(node)?;
         let is_spare = |node: &&Node| node.presence == Presence::Spare;
-        // A node with a corrupt hard state cannot restart under its ID, so it will use up a spare.
+        // Each other node with a corrupt currentTerm and votedFor will need a spare ID too, when it
+        // next restarts.
         let others = self.nodes.iter().filter(|other| other.id != node);
-        let reserved = others
+        let spares_needed_by_others = others
             .filter(|other| other.disk.corruption.hard_state)
             .count();
-        if self.nodes.iter().filter(is_spare).count() <= reserved {
+        if self.nodes.iter().filter(is_spare).count() <= spares_needed_by_others {
             return Err(ActionError::NoSpareNode);
         }
-        if self.survives(change) {
+        if self.keeps_quorum_after(change) {
             Ok(())
         } else {
             Err(ActionError::QuorumWouldBeLost(node))
@@ -52,7 +55,7 @@ impl World {
     /// Whether the node's log may be corrupted.
     pub(super) fn validate_log_corruption(&self, node: u64) -> Result<(), ActionError> {
         self.require_present(node)?;
-        if self.survives(PlannedChange::Corruption(node)) {
+        if self.keeps_quorum_after(PlannedChange::Corruption(node)) {
             Ok(())
         } else {
             Err(ActionError::ElectionWouldBeImpossible(node))
@@ -71,12 +74,12 @@ impl World {
 
     /// Whether this membership would have a quorum, given the lost and corrupt disks.
     pub(super) fn tolerates_membership(&self, members: &Members) -> bool {
-        self.survives(PlannedChange::Members(members))
+        self.keeps_quorum_after(PlannedChange::Members(members))
     }
 
     /// Whether every possible membership would keep a quorum after this change. Wiped nodes are
     /// lost permanently, and nodes with corrupt disks do not vote until they are repaired.
-    fn survives(&self, change: PlannedChange) -> bool {
+    fn keeps_quorum_after(&self, change: PlannedChange) -> bool {
         let mut wiped_node = None;
         let mut corrupted_node = None;
         let mut requested_members = None;
@@ -100,7 +103,7 @@ impl World {
             let is_corrupt = node.disk.corruption.hard_state || node.disk.is_corrupt();
             let abstains = is_corrupt
                 || corrupted_node == Some(node.id)
-                || self.permanent_failure_costs_vote(node.id, &memberships);
+                || self.is_voter_that_fails_permanently(node.id, &memberships);
             abstains && !is_lost(node)
         });
         let abstaining_count = abstaining_nodes.count();
@@ -115,17 +118,18 @@ impl World {
             .collect()
     }
 
-    /// The voters once all faults have ended, when every node is made a voter again. `None` if an
-    /// autopilot (automatic membership management) chooses them.
+    /// The membership at the end of the run, when the liveness checks make every existing node a
+    /// voter. `None` if automatic membership management (the *autopilot*) chooses the voters
+    /// instead.
     fn voters_after_healing(&self) -> Option<Members> {
         let voters = Members::of_voters(self.present().map(NodeId));
         self.setup.autopilot.is_none().then_some(voters)
     }
 
-    /// The fault plan may choose one node to crash and stay down. Returns whether `node` is that
-    /// node and its absence can cost a vote: it is a voter in one of `memberships`, or it has not
-    /// crashed yet and so may still become a voter.
-    fn permanent_failure_costs_vote(&self, node: u64, memberships: &[&Members]) -> bool {
+    /// The fault plan may choose one node to crash and stay down. Returns whether `node` is the
+    /// chosen node and must be counted as a voter that never votes. That is the case if it is a
+    /// voter in one of `memberships`, or if it has not crashed yet and so may still be promoted.
+    fn is_voter_that_fails_permanently(&self, node: u64, memberships: &[&Members]) -> bool {
         // Runs with random membership changes restart the failed node at the end.
         let stays_down = !self.setup.faults.churn.changes_membership();
         let is_voter = memberships
@@ -135,8 +139,12 @@ impl World {
         stays_down && self.faults.permanent_failure() == Some(node) && (is_voter || !has_failed)
     }
 
-    /// The cluster may reduce its number of voters on its own. Returns whether the smallest voter
-    /// set that it may reach keeps a quorum, even if all abstaining nodes are among those voters.
+    /// The cluster may demote voters without any request. Returns whether the smallest voter set
+    /// that it may reach keeps a quorum in the worst case: all `abstaining_count` nodes that cannot
+    /// vote, for example because of corrupt disks, remain among the voters.
+    ///
+    /// For example, five voters tolerate two such nodes, but not if the cluster may shrink to
+    /// three.
     fn smallest_voter_set_survives(
         &self,
         memberships: &[&Members],
@@ -147,8 +155,9 @@ impl World {
         if self.machines.iter().any(|machine| machine.runs_event_loop) {
             return keeps_quorum_despite(MIN_NODES as u64, abstaining_count as u64);
         }
-        // Otherwise only an autopilot demotes voters, down to its target count. It has voters to
-        // demote only if random membership requests may have added some.
+        // Otherwise only automatic membership management (the *autopilot*) demotes voters, down to
+        // `policy.target`. The cluster starts with that many voters, so it can shrink only if the
+        // run's random admin requests (`churn`) may have added voters.
         let policy = self.setup.autopilot.as_ref();
         let Some(policy) = policy.filter(|_| self.setup.faults.churn.changes_membership()) else {
             return true;
