@@ -29,10 +29,10 @@ pub struct Mutant {
     pub check: &'static str,
     /// The seed to try first.
     pub seed: Option<u64>,
-    /// The Raft guarantee that is violated if every node is mutated and the run continues, with a
-    /// seed.
+    /// The Raft guarantee that is violated if every node is mutated and the run continues past the
+    /// first failed check, and a seed that shows this.
     pub consequence: Option<(&'static str, u64)>,
-    /// The model checker's result.
+    /// The violation that the model checker finds with this mutant, if any.
     pub explored: Option<Counterexample>,
     /// A unit test of the rule, or empty.
     pub test: &'static str,
@@ -41,9 +41,9 @@ pub struct Mutant {
 /// What a mutant changes.
 #[derive(Clone, Copy, Debug)]
 pub enum Target {
-    /// The core, by a diff.
+    /// The Raft core, in which a diff breaks this rule.
     Core(Rule),
-    /// The crates above the core, by a diff.
+    /// One of the crates that are built on the core.
     Patch(&'static Patch),
 }
 
@@ -57,7 +57,7 @@ const ALIASES: [(&str, &str); 3] = [
 /// A violation that the model checker finds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Counterexample {
-    /// The scope that is searched.
+    /// The name of the model checker's scope: the small cluster and the faults that it explores.
     pub scope: &'static str,
     /// The check that fails.
     pub check: &'static str,
@@ -269,6 +269,7 @@ mod tests {
 
     #[test]
     fn patch_is_scoped_to_its_guard_and_thread() {
+        // The mutant `backup-stale` makes `read_path` return `None`.
         let is_stale = || raftwerk_node::backup::BackupRounds::read_path().is_none();
         let active = Mutant::named("backup-stale").unwrap().activate();
         assert!(is_stale());

@@ -56,11 +56,12 @@ pub mod users;
 pub mod wal;
 pub mod watches;
 
-// A plug-in uses the same client ID in every group.
+// The simulated clients that plug-ins reserve. Each ID is the same in every Raft group.
 const STRAY_CLIENT: u64 = readers::Readers::CLIENTS + 1;
 const BACKUP_CLIENT: u64 = STRAY_CLIENT + 1;
 const RECOVERY_CLIENT: u64 = BACKUP_CLIENT + 1;
-/// These IDs are otherwise unused in `main`.
+/// Transactions run only in `main`, and stray writes and recoveries only in ranges, so they can
+/// share client IDs.
 const TRANSACTION_CLIENTS: [u64; 2] = [STRAY_CLIENT, RECOVERY_CLIENT];
 /// The log index for which `Cluster::store_at` returns the store after a group's last migration step.
 const LATEST: u64 = u64::MAX;

@@ -231,7 +231,8 @@ pub static CLUSTER_PROFILES: &[Profile] = &[
     },
 ];
 
-/// Comes first, so that it sees the other plug-ins' final requests.
+/// Comes first in each list. The final checks run in reverse order, so this checker runs last, and
+/// sees the other plug-ins' final requests.
 const LINEARIZABILITY: PluginEntry =
     plugin("linearizability", |_| Box::<Linearizability>::default()).required();
 const TRACE: PluginEntry = plugin("trace", |_| Box::<Trace>::default()).required();
@@ -245,7 +246,7 @@ const RECOVERIES: PluginEntry = plugin("recoveries", |streams| Box::new(Recoveri
 const LEDGER: PluginEntry = plugin("ledger", |_| Box::new(StateChecker)).required();
 /// Precedes the workloads, because it must have seen every event of the replicas that it reads.
 const WATCHES: PluginEntry = plugin("watches", |_| Box::<Watches>::default()).required();
-/// Precedes the workloads, so that its final check runs after theirs.
+/// Precedes the workloads. The final checks run in reverse order, so this one runs after theirs.
 const LEASE_FAILOVERS: PluginEntry = plugin("lease-failovers", |_| Box::new(LeaseFailovers));
 const READS: PluginEntry = plugin("reads", |streams| Box::new(Readers::linearizable(streams)));
 const LEASES: PluginEntry = plugin("leases", |streams| Box::new(Leases::new(streams)));
@@ -277,7 +278,7 @@ const PLACEMENT: PluginEntry = plugin("placement", |streams| {
     Box::new(operator::placement(streams))
 });
 const OUTAGES: PluginEntry = plugin("outages", |streams| Box::new(faults::outages(streams)));
-/// Follows `outages`, whose repairs it overrides.
+/// Follows `outages`, so that it can crash a node again in the tick in which `outages` restarts it.
 const QUORUM_LOSS: PluginEntry =
     plugin("quorum-loss", |streams| Box::new(QuorumLoss::new(streams)));
 
@@ -290,8 +291,9 @@ pub enum Driver {
     /// Machines run whole nodes, and plug-ins act once per tick. The opening steps lead to an interesting
     /// state before the random actions start.
     Ticks(&'static [OpeningStep]),
-    /// One group runs the faults and workload in its [`Setup`], as in the playground. Links hash the state of
-    /// those generators and name exact events, so there are no ticks and plug-ins only observe.
+    /// One Raft group generates its own faults and workload from its [`Setup`], as in the web UI's
+    /// playground. A playground link must replay such a run event by event. So the run has no
+    /// ticks, and plug-ins only observe it.
     Events,
     /// Like `Events`, but a function arranges one situation and checks its own liveness bound.
     Scenario(fn(&mut World)),
@@ -325,7 +327,8 @@ impl Profile {
         Profile::all().find(|profile| profile.name == name)
     }
 
-    /// Whether machines run whole nodes. Otherwise the playground can replay a run.
+    /// Whether the profile simulates whole nodes with several Raft groups. Other profiles simulate
+    /// a single group, and the web UI's playground can replay their runs.
     #[must_use]
     pub fn is_cluster(&self) -> bool {
         matches!(self.driver, Driver::Ticks(_))

@@ -35,7 +35,8 @@ pub trait Plugin {
     /// Called at time 0. Afterwards the runner starts all machines.
     fn install(&mut self, _cx: &mut Context) {}
 
-    /// Called after every tick of the first three phases. Use [`Context::observe`] to see every event.
+    /// Called after every tick until the final checks begin. Use [`Context::observe`] to see every
+    /// event.
     fn tick(&mut self, _cx: &mut Context) -> Result<(), CheckError> {
         Ok(())
     }
@@ -94,7 +95,8 @@ impl Script {
         self.run_with(&mut |_| {})
     }
 
-    /// Like [`run`](Self::run), and calls `observe` after every tick of the first three phases and at the end.
+    /// Like [`run`](Self::run), but calls `observe` after every tick before the final checks, and
+    /// once more at the end.
     fn run_with(&self, observe: &mut dyn FnMut(&Cluster)) -> Outcome {
         Runner::run(self, observe, &|runner| match self.profile.is_cluster() {
             true => runner.replay_ticks(),
@@ -142,7 +144,8 @@ impl<'a> Runner<'a> {
 
     /// Builds the simulated cluster, and the plug-ins that the script enables.
     fn new(mut script: Script, observe: &'a mut dyn FnMut(&Cluster)) -> Self {
-        // The playground never replays a cluster profile, so its ID limit does not apply.
+        // The web UI's playground can replay only runs with few node IDs. It never replays a
+        // cluster profile, so those may use more.
         script.setup.has_more_ids |= script.profile.is_cluster();
         let seed = script.setup.seed;
         let enabled = script
@@ -187,7 +190,8 @@ impl<'a> Runner<'a> {
             self.cx.cluster.finish()?;
             self.cx.count_cluster_totals();
         } else {
-            // A single group heals by its own procedure, whose actions playground links record.
+            // A single group is healed by the simulator's `heal`, because a playground link can
+            // record and replay those actions.
             if self.script.heals {
                 self.in_main(heal)?;
             }

@@ -298,7 +298,9 @@ fn run_json(run: &SearchRun) -> Value {
         })
     });
     let [nodes, messages, node_steps] = report.parts;
-    // `judged` holds the trace validation totals, and a "way" is a path to a state.
+    // `judged` holds the totals of trace validation, which checks the search's steps against a
+    // model of the paper's Figure 2. A "way" is a path to a state, `machines` counts the distinct
+    // states of that model, and `walks` the random walks that were validated.
     json!({
         "name": report.scope,
         "states": report.states,

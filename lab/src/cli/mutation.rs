@@ -180,7 +180,8 @@ fn run(options: &Options) -> (Vec<String>, Value) {
         if page.lines().ne(page::render(&rows).lines()) {
             errors.push("lab/MUTATION.md is out of date; --update writes it".into());
         }
-        // The default profile has its own test step.
+        // Also run the profiles without any mutant, which must pass. Skip the first one, `classic`,
+        // because the test suite runs it separately.
         errors.extend(control::control(options, CONTROL_SEEDS, &GROUP_PROFILES[1..]).0);
     }
     let mut summary = json!({ "rows": rows.len(), "wrong": errors.len() });

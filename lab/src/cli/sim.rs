@@ -16,7 +16,7 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
-use summary::{MAX_REPORTED, Total};
+use summary::{MAX_REPORTED, Totals};
 
 /// Runs the command with the process's arguments.
 pub fn main() -> ExitCode {
@@ -48,7 +48,7 @@ fn list() -> ExitCode {
 
 /// Runs each selected profile, and prints its summary and failures.
 fn search(options: &Options) -> ExitCode {
-    let mut last = Total::default();
+    let mut last = Totals::default();
     let mut has_failed = false;
     for batch in options.batches() {
         let mut total = run_batch(options, &batch);
@@ -70,7 +70,7 @@ fn search(options: &Options) -> ExitCode {
 }
 
 /// Runs seeds in parallel and shows the progress.
-fn run_batch(options: &Options, batch: &Batch) -> Total {
+fn run_batch(options: &Options, batch: &Batch) -> Totals {
     let started = Instant::now();
     let next = AtomicU64::new(0);
     let next_seed = || {
@@ -81,9 +81,9 @@ fn run_batch(options: &Options, batch: &Batch) -> Total {
                 .is_some_and(|limit| started.elapsed() >= limit);
         (number < batch.seeds && !is_out_of_time).then(|| batch.first.wrapping_add(number))
     };
-    let mut total = Total {
+    let mut total = Totals {
         threads: options.threads.min(batch.seeds),
-        ..Total::default()
+        ..Totals::default()
     };
     // A terminal gets one line that is overwritten, and a log gets a line per minute.
     let (interval, clear, end) = match std::io::stderr().is_terminal() {

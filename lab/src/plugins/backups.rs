@@ -64,13 +64,15 @@ pub struct Backups {
     rng: Stream,
 }
 
-/// A backup in progress. Each round reads every group, until `BackupRounds` finds a consistent cut.
+/// A backup in progress. Each round reads the store of every Raft group. The backup is consistent
+/// once two consecutive rounds have read the same revisions, which `rounds` detects.
 struct BackupInProgress {
     /// The coordinating node.
     node: u64,
     map: RangeMap,
     rounds: BackupRounds,
-    next: RoundStep,
+    /// The round that is running or about to start.
+    step: RoundStep,
     /// When the next round starts.
     next_round_at: u64,
     deadline: u64,
@@ -80,9 +82,10 @@ struct BackupInProgress {
     reads: Vec<Read>,
     /// The store of each group, as the last complete round read it.
     copies: Vec<(u32, Store)>,
-    /// Every state that the cluster's keys had during the backup, and the version of the latest.
+    /// Every state that the cluster's keys had during the backup.
     expected_states: Vec<BTreeMap<Payload, KeyValue>>,
-    version: Option<u64>,
+    /// The value of `cx.expected.version` when the last of `expected_states` was recorded.
+    recorded_version: Option<u64>,
 }
 
 /// A linearizable read of one group's whole store.
@@ -105,8 +108,8 @@ impl Plugin for Backups {
             return Ok(());
         };
         // Remember each state of the cluster's keys, because the backup must equal one of them.
-        if running.version != Some(cx.expected.version) {
-            running.version = Some(cx.expected.version);
+        if running.recorded_version != Some(cx.expected.version) {
+            running.recorded_version = Some(cx.expected.version);
             running.expected_states.push(cx.expected.items());
         }
         let succeeded = running.advance(&mut cx.cluster, BACKUP_CLIENT);
@@ -145,14 +148,16 @@ impl Backups {
             node,
             map,
             rounds,
-            next: RoundStep::FIRST,
+            step: RoundStep::FIRST,
             next_round_at: now,
+            // `rounds` checks its timeout only between rounds. This later deadline also ends a
+            // round in which some group never responds.
             deadline: now + 2 * TIMEOUT,
             paused_until: 0,
             reads: Vec::new(),
             copies: Vec::new(),
             expected_states: Vec::new(),
-            version: None,
+            recorded_version: None,
         };
         running.plan(now, RoundStep::FIRST);
         Some(running)
@@ -161,7 +166,8 @@ impl Backups {
     /// Assembles and checks a finished backup, and keeps it for recoveries.
     fn complete(cx: &mut Context, running: BackupInProgress) -> Result<(), CheckError> {
         let map = running.map;
-        // During a migration, two groups may hold a key. Keep it only in its owner's store.
+        // While keys migrate between two Raft groups, both stores may hold them. Keep those keys
+        // only in the store of the group that owns them according to the range map.
         let mut stores = running.copies;
         for (group, store) in &mut stores {
             keep_owned_keys(
@@ -195,14 +201,14 @@ impl BackupInProgress {
     /// succeeded.
     fn advance(&mut self, cluster: &mut Cluster, client: u64) -> Option<bool> {
         let now = cluster.now();
-        if self.next == RoundStep::TimedOut || now > self.deadline {
+        if self.step == RoundStep::TimedOut || now > self.deadline {
             return Some(false);
         }
         if now < self.next_round_at {
             return None;
         }
         // A round may start a write pause. Clear the flag, so that it starts only once.
-        if let RoundStep::Round { pauses_writes, .. } = &mut self.next
+        if let RoundStep::Round { pauses_writes, .. } = &mut self.step
             && *pauses_writes
         {
             *pauses_writes = false;
@@ -214,15 +220,17 @@ impl BackupInProgress {
         if self.reads.iter().any(|read| read.copy.is_none()) {
             return None;
         }
-        // Every group has responded. The last round only rereads `main`, to confirm that the range
-        // map is still valid for the backup. After any other round, plan the next.
+        // Every group has responded, so this round is complete.
         let copies = self.reads.drain(..);
         let copies: Vec<_> = copies
             .filter_map(|read| Some((read.group, read.copy?)))
             .collect();
-        if self.next == RoundStep::Confirm {
-            let confirmed = cluster.map_at(cluster.group(MAIN).read_at(client));
-            return Some(self.rounds.is_valid_for(confirmed));
+        // The final round, `Confirm`, reads only `main`, the group that stores the range map. The
+        // backup succeeds if the map at the time of that read is still valid for the copied stores.
+        if self.step == RoundStep::Confirm {
+            let read_index = cluster.group(MAIN).read_at(client);
+            let current_map = cluster.map_at(read_index);
+            return Some(self.rounds.is_valid_for(current_map));
         }
         let revisions = copies.iter().map(|(_, store)| store.revision()).collect();
         let next = self.rounds.after_round(Time(now), revisions);
@@ -245,7 +253,7 @@ impl BackupInProgress {
             is_sent: false,
             copy: None,
         };
-        self.next = next;
+        self.step = next;
         self.reads = groups.into_iter().map(read).collect();
     }
 }
@@ -275,8 +283,12 @@ impl Read {
         }
     }
 
-    /// The store of the replica that responded to the read, or `None` if the read must be repeated. The
-    /// store may have advanced since the read, which is fine, but a restart may have set it back.
+    /// Copies the store of the replica that served the client's last read. Returns `None` if the
+    /// read must be repeated.
+    ///
+    /// The copy is taken a little after the read. The replica may have applied more entries by
+    /// then, which is harmless. But a replica that has restarted may be behind the read, and is not
+    /// copied.
     fn served_store(&self, cluster: &Cluster, client: u64) -> Option<Store> {
         let world = cluster.group(self.group);
         let last = world.last_operation(client)?;
@@ -304,9 +316,10 @@ fn check(
     if expected_states.contains(&saved) {
         return Ok(());
     }
-    // The backup is inconsistent, and the rest only improves the error message. It finds the key whose
-    // saved value was written last, and the key whose saved value was overwritten first. Each is held
-    // as a position in `expected_states` and the key's name.
+    // The backup is inconsistent. The rest of this function only looks for two keys that show why.
+    // For example, clients write `a` and then `b`, and the backup has the old `a` with the new `b`.
+    // Then `b` is `written_last`, and `a` is `overwritten_first`. Each variable holds a position in
+    // `expected_states` and the key's name.
     let mut written_last = (0, None);
     let mut overwritten_first = (expected_states.len(), None);
     for key in expected_states
@@ -328,8 +341,9 @@ fn check(
         overwritten_first = overwritten_first.min((last, name));
     }
     Err(CheckError::from(match (written_last, overwritten_first) {
-        // The key `earlier` was overwritten in state `last + 1`. The backup lacks that write, but has
-        // a write to the key `later` from a state after it.
+        // The saved value of the key `earlier` was current up to state `last`, and overwritten in
+        // the next state. The saved value of the key `later` was written only after that, in state
+        // `first`.
         ((first, Some(later)), (last, Some(earlier))) if first > last + 1 => {
             format!(
                 "a backup has a later write, to {later}, and lacks an earlier one, to {earlier}"

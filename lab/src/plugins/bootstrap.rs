@@ -64,11 +64,11 @@ impl Plugin for Bootstrap {
 
     fn stop(&mut self, cx: &mut Context) {
         cx.cluster.with_platform(|hosts: &mut Hosts, _| {
-            hosts.injects_crashes = false;
+            hosts.injects_faults = false;
             hosts
                 .hosts
                 .values_mut()
-                .for_each(|host| host.restarts = false);
+                .for_each(|host| host.awaits_restart = false);
         });
     }
 
@@ -121,15 +121,17 @@ struct Hosts {
     /// The highest machine that a host has occupied. A higher one is a new host.
     last_machine: u64,
     initial_members: Vec<u64>,
-    /// Whether an [`operator::Operator`] manages versions and reuses removed hosts.
+    /// Whether the run has an [`operator::Operator`], which upgrades hosts, erases their disks, and
+    /// replaces the hosts of removed members.
     has_operator: bool,
     /// The nodes that the operator has asked to promote.
     promoted: BTreeSet<u64>,
-    /// Whether a process may crash when it writes to its data directory.
-    injects_crashes: bool,
+    /// True during the fault phase and the final disk-loss check. A process may then crash when it
+    /// writes to its data directory, and a new host may get an older version.
+    injects_faults: bool,
     /// When each open connection was established, by (dialer, acceptor).
     connections: BTreeMap<(u64, u64), u64>,
-    /// The requests for a node ID that members are serving, by the requester's round.
+    /// The requests for a node ID that members are serving, by request ID.
     reservations: BTreeMap<u64, discovery::Reservation>,
     /// Crashes and starts for [`with_hosts`] to perform.
     events: Vec<Event>,
@@ -146,7 +148,7 @@ impl Hosts {
             initial_members: (1..=initial_members).collect(),
             has_operator: false,
             promoted: BTreeSet::new(),
-            injects_crashes: true,
+            injects_faults: true,
             connections: BTreeMap::new(),
             reservations: BTreeMap::new(),
             events: Vec::new(),
@@ -183,14 +185,15 @@ impl Hosts {
             .retain(|(from, to), _| *from != machine && *to != machine);
         let host = self.host_at(machine)?;
         host.process = Process::Down;
-        host.restarts = true;
+        host.awaits_restart = true;
         Some(host)
     }
 
     /// Updates a host's data directory. Returns `None` if the process crashes just before or after that.
     fn persist(&mut self, machine: u64, write: impl FnOnce(&mut host::DataDir)) -> Option<()> {
+        // Runs with an operator concentrate on joining the cluster, so they crash here more often.
         let crash_percent = if self.has_operator { 16 } else { 4 };
-        let crashes = self.injects_crashes && self.chance_percent(crash_percent);
+        let crashes = self.injects_faults && self.chance_percent(crash_percent);
         // Half of the crashes happen after the write, and half before it.
         if !crashes || self.chance_percent(50) {
             write(&mut self.host_at(machine)?.data);
@@ -203,7 +206,8 @@ impl Hosts {
         (!crashes).then_some(())
     }
 
-    /// Advances discovery, and queues crashes and restarts for the hosts whose process is down.
+    /// Advances each host's search for a cluster and a node ID. Then queues a crash for each
+    /// machine whose process has exited, and sometimes a restart.
     fn tick(&mut self, world: &mut World) {
         // Without an operator to reuse them, the hosts of removed members disappear.
         if !self.has_operator {
@@ -220,7 +224,7 @@ impl Hosts {
             .filter(|host| matches!(host.process, Process::Down))
         {
             self.events.push(Event::Crash(host.machine));
-            if host.restarts && self.rng.below(4) == 0 {
+            if host.awaits_restart && self.rng.below(4) == 0 {
                 self.events.push(Event::Start(host.machine));
             }
         }
@@ -260,6 +264,7 @@ impl Hosts {
 /// false means that the process is not running.
 impl Platform for Hosts {
     fn start_process(&mut self, world: &mut World, machine: u64, options: &mut NodeConfig) -> bool {
+        // A machine that no host has occupied yet is a new host, which must discover its node ID.
         if machine > self.last_machine {
             self.add(machine, Flags::WithoutId, LEVEL);
         }
@@ -282,7 +287,8 @@ impl Platform for Hosts {
         self.connections
             .retain(|(from, to), _| *from != machine && *to != machine);
         if let Some(host) = self.host_at(machine) {
-            // Unsynced writes may survive.
+            // The node's unsynced entries may survive the crash, so record the protocol version
+            // that is needed to read them.
             host.record_log_level(world);
             if matches!(host.process, Process::Running(_)) {
                 host.process = Process::Down;

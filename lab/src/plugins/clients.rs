@@ -35,7 +35,8 @@ pub struct Observation {
     pub replica: u64,
     pub event: NodeEvent,
     pub store: Store,
-    /// The group's previous store, if this replica is the first to apply an entry.
+    /// The group's store before the entry, if the event applies an entry that no other replica has
+    /// applied yet.
     pub previous: Option<Store>,
 }
 
@@ -44,7 +45,8 @@ pub struct Observation {
 pub struct Clients {
     /// The events of this tick. Those of one group are in order.
     pub observations: Vec<Observation>,
-    /// The next step of each lock call, by handler ID, as its node requested it in this tick.
+    /// The reads, writes and results that nodes have produced for lock calls in this tick, by the
+    /// ID of the call's handler.
     pub lock_steps: BTreeMap<u64, LockStep>,
     /// The most advanced store of each group.
     pub stores: BTreeMap<u32, Store>,
@@ -102,7 +104,8 @@ impl Clients {
 }
 
 impl Context {
-    /// Whether workloads may start operations. That needs replicas that are configured as in the server.
+    /// Whether workloads may start operations: only in the fault phase, and only if the replicas
+    /// use the server's options, without which they report no events.
     pub(super) fn is_under_load(&self) -> bool {
         self.phase == Phase::Faults && self.cluster.group(MAIN).setup().as_server
     }

@@ -15,7 +15,8 @@ const REGRANTED_LEASE: i64 = -1;
 const CONTESTED_LEASE: i64 = -2;
 /// A session ID that no run reaches.
 const UNKNOWN_SESSION: u64 = 1 << 40;
-/// After a stall, a leader may propose one batch of revocations before it checks its deadlines.
+/// How many revocations may still find the lease after its deadline. A leader that was stalled may
+/// propose one batch of waiting requests before it checks for expired leases.
 const MAX_LATE_REVOCATIONS: u64 = 20;
 
 /// Revokes a lease just before it expires, and immediately grants its ID again. The new lease must survive.
@@ -82,7 +83,8 @@ impl Plugin for Regrants {
 pub struct RejectedRevocations {
     /// Recent calls, with the times at which they were sent.
     calls: VecDeque<(u64, u64)>,
-    /// The term in which the lease was last seen, and when it was first seen in that term.
+    /// The latest term in which a rejected revocation found the lease, and the time of the first
+    /// such revocation in that term.
     first_seen: Option<(u64, u64)>,
     /// Revocations that were sent after the lease's deadline, and applied before its expiry.
     late_revocations: u64,

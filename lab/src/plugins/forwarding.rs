@@ -95,8 +95,9 @@ impl Write {
         match response {
             Some(Response::NotExecuted) => self.is_rejected = true,
             Some(Response::Written(write, _)) => match &write.result {
-                // The store rejected the write because its key is migrating. That rules out an
-                // execution only for a write that is never retried (`Effect::Once`).
+                // The store rejected this attempt, because its key is migrating. If the node may
+                // retry the write, an earlier attempt may still have executed. So only a write that
+                // is never retried (`Effect::Once`) counts as rejected.
                 CommandResult::Rejected(_) => self.is_rejected = self.effect == Effect::Once,
                 result if self.results.contains(result) => {}
                 result => {

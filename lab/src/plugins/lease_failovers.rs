@@ -19,9 +19,10 @@ use raftwerk_sim::{Action, HEALING_TIME};
 const TTL: u64 = 2_000_000;
 /// A failover may restart the TTL once. The extra second allows for elections and commits.
 const MAX_LIFETIME: u64 = 2 * TTL + 1_000_000;
-/// Half of the time between leadership transfers.
+/// The pause before and after each leadership transfer, in microseconds.
 const PAUSE: u64 = 200_000;
-/// A leader that needs longer than this to apply its entries transfers without the remaining TTLs.
+/// A leader delays a leadership transfer for at most this long, to tell its successor how much time
+/// each lease has left.
 const MAX_TRANSFER_DELAY: u64 = 1_000_000;
 
 /// What happens before the leadership transfers, as the module documentation describes.
@@ -47,6 +48,7 @@ impl Plugin for LeaseFailovers {
             Variant::RollingRestart => check_transfer_after_election(cx)?,
             Variant::Outage => {}
         }
+        // Abandon two leases: one that was renewed once, and one that was never renewed.
         let leases = [grant(cx, TTL)?, grant(cx, TTL)?];
         renew(cx, leases[0])?;
         if variant == Variant::Outage {
@@ -102,7 +104,9 @@ fn start_ttl(cx: &mut Context, lease: i64, request: &Request) -> Result<(), Chec
         .record_renewal(lease, sent_at, Incarnation::of(&cx.cluster, MAIN, None))
 }
 
-/// The TTLs that a leader logs for its successor must not undo a later renewal.
+/// Renews a lease while the leader is transferring its leadership. The leader has just logged the
+/// leases' remaining TTLs for its successor, and that older value must not undo the renewal. The
+/// lease checks that run during `sleep` fail if the lease ends early.
 fn check_renewal_during_transfer(cx: &mut Context) -> Result<(), CheckError> {
     let lease = grant(cx, TTL)?;
     renew(cx, lease)?;
@@ -112,13 +116,16 @@ fn check_renewal_during_transfer(cx: &mut Context) -> Result<(), CheckError> {
     sleep(cx, TTL)
 }
 
-/// Restarts the leader, and asks its successor to transfer back at once. The successor must first pass on
-/// the remaining TTLs, which the restarted node no longer knows.
+/// Checks that a leadership transfer right after an election does not reset a lease's TTL.
+///
+/// The leader S1 restarts, and so forgets how much time the leases have left. S2 is elected, and is
+/// asked at once to transfer the leadership back. S2 must first log the remaining TTLs for S1.
 fn check_transfer_after_election(cx: &mut Context) -> Result<(), CheckError> {
     let counts = |cx: &Context| cx.cluster.group(MAIN).counts();
     let before = counts(cx);
-    // A node that started from a snapshot resets all TTLs, unless it has since applied a logged renewal.
-    // Such a reset would fail this check, so first renew an unrelated lease.
+    // A node that has started from a snapshot may give all leases a full TTL, unless it has applied
+    // a renewal since. That would look like the bug, so put a renewal of another lease into the log
+    // first.
     let unrelated_lease = grant(cx, TTL)?;
     renew(cx, unrelated_lease)?;
     // Let five sixths of this lease's TTL pass, so that a reset would be obvious.
@@ -134,11 +141,12 @@ fn check_transfer_after_election(cx: &mut Context) -> Result<(), CheckError> {
         return Ok(());
     }
     let any_index = 0;
-    let is_delayed = !leader_knows_ttls(cx, any_index);
+    let must_delay_transfer = !leader_knows_ttls(cx, any_index);
     request_transfer(cx, Some(old_leader));
     sleep(cx, MAX_TRANSFER_DELAY)?;
     let has_transferred = leader(cx) == old_leader;
-    // Far more than the lease has left, but less than its full TTL.
+    // Wait for the lease to expire. It was granted for `3 * TTL`, and has less than `TTL / 2` left.
+    // So it outlasts this deadline only if its TTL was reset.
     let deadline = cx.cluster.now() + 2 * TTL;
     run_until(cx, |cx| {
         cx.expected.leases.has_ended(lease) || cx.cluster.now() >= deadline
@@ -149,7 +157,10 @@ fn check_transfer_after_election(cx: &mut Context) -> Result<(), CheckError> {
     if has_transferred
         && (after.elections, after.installs) == (before.elections + 2, before.installs)
     {
-        cx.count("transfers.delayed_after_election", is_delayed.into());
+        cx.count(
+            "transfers.delayed_after_election",
+            must_delay_transfer.into(),
+        );
         if !cx.expected.leases.has_ended(lease) {
             return Err(format!("a leadership transfer resets a TTL: lease {lease}").into());
         }
@@ -163,11 +174,12 @@ fn request_transfer(cx: &mut Context, to: Option<u64>) {
         .with_group(MAIN, |world| world.act(&Action::Transfer { node, to }).ok());
 }
 
-/// Crashes the leader, and isolates all other nodes for a TTL. Clients must still get a chance to
-/// renew.
+/// Checks that leases survive a whole TTL without a leader. Their clients could not renew them
+/// during that time, and must get a chance to do so afterwards.
 fn check_outage(cx: &mut Context, mut leases: Vec<i64>) -> Result<(), CheckError> {
     // Lets the followers apply the grants.
     sleep(cx, PAUSE)?;
+    // Ignore leases that are close to their expiry already.
     leases.retain(|lease| cx.expected.leases.time_left(*lease) > TTL / 2);
     cx.perform(Event::Crash(leader(cx)));
     for (node, _) in Vec::from_iter(cx.cluster.nodes()) {
@@ -197,12 +209,14 @@ fn transfer_leadership(cx: &mut Context, restarts: bool) -> Result<(), CheckErro
         .find(|voter| voter.0 > node)
         .unwrap_or(&voters[0])
         .0;
-    // Restarting the only voter would lose the remaining TTLs.
+    // Do not restart the only voter. No other node could tell it how much time the leases have
+    // left.
     if restarts && next != node {
         cx.perform(Event::Crash(next));
         cx.perform(Event::Start(next));
     }
     sleep(cx, PAUSE)?;
+    // Wait until the next leader has caught up with the most advanced replica.
     let applied = cx.clients.stores[&MAIN].applied();
     run_until(cx, |cx| {
         cx.cluster
@@ -217,12 +231,13 @@ fn transfer_leadership(cx: &mut Context, restarts: bool) -> Result<(), CheckErro
     sleep(cx, PAUSE)
 }
 
-/// Whether the leader has applied index `applied` and an entry of its own term. Until then it does
-/// not know the leases' remaining TTLs, and must delay a leadership transfer.
-fn leader_knows_ttls(cx: &Context, applied: u64) -> bool {
+/// Whether the leader has applied `min_index` and an entry of its own term. Until then it does not
+/// know how much time each lease has left. It must pass those times to its successor, so it has to
+/// delay a leadership transfer.
+fn leader_knows_ttls(cx: &Context, min_index: u64) -> bool {
     cx.cluster.group(MAIN).raft(leader(cx)).is_some_and(|raft| {
         let view = raft.view();
-        view.applied().0 >= applied && view.term_at(view.applied()) == Some(view.term())
+        view.applied().0 >= min_index && view.term_at(view.applied()) == Some(view.term())
     })
 }
 

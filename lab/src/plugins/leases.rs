@@ -27,10 +27,11 @@ enum Behavior {
     Steady,
     /// Revokes its lease soon after the first migration.
     RevokesEarly,
-    /// Pauses between a search and its write, so that a migration or an expiry can overtake the write.
+    /// Pauses before the write that completes a renewal or revocation, so that a key migration or
+    /// the lease's expiry can happen first.
     Stalling,
-    /// Uses any node, sometimes renews at the deadline, and soon abandons its lease. Only the last renewal
-    /// of a lease shows whether the TTL was honored.
+    /// Uses any node, sometimes renews at the deadline, and soon abandons its lease. Abandoning is
+    /// useful, because an early expiry can be seen only after a lease's last renewal.
     Erratic,
 }
 
@@ -41,7 +42,8 @@ enum LeaseRequest {
     },
     /// Attaches this key to the lease.
     Attach(String),
-    /// Renews the lease in its home group, and then searches other groups for copies of it.
+    /// Renews the lease in the group that granted it, and then searches other Raft groups for
+    /// copies. A key migration copies a lease to the group that receives its keys.
     Renew,
     /// Renews a shared lease (one with copies in several Raft groups) by a write to `main`.
     RenewInMain,
@@ -61,7 +63,7 @@ struct Client {
     lease: i64,
     /// False if the next operation needs a new lease.
     has_lease: bool,
-    /// The group that owned the lease's first key, and that key.
+    /// The Raft group that granted the lease, and a key that this group owned at the time.
     home_group: u32,
     key: String,
     /// The home group's leader at the start of the operation.
@@ -186,12 +188,15 @@ impl Client {
             .map(|leader| leader.0);
         let has_failed_over = self.leader != leader;
         self.leader = leader;
-        // The lease is abandoned or revoked with a chance of one in these numbers.
+        // Each behavior has its own odds. For example, a steady client abandons its lease in one of
+        // 256 operations, and revokes it in one of 64, but only once the lease has copies in
+        // several groups.
         let (abandon_one_in, revoke_one_in, may_revoke) = match self.behavior {
             Behavior::Steady => (256, 64, spans_groups),
             Behavior::RevokesEarly => (32, 3, spans_groups),
             Behavior::Stalling => (32, 3, true),
-            // A renewal is most likely to be lost with its leader.
+            // Abandon the lease more often after a leader change. A new leader is the most likely
+            // to have missed the last renewal, which then shows as an early expiry.
             Behavior::Erratic => (if has_failed_over { 2 } else { 5 }, 12, true),
         };
         if !self.has_lease || self.rng.below(abandon_one_in) == 0 {
@@ -211,8 +216,9 @@ impl Client {
         };
         self.lease = cx.clients.next_id().cast_signed();
         self.has_lease = false;
-        // The last key drawn selects the Raft group that grants the lease. So a lease without keys
-        // also draws one, and the truncation below removes the step that would attach it.
+        // The lease is granted by the Raft group that owns the last of these random keys. A lease
+        // without keys needs a group too, so at least one key is drawn, and `truncate` then removes
+        // the surplus `Attach` step.
         for _ in 0..key_count.max(1) {
             self.key = format!(
                 "{}/{}",
@@ -233,7 +239,8 @@ impl Client {
         let lease = self.lease;
         let home_group = self.home_group;
         let map = cx.cluster.map();
-        // Skip keys that the home group does not own.
+        // A key can be attached only in the group that granted the lease (its home group), so drop
+        // the steps for keys that other groups own.
         self.plan.retain(
             |step| !matches!(step, LeaseRequest::Attach(key) if map.group_of(key.as_bytes()) != home_group),
         );
@@ -335,14 +342,14 @@ impl Client {
                 LeaseRequest::Revoke(Command::RevokeLeases { .. }, _),
                 CommandResult::LeasesRevoked { count: 1, .. },
             ) => {
-                // The client found the lease in only one group, and revoked it there. If a key
-                // survives, a migration moved it to another group before the revocation was
-                // applied.
+                // The client found the lease in only one Raft group, and has revoked it there. So
+                // all of its keys must be gone. A remaining key means that a migration moved it to
+                // another group just before the revocation was applied.
                 self.check_no_keys(cx, "a migrated key escapes a revocation")?;
             }
-            // The group no longer had the lease, so drop the remaining steps. Keep the final check
-            // for leftover keys only if the TTL has not run out, because a lease that has expired
-            // may still have keys in other groups for a while.
+            // Nothing was revoked, because the group no longer had the lease. Drop the remaining
+            // steps, but keep the final check for leftover keys if the lease's TTL has not run out.
+            // (After an expiry, other groups may keep its keys for a while.)
             (
                 LeaseRequest::Revoke(Command::RevokeLeases { .. }, _),
                 CommandResult::LeasesRevoked { .. },
@@ -353,6 +360,7 @@ impl Client {
                     _ => false,
                 });
             }
+            // Expected results that need no check.
             (LeaseRequest::Attach(_), CommandResult::Transaction { .. })
             | (
                 LeaseRequest::Revoke(..),
@@ -380,8 +388,8 @@ impl Client {
                 .on_response(&self.map, store.lease(self.lease).as_ref()),
             None => {
                 self.search.skip(&self.map);
-                // Sometimes abandon the lease, so that it ends while a range with a copy awaits
-                // recovery.
+                // The group is unavailable, and may have lost its quorum. Abandon the lease one
+                // time in eight, to test a lease that ends before that group is recovered.
                 self.has_lease &= self.rng.below(8) > 0;
             }
         }
@@ -393,15 +401,17 @@ impl Client {
             // A migration may be creating a copy that the search missed, so do not revoke now.
             LeaseRequest::FindCopies if self.search.overlaps_migration(&self.map) => {}
             LeaseRequest::FindCopies => self.plan_revocation(cx),
-            // The step is a renewal. A lease with several copies also needs a write to `main`. Any
-            // other lease was renewed by the first read of the search.
+            // The remaining arms handle a renewal. If the lease has copies in several groups, the
+            // renewal must also be written to `main`. Otherwise the first read of the search has
+            // already renewed the lease.
             _ if is_shared => self.plan.push(LeaseRequest::RenewInMain),
             _ => self.check_renewal(cx)?,
         }
         Ok(())
     }
 
-    /// Distinguishes this lease from an older one with its ID that a recovery may have restored.
+    /// Identifies this instance of the lease. Recovering a range from a backup can restore an older
+    /// lease with the same ID.
     fn incarnation(&self, cx: &Context) -> Incarnation {
         Incarnation::of(&cx.cluster, self.home_group, self.search.lease())
     }
@@ -433,8 +443,9 @@ impl Client {
         }
     }
 
-    /// Completes a renewal. It counts as acknowledged only if the search for the lease's copies has
-    /// found no gap: a Raft group that should have a copy, but has none.
+    /// Completes a renewal, after the search for the lease's copies in other Raft groups. If the
+    /// search has found a gap (a group that should have a copy, but has none), the renewal has
+    /// failed. Otherwise the lease is now guaranteed for another TTL.
     fn check_renewal(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let lease = self.lease;
         let search = &self.search;

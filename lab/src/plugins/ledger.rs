@@ -29,6 +29,8 @@ struct KeyHistory {
     owner: Option<u32>,
     /// The revision of the last change, including deletions and migrations.
     revision: u64,
+    /// All values that were written. Each write has a unique value, so a repeat is a duplicated
+    /// write.
     values: BTreeSet<Payload>,
 }
 
@@ -41,8 +43,8 @@ pub struct ExpectedState {
     pub leases: ExpectedLeases,
     /// The map at the previous tick.
     previous_map: RangeMap,
-    /// The map generation at the last ownership check.
-    generation: u64,
+    /// The version (generation) of the range map when `check_owners` last ran.
+    checked_generation: u64,
     /// Incremented whenever a key changes.
     pub version: u64,
     /// For coverage: the group of each write whose key migrated away within the same tick.
@@ -72,7 +74,10 @@ impl Plugin for StateChecker {
 }
 
 impl ExpectedState {
-    /// Checks new changes. A key can migrate within one tick, so the groups are merged by revision.
+    /// Checks and records the key changes that the Raft groups have committed since the last call.
+    ///
+    /// A key can be written in one group, migrate, and be written in another, all within one tick.
+    /// So the changes of all groups are processed in the order of their revisions.
     pub fn update(&mut self, cluster: &Cluster) -> Result<(), CheckError> {
         self.processed.resize(cluster.groups().len(), 0);
         let views = Vec::from_iter(cluster.groups().map(|group| cluster.group(group)));
@@ -85,7 +90,8 @@ impl ExpectedState {
                     views[group as usize].model_change(self.processed[group as usize])?,
                 ))
             })
-            // At equal revisions, the removal from the source precedes the arrival in the target.
+            // A migration removes a key from one group and adds it to another, possibly at the same
+            // revision. The addition has no `before`, and so sorts second.
             .min_by_key(|(_, change)| (change.revision, change.before.is_none()))
         {
             self.processed[group as usize] += 1;
@@ -98,10 +104,10 @@ impl ExpectedState {
         // Check ownership once per map generation, when no keys are in transit.
         let awaits_keys = |range: &KeyRange| awaits_keys(cluster, range);
         if map.migration.is_none()
-            && map.generation > self.generation
+            && map.generation > self.checked_generation
             && !map.ranges.iter().any(awaits_keys)
         {
-            self.generation = map.generation;
+            self.checked_generation = map.generation;
             self.check_owners(cluster)?;
         }
         Ok(())
@@ -138,7 +144,9 @@ impl ExpectedState {
         in_transit.filter_map(|history| history.item.as_ref())
     }
 
-    /// Resets a recovered range's keys to the `items` that its new group will import.
+    /// Resets the expected keys of a range whose Raft group was replaced after it lost its quorum.
+    /// The range's old keys are forgotten, and `items` are in transit until the new group imports
+    /// them.
     pub fn recover(&mut self, cluster: &Cluster, group: u32, items: Vec<KeyValue>) {
         for (key, history) in &mut self.keys {
             if history.owner.unwrap_or(cluster.map().group_of(key)) == group {
@@ -152,7 +160,7 @@ impl ExpectedState {
         }
         self.processed.resize(cluster.groups().len(), 0);
         self.processed[group as usize] = 0;
-        self.leases.recover();
+        self.leases.on_recovery();
         self.version += 1;
     }
 
@@ -176,7 +184,8 @@ impl ExpectedState {
         let history = self.keys.entry(item.key.clone()).or_default();
         // A migration appears as a removal from the source group, followed by an arrival in the target.
         let arrives = is_migrated && before.is_none();
-        // A key must arrive exactly as it was last written. Any other change must start from there.
+        // A migrated key must arrive with the value that was last written. For any other change,
+        // that value must be the one before the change.
         let expected_item = if arrives { after } else { before };
         // An arrival may have the revision of its removal. Any other change needs a higher one.
         let min_revision = if arrives {
@@ -232,10 +241,12 @@ impl ExpectedState {
 
     /// Whether this group was allowed to apply a write to `key` at log `index`.
     ///
-    /// The range map must have routed the key to the group, except for a stray key, which a client
-    /// sends to a range by name. `main` stores the map, so its map at `index` is known. For a range,
-    /// the current map is used. The key may have migrated away later in the same tick, so the previous
-    /// tick's map counts too, provided that the range now rejects the key.
+    /// The range map must have assigned the key to the group. Stray keys are exempt, because a test
+    /// client deliberately sends them to a range that does not own them.
+    ///
+    /// The map is stored in `main`, so for `main` the exact map at `index` is known. For another
+    /// group, the current map is used. The key may have migrated away after the write but within
+    /// the same tick. So the previous tick's map is accepted too, if the group now rejects the key.
     fn was_routed_here(&self, cluster: &Cluster, group: u32, key: &Payload, index: u64) -> bool {
         if group == MAIN {
             return is_stray(key) || cluster.map_at(index).group_of(key) == MAIN;
@@ -255,6 +266,8 @@ impl ExpectedState {
             .filter(|(_, history)| history.item.is_some())
         {
             let is_routed_to_owner = history.owner.is_some_and(|owner| match is_stray(key) {
+                // A stray key was deliberately written to a range that does not own it. It only
+                // needs that range to still exist.
                 true => !cluster.map().is_retired(owner),
                 false => owner == cluster.map().group_of(key),
             });
@@ -268,7 +281,8 @@ impl ExpectedState {
     }
 }
 
-/// Whether a recovered range is still waiting for its keys to be imported.
+/// Whether a range has got a new, empty Raft group after losing its quorum, and the recovery has
+/// not imported its keys yet.
 pub(super) fn awaits_keys(cluster: &Cluster, range: &KeyRange) -> bool {
     let store = cluster.store_at(range.group, LATEST);
     // An empty store is at revision 1.
@@ -299,7 +313,9 @@ pub(super) fn all_items(store: &Store) -> Vec<KeyValue> {
     store.range(b"", None, usize::MAX).items
 }
 
-/// Whether a store wrongly serves reads of a key at the revision before its migration.
+/// Whether a group still serves reads of a key at the revision just before the key's migration,
+/// which is `change`. A key's history does not migrate with it, so such a read must fail as
+/// compacted.
 fn serves_old_revision(cluster: &Cluster, group: u32, change: &ModelChange, key: &Payload) -> bool {
     let old_read = Range {
         revision: change.revision - 1,

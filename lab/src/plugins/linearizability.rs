@@ -52,10 +52,11 @@ impl Plugin for Linearizability {
                 history.extend(recorder.group_history(group));
             }
         }
-        // A recovery may lose acknowledged writes, so check its keys only up to that time.
+        // Recovering a range that has lost its quorum may discard acknowledged writes. So for the
+        // keys of such a range, keep only the history before the recovery.
         for ((group, _), (time, map)) in &self.recoveries {
             history.retain_mut(|operation| {
-                map.group_of(&operation.key) != *group || truncate(operation, *time)
+                map.group_of(&operation.key) != *group || keep_until(operation, *time)
             });
         }
         cx.count("linearizability.operations", history.len() as u64);
@@ -78,7 +79,7 @@ impl Plugin for Linearizability {
 }
 
 /// Reduces an operation to what was known at `time`. Returns false if it had not started.
-fn truncate(operation: &mut Operation, time: u64) -> bool {
+fn keep_until(operation: &mut Operation, time: u64) -> bool {
     if matches!(operation.outcome, Outcome::Completed { at, .. } if at > time) {
         operation.outcome = Outcome::Unknown;
     }

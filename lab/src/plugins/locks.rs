@@ -91,7 +91,9 @@ impl Locks {
         }
     }
 
-    /// A recovery may lose a client's key or lease, or restore an older key. Fencing tokens must still increase.
+    /// Resets the clients that a range recovery has affected in this tick. A recovery may lose a
+    /// client's lock key or lease, or restore an older key. `last_grant` is kept, because fencing
+    /// tokens must increase even then.
     fn follow_recoveries(&mut self, cx: &Context) {
         let map = cx.cluster.map();
         let owner = map.group_of(&self.name);
@@ -115,8 +117,9 @@ impl Locks {
         }
     }
 
-    /// Counts the cleanups of abandoned calls, which are the only deletes of a lock key with a
-    /// single condition.
+    /// Counts the cleanups: when a client abandons a lock call, the server tries to delete the key
+    /// that the call has queued. A cleanup is recognized as a transaction that deletes a lock key
+    /// under exactly one condition. An unlock has more conditions.
     fn count_cleanups(&self, cx: &mut Context) {
         let mut deleted = 0;
         let mut missed = 0;
@@ -211,8 +214,8 @@ impl Locks {
         let value = b"";
         let owns_lease = false;
         let waiter = Waiter::new(&self.name, client.lease, value, owns_lease);
-        // A client that may hold the lock unlocks two times out of three. Otherwise it locks
-        // again.
+        // A client that holds the lock, or whose unlock has not completed, sends an unlock two
+        // times out of three. Otherwise it calls lock again, which a holder may do too.
         if client.state != State::Locking && rng.below(3) > 0 {
             client.state = State::Unlocking;
             client.next_call_at = now + rng.within(50_000, 300_000);
@@ -226,7 +229,8 @@ impl Locks {
         }
         let mut handler = Handler::new(cx, rng, index, target, Job::Lock(Some(waiter)));
         if rng.below(3) == 0 {
-            // Delay the call, so that the client's immediate retry overtakes it.
+            // Delay the call. `next_call_at` stays in the past, so the client retries at once, and
+            // the retry overtakes this call.
             handler.starts_at += rng.below(600_000);
         } else {
             // The client's timeout ranges from one round trip to several elections.
@@ -265,9 +269,11 @@ impl Locks {
                 // At the revision of the grant, this client must have been first in the queue.
                 let queue = items_at(&cx.cluster, group, &queue_head(&self.name).keys, revision);
                 check_first(queue.iter(), client.lease)?;
-                let (last_token, _) = self.last_grant;
+                let (last_token, _last_lease) = self.last_grant;
                 let grant = (token, client.lease);
-                // The response to an expired holder may arrive after its successor's.
+                // Fencing tokens must increase, with two exceptions. A holder that locks again gets
+                // the same grant. And the response to a holder whose lease has ended may arrive
+                // after the response to the next holder.
                 if grant != self.last_grant && !cx.expected.leases.has_ended(client.lease) {
                     if token <= last_token {
                         return Err(

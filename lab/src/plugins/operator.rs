@@ -93,14 +93,17 @@ impl Picker<'_> {
         let index = self.rng.below(BOUNDARIES.len() as u64 - 1) as usize;
         let new = free_name?.to_string();
         let from = BOUNDARIES[index].to_string();
-        // The new range may extend at most to the start of the next existing range.
-        let mut ends = BOUNDARIES[index + 1..].iter();
-        let next = ends.position(|end| map.ranges.iter().any(|range| range.from == *end));
+        // Pick the end of the new range among the later boundaries, but not beyond the start of the
+        // next existing range.
         let later_boundaries = &BOUNDARIES[index + 1..];
+        let next = later_boundaries
+            .iter()
+            .position(|end| map.ranges.iter().any(|range| range.from == *end));
         let ends = next.map_or(later_boundaries, |next| &later_boundaries[..=next]);
         let to = self.one_of(ends)?.to_string();
-        // Split the range that contains the boundary. If `main` has it, either split `main` or add
-        // a range.
+        // Split the range that contains `from`. If no range does, the key belongs to the `main`
+        // group. There are two commands that take keys from `main`, so choose between a split and
+        // an addition.
         let (name, to) = match map.range_of(from.as_bytes()) {
             Some(range) => (range.name.clone(), None),
             None if self.rng.below(2) == 0 => (MAIN.to_string(), Some(to)),

@@ -38,8 +38,8 @@ struct Read {
     node: u64,
     group: u32,
     path: ReadPath,
-    /// The permissions must be at least this new, counted in changes: the number acknowledged when
-    /// the read, or the write of its value, was sent.
+    /// The number of permission changes that the read must respect. These are the changes that had
+    /// been acknowledged when the read was sent, or when the write of the returned value was sent.
     epoch: usize,
 }
 
@@ -62,14 +62,15 @@ pub struct Permissions {
     pending: BTreeMap<u64, Pending>,
     /// The group and lease of each revocation that Bob has yet to send.
     planned_revocations: Vec<(u32, i64)>,
-    /// The last epoch whose change has been acknowledged. Enabling also waits for the notices.
+    /// The number of permission changes that count as acknowledged to the administrator. A change
+    /// that enables authentication counts only once `unnotified` is empty.
     acknowledged_epoch: usize,
     /// The ranges that have yet to apply the notice, a log entry that tells them that
     /// authentication is now enabled.
     unnotified: Vec<u32>,
-    /// The entry of that notice. `None` while authentication is disabled.
+    /// The encoded log entry of the current notice. `None` while authentication is disabled.
     notice: Option<Vec<u8>>,
-    /// The group, log index and entry of each notice.
+    /// The group, log index and encoded entry of each notice that a range has applied.
     notices: Vec<(u32, u64, Vec<u8>)>,
     /// The last store of `main` with authentication disabled.
     last_main_without_auth: Option<Store>,
@@ -84,8 +85,9 @@ impl Plugin for Permissions {
         let bob = self.bob();
         self.shared_leases
             .tick(cx, &mut self.rng, bob, self.history.settings())?;
-        // Advance each outstanding call: a read is authorized, and a lease is granted, gets a key,
-        // and is then renewed by Bob.
+        // Handle the responses. There are two sequences of calls. A key is read, and then the read
+        // is authorized, possibly after a second read of the permissions. Or a lease is granted,
+        // gets a key, and is then renewed by Bob, a user without permissions.
         for (call, pending) in std::mem::take(&mut self.pending) {
             match (cx.clients.response(call), pending) {
                 (None, pending) => {
@@ -104,6 +106,8 @@ impl Plugin for Permissions {
                     self.renew(cx, group, lease);
                 }
                 (Some(Response::Read(store)), Pending::Renewal(lease, epoch)) => {
+                    // Bob's renewal has succeeded. That is a violation if the lease has a key,
+                    // unless the permissions have changed since he sent it.
                     if epoch == self.history.epoch() && store.keys_of_lease(lease).count() > 0 {
                         return Err(
                             format!("a lease is renewed without permission: {lease}").into()
@@ -146,8 +150,10 @@ impl Permissions {
         Some(Caller::User(BOB.into(), user.since))
     }
 
-    /// Acknowledges the last permission change, once every range knows that authentication is
-    /// enabled.
+    /// Marks the last permission change as acknowledged, unless it still waits for a range.
+    ///
+    /// When authentication is enabled, the server writes a log entry that says so (the notice) to
+    /// every range. It acknowledges the change only after all ranges have applied that entry.
     fn acknowledge(&mut self, cx: &mut Context) {
         let settings = self.history.settings();
         if !settings.access.enabled {
@@ -172,11 +178,11 @@ impl Permissions {
         cx.send(cx.any_replica(group, &mut self.rng)?, notice)
     }
 
-    /// Proposes the next permission change; grants and revocations alternate. Disabling authentication is
-    /// one way to grant everything.
+    /// Proposes the next permission change. The changes alternately grant and revoke Ada's access.
+    /// Some grants also disable authentication, and the next change enables it again.
     fn change_access(&mut self, cx: &mut Context) -> Option<u64> {
         let extra_change = match self.history.epoch() {
-            // The epoch is the number of permission changes so far.
+            // The epoch is the number of changes so far. The first change also creates Bob.
             0 => Change::AddUser(BOB.into(), None),
             epoch if !is_granted(epoch) && self.rng.below(3) == 0 => Change::Disable,
             _ => Change::Enable(Secret::default()),
@@ -242,6 +248,7 @@ impl Permissions {
 
     /// Bob, who has no permissions, tries to revoke a lease. This must fail if the lease has a key.
     fn revoke(&mut self, cx: &mut Context, group: u32, lease: i64) -> Option<u64> {
+        // The nonexistent `MARKER_LEASE` lets the checker tell this revocation from an expiry.
         let leases = vec![lease, MARKER_LEASE];
         self.send_as_bob(cx, group, lease, write(Command::RevokeLeases { leases }))
     }
@@ -258,7 +265,9 @@ impl Permissions {
         Some(())
     }
 
-    /// Sends Bob's request to a current or deposed leader, as if another node had forwarded it.
+    /// Sends a request of the unprivileged user Bob to a current or deposed leader, as if another
+    /// node had forwarded it. The guard makes the leader check his permissions for the lease's
+    /// keys.
     fn send_as_bob(
         &mut self,
         cx: &mut Context,
@@ -279,8 +288,10 @@ impl Permissions {
         cx.send_call(pick(&mut self.rng, &leaders)?.0, call, TIMEOUT)
     }
 
-    /// What a node knows about authentication: the settings in its replica of `main`, and the
-    /// "authentication is enabled" log entries (notices) that its replica of the range has applied.
+    /// What a node knows about whether authentication is enabled. The node has two sources: the
+    /// settings in `main`, its replica of the group that stores them, and the notices that `range`,
+    /// its replica of `group`, has applied. A notice is a log entry that says "authentication is
+    /// enabled".
     fn known_settings(&self, main: &Store, group: u32, range: &Store) -> KnownSettings {
         let settings = Settings::of(main);
         let notices = self.notices.iter();
@@ -294,7 +305,8 @@ impl Permissions {
         KnownSettings {
             applied: settings.revision,
             enabled: enabled_revisions.max().unwrap_or(0),
-            // A snapshot counts as having applied the notices that it covers.
+            // `applied_notices` also includes the notices that the replica has skipped by
+            // installing a snapshot, so none is missed.
             may_have_missed_notice: false,
         }
     }
@@ -317,13 +329,15 @@ impl Permissions {
         let epoch_of_value =
             value.and_then(|bytes| str::from_utf8(&bytes).ok()?.split(' ').next()?.parse().ok());
         read.epoch = read.epoch.max(epoch_of_value.unwrap_or(0));
-        // Choose the store of `main` from which the node takes its permissions.
+        // Permissions are stored in the `main` group. Choose the copy of its store that the node
+        // uses.
         let main = match read.group {
             MAIN => Some(store.clone()),
-            // Simulate a node whose `main` still has authentication disabled, because faults rarely
-            // produce that lag.
+            // Sometimes pretend that the node's replica of `main` lags so far that authentication
+            // is still disabled in it. Faults rarely produce that much lag.
             group if self.rng.below(8) == 0 => {
-                // A node routes no client to a new range before that range is in its map.
+                // The old store must already list the range that served the read. Otherwise a node
+                // with that store could not have routed the read there.
                 let has_range = |old: &Store| {
                     let ranges = Settings::of(old).ranges.ranges;
                     ranges.iter().any(|range| range.group == group)
@@ -356,9 +370,11 @@ impl Permissions {
         Ok(())
     }
 
-    /// Decides a read by the permissions in the store `main`. An epoch is the number of permission
-    /// changes so far. Fails if the store is from an epoch before `read.epoch`, and the permissions of
-    /// `read.epoch` would have decided differently.
+    /// Allows or denies a read by the permissions in `main`, and checks that decision.
+    ///
+    /// An epoch is the number of permission changes so far, and the read must respect all changes
+    /// up to `read.epoch`. It is a violation if `main` is from an earlier epoch, and its decision
+    /// differs from the one in `read.epoch`.
     fn check_read(&self, cx: &mut Context, read: Read, main: &Store) -> Result<(), CheckError> {
         let access = Settings::of(main).access;
         let is_allowed = is_allowed_by(&access, |permissions| {

@@ -62,6 +62,7 @@ impl QuorumLoss {
 impl Plugin for QuorumLoss {
     fn actions(&mut self, cx: &Context) -> Vec<Event> {
         if cx.cluster.now() < self.ends_at {
+            // Repeat the faults in every tick, because other plug-ins may have repaired them.
             return self.events.clone();
         }
         if self.rng.below(MEAN_INTERVAL) == 0 {

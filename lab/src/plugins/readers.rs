@@ -86,8 +86,9 @@ impl Readers {
         if let keys @ [_, ..] = cluster.workload_keys() {
             return keys[self.rng.below(keys.len() as u64) as usize].to_string();
         }
-        // Groups are numbered from 0 (`main`) to `newest`. Clamping one extra draw picks the newest
-        // range twice as often, which is useful because stale range maps lack it.
+        // Pick a group from 0 (`main`) to `newest`. The draw has one extra value, which `min` maps
+        // to `newest`. That doubles the reads of the newest range, which nodes with a stale range
+        // map do not know yet.
         let newest = cluster.map().ranges.len() as u64;
         let group = self.rng.below(newest + 2).min(newest) as u32;
         let range = cluster.map().group(group);
@@ -194,7 +195,8 @@ impl Readers {
         let key = read.key.as_bytes();
         let store = cluster.store_at(read.group, read_index);
         let keys = Keys::One(key.into());
-        // `main` serves the keys that belong to no range. A range's store knows its own bounds.
+        // Redirect the read if the group no longer owned the key. For `main`, which owns all keys
+        // outside the ranges, the range map decides. For a range, its store knows its own bounds.
         let has_left_main =
             read.group == MAIN && cluster.map_at(read_index).range_of(key).is_some();
         let rejects = |store: &Store| store.is_importing() || store.check_keys(&keys).is_err();

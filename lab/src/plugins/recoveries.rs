@@ -30,10 +30,12 @@ pub struct Recoveries {
 /// command has given up.
 #[derive(Default)]
 struct RangeState {
-    /// The store that the last command staged, and the file that it came from.
+    /// The keys and leases that the last `range recover` command planned to import.
     content: Option<PlannedStore>,
+    /// The backup file that this plan was made from.
     file: Option<Backup>,
-    /// The coverage counter for the operator's choice of data.
+    /// The coverage counter to increment when the recovery completes. It names the source of the
+    /// data.
     counter: &'static str,
     /// The keys that the lost group rejected because they had migrated away.
     migrated_keys: Vec<&'static str>,
@@ -121,7 +123,9 @@ fn may_replace(cx: &Context, range: &KeyRange) -> bool {
 }
 
 impl RangeState {
-    /// Reports a new group to the other plug-ins, and checks the group once it has its keys.
+    /// Follows a recovery, which replaces a range's lost Raft group with an empty one, and then
+    /// imports keys. Tells the other plug-ins about the replacement, and checks the new group after
+    /// the import.
     fn follow(&mut self, cx: &mut Context, group: u32) -> Result<(), CheckError> {
         let cluster = &cx.cluster;
         let map = cx.cluster.map();
@@ -131,6 +135,8 @@ impl RangeState {
         if let Some(range) = range.filter(|range| range.recoveries > self.recoveries) {
             self.recoveries = range.recoveries;
             self.awaits_keys = true;
+            // Expect the planned keys, unless the range's bounds or its incoming migration have
+            // changed since the planning.
             let content = self.content.as_ref().filter(|content| content.fits(map));
             let items = content
                 .map(|content| content.items.clone())
@@ -142,9 +148,10 @@ impl RangeState {
                 .is_some_and(|migration| [migration.source, migration.target].contains(&group));
             cx.count("recoveries.during_migration", is_migrating.into());
         } else if self.awaits_keys && !range.is_some_and(|range| awaits_keys(cluster, range)) {
+            // The recovery has imported the keys into the new group.
             self.awaits_keys = false;
             checks::check_revision(cluster, group)?;
-            checks::check_fence(cluster, group, &self.migrated_keys)?;
+            checks::check_rejects_migrated_keys(cluster, group, &self.migrated_keys)?;
             let keys = self
                 .content
                 .as_ref()

@@ -20,6 +20,8 @@ impl Plugin for Revisions {
     fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let cluster = &cx.cluster;
         let map = cx.cluster.map();
+        // Wait while keys are migrating or being recovered, because their new group's revision is
+        // not final yet.
         if map.migration.is_some() || map.ranges.iter().any(|range| awaits_keys(cluster, range)) {
             return Ok(());
         }

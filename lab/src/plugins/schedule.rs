@@ -19,8 +19,9 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// Each seed disables some `varied` choices and doubles others, because a run with few kinds of
-    /// actions explores each more deeply.
+    /// A choice is an action with its percent chance. The `fixed` choices keep their chances. Each
+    /// seed disables some of the `varied` choices and doubles others, because a run with fewer
+    /// kinds of actions explores each kind more deeply.
     pub fn new(
         streams: &mut Streams,
         source: Source,
@@ -81,6 +82,7 @@ impl Picker<'_> {
             .map()
             .ranges
             .iter()
+            // `moving` is 0 unless one of the range's replicas is being moved.
             .filter(|range| range.moving > 0);
         let busy = moving
             .flat_map(|range| &range.replicas)

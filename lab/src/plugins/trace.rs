@@ -34,11 +34,14 @@ impl Plugin for Trace {
     }
 }
 
-/// Feeds each group's events to its own reference machine.
+/// Feeds each Raft group's trace events to its own reference machine, a model of Figure 2 of the
+/// paper that rejects any event that the paper does not allow.
 #[derive(Clone, Default)]
 pub struct Validator {
     groups: BTreeMap<u32, Machine>,
+    /// The ID of the newest trace event that has been seen.
     last_event: u64,
+    /// Whether the nodes of `main` start with empty disks, which the paper does not cover.
     skips_main: bool,
     has_wal: bool,
 }
@@ -69,9 +72,13 @@ impl Validator {
             .filter(|traced| traced.id > last_seen);
         let result = events.try_for_each(|traced| {
             let mut event = traced.event.clone();
-            // A lease promise is measured by the node's own clock.
+            // With lease reads, a node must not vote for a while after it hears from its leader.
+            // The node measures that period with its own drifting clock, so convert the event's
+            // time.
             event.at = world.local_time(event.node.0, event.at);
             machine.accept(&event).map(|()| {
+                // A node that starts from the real WAL restores its commit index without a trace
+                // event, so tell the reference machine about it.
                 if self.has_wal
                     && matches!(event.kind, Kind::Booted { .. })
                     && let Some(raft) = world.raft(event.node.0)

@@ -17,8 +17,9 @@ pub const PREFIX: &str = "shared/";
 const KEYS: u64 = 5;
 const LEASES: u64 = 3;
 
-/// In some seeds, transactions compare a long key from this revision on. That needs request format 6,
-/// which also enables automatic compaction.
+/// In some seeds, transactions compare a very long key once the store has reached this revision.
+/// Such a key needs request format 6, and the first request in that format turns on automatic
+/// compaction. So these seeds test the store both before and after that switch.
 const LONG_KEY_FROM: u64 = 40;
 
 pub struct Transactions {
@@ -91,7 +92,9 @@ impl Transactions {
         }
     }
 
-    /// Deletes the first keys, and puts or reads the others, in any order. No key changes twice.
+    /// Builds one branch of a transaction, with its operations in random order. It deletes the keys
+    /// below a random number, and puts or reads each of the others. So no key is changed twice,
+    /// which the store would reject.
     fn branch(&mut self, value: u64) -> Vec<Operation> {
         let first = self.rng.below(KEYS);
         let keys = Keys::Between(key(0), key(first));

@@ -44,10 +44,11 @@ impl AccessHistory {
         }
     }
 
-    /// Whether a replica with this store must withhold the watch events of `revision` from the user.
-    /// It must if the user's permission was revoked at that revision, and the replica has seen no
-    /// change since. An epoch is the number of permission changes so far.
+    /// Whether a replica with this store must withhold the watch events of `revision` from the
+    /// user. That is the case if the user had no permission when `revision` was written, and the
+    /// replica has applied no permission change since.
     pub fn forbids_events(&self, revision: u64, store: &Store) -> bool {
+        // The epoch of the events: the number of permission changes before their revision.
         let event_epoch = self
             .changes
             .partition_point(|(_, store_revision)| *store_revision < revision);
@@ -87,9 +88,11 @@ impl AccessHistory {
 
 pub struct Users {
     history: AccessHistory,
-    /// The epoch in which each write was sent.
+    /// For each write, the number of permission changes (the epoch) when it was sent. A write's
+    /// number is its index in this list.
     writes: Vec<usize>,
-    /// The call ID, node and write of each read that precedes an authorization.
+    /// The linearizable reads that bring a node's permissions up to date before it authorizes a
+    /// write, as (call ID, node, number of the write).
     reads: Vec<(u64, u64, usize)>,
     rng: Stream,
 }
@@ -137,7 +140,9 @@ impl Users {
         }
     }
 
-    /// Sends a write to any leader, if a node's possibly stale settings allow it.
+    /// Authorizes write `number` by the node's own settings, which may be stale, and sends it to
+    /// any leader. The call carries the revision of those settings, so that the leader can reject
+    /// it if they are outdated.
     fn write_without_read(&mut self, cx: &mut Context, node: u64, number: usize) -> Option<u64> {
         let (put, revision) = authorize(cx, node, number)?;
         let leader = pick(
@@ -178,7 +183,8 @@ impl Users {
         Ok(())
     }
 
-    /// Checks that no write is applied while its permission has been revoked since before it was sent.
+    /// Checks the writes that were applied in this tick. It is a violation if the user had no
+    /// permission when a write was sent, and no permission has changed since.
     fn check_applied(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let mut written = 0;
         for (observation, entry, _) in cx.clients.applied() {
@@ -200,7 +206,8 @@ impl Users {
     }
 }
 
-/// Returns the write and the node's settings revision, if those settings allow it.
+/// Authorizes write `number` by a node's local settings. If they allow it, returns the command and
+/// the revision of those settings.
 fn authorize(cx: &mut Context, node: u64, number: usize) -> Option<(Command, u64)> {
     let put = Command::put(KEY, number.to_string());
     cx.cluster.with_group(MAIN, |world| {
@@ -209,7 +216,8 @@ fn authorize(cx: &mut Context, node: u64, number: usize) -> Option<(Command, u64
     })
 }
 
-/// Whether the user has permission in this epoch. Grants and revocations alternate.
+/// Whether the user has permission after `epoch` permission changes. The changes alternately grant
+/// and revoke it, starting with a grant.
 pub(super) fn is_granted(epoch: usize) -> bool {
     epoch % 2 == 1
 }

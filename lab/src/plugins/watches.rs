@@ -14,7 +14,8 @@ use raftwerk_wire::view::NodeCondition::Up;
 use std::collections::{BTreeMap, BTreeSet};
 use watchers::Watchers;
 
-/// A leader steps down within two election timeouts. The rest is for slow hosts and clocks.
+/// How many election timeouts an isolated replica may take to report that it has no leader. A
+/// leader steps down within two, and the other two allow for slow hosts and clocks.
 const ELECTION_TIMEOUTS: u64 = 4;
 
 /// The watch workload, by group ID.
@@ -24,9 +25,10 @@ pub struct Watches(BTreeMap<u32, GroupWatches>);
 struct GroupWatches {
     watchers: Watchers,
     access: AccessHistory,
-    /// For each replica that claims to know a leader, the last time at which that was plausible.
+    /// For each replica that claims to know a leader, the last time at which it could have had one.
     last_contact: BTreeMap<u64, u64>,
-    /// The replicas that the last check expected to report the loss of their leader.
+    /// The replicas that were cut off from all peers at the last check, and must soon report that
+    /// they have no leader.
     isolated: BTreeSet<u64>,
 }
 
@@ -78,10 +80,10 @@ impl GroupWatches {
         match observation.event {
             NodeEvent::KnowsLeader(true) => self.last_contact.insert(observation.replica, now),
             NodeEvent::KnowsLeader(false) => {
-                let count = self.isolated.remove(&observation.replica).into();
+                let was_isolated = self.isolated.remove(&observation.replica);
                 self.watchers
                     .counters
-                    .add("watches.isolation_reported", count);
+                    .add("watches.isolation_reported", was_isolated.into());
                 self.last_contact.remove(&observation.replica)
             }
             NodeEvent::Started => self.last_contact.remove(&observation.replica),
@@ -103,6 +105,7 @@ impl GroupWatches {
             });
             let is_reachable =
                 (1..=setup.nodes).any(|peer| peer != replica && world.reaches(peer, replica));
+            // Without CheckQuorum, an isolated leader never steps down.
             let keeps_leading =
                 !setup.switches.check_quorum && world.leaders().any(|leader| leader.0 == replica);
             // Restart the timer while the replica can still have a leader, or is not running.

@@ -86,10 +86,12 @@ pub fn service(seed: u64) -> Setup {
     setup.snapshots = classic.snapshots;
     setup.timing.drift_ppm = DRIFT_PPM.into();
     setup.switches.lease_reads = classic.switches.lease_reads;
-    // Without CheckQuorum, a deposed leader keeps accepting requests, which blocks membership
-    // changes. A four-node cluster must change to three voters, so it always gets CheckQuorum.
+    // A cluster of four nodes has to change its membership to three voters. Without CheckQuorum, a
+    // deposed leader keeps accepting requests, which can block that change. So four nodes always
+    // get CheckQuorum.
     setup.switches.check_quorum = classic.switches.check_quorum || setup.nodes == 4;
-    // These settings outlast the fault phase, so they must allow a stable leader.
+    // Stray messages from other clusters and busy hosts continue after the fault phase. Disable the
+    // former and limit the latter, so that a leader can become stable.
     setup.network.foreign_per_million = 0;
     setup.host = classic.host;
     setup.host.busy_max = classic.host.busy_max.min(5_000);
@@ -140,7 +142,8 @@ pub fn random(seed: u64, sizes: &[u64], server_percent: u64) -> Setup {
     setup
 }
 
-/// Ranges may be created over existing keys, and replicas pause without a confirmed map.
+/// Enables key migrations, as in the server. A new range then takes over existing keys, and its
+/// replicas pause while their node has not confirmed that its range map is current.
 fn with_migrations(setup: Setup) -> Setup {
     Setup {
         has_migrations: true,

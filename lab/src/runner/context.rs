@@ -175,6 +175,8 @@ impl Context {
     pub(crate) fn tick(&mut self) -> Result<(), CheckError> {
         self.recovered.clear();
         self.cluster.tick();
+        // Count the operator requests that the cluster has rejected. A node's request to leave is
+        // recognized by its message, and counted separately.
         match self.cluster.take_rejection() {
             Some(reason) if reason.contains("stays a member") => {
                 self.count("placement.leave_rejected", 1)

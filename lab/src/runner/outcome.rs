@@ -143,7 +143,8 @@ impl Outcome {
             .as_ref()
             .filter(|violation| violation.check == PANIC)
         {
-            // The claim is the failure and state hash that a replay is expected to reach.
+            // A run's claim is the failure and the state hash that a replay is expected to reach.
+            // The hash is not known yet, so replay the run up to the claimed event to compute it.
             run.claim = Some(Claim {
                 check: PANIC.into(),
                 detail: panic.detail.clone(),

@@ -87,7 +87,8 @@ impl Script {
     /// range map changed. The final state is always included.
     fn last_steps(&self, group: u32) -> VecDeque<GroupState> {
         let mut steps = VecDeque::<GroupState>::new();
-        // The newest state is held back for one tick, so that the final state is at hand after the run.
+        // Each state is added to `steps` one tick late. That leaves the final state in `newest`
+        // when the run ends, so that it can be added even if nothing has changed.
         let mut newest = None;
         self.run_with(&mut |cluster| {
             let has_changed =
@@ -143,7 +144,8 @@ impl GroupState {
                 .ne(theirs.nodes.iter().map(state))
     }
 
-    /// What live nodes in this state would report at the playback time `clock`.
+    /// Converts this state to the events that the web UI would receive from a real cluster. Only
+    /// the replicas in `visible` are included, and `clock` is the playback time.
     fn items(&self, visible: &BTreeSet<u64>, clock: u64) -> Vec<SupervisorEvent> {
         let mut items = Vec::new();
         let mut nodes = Vec::new();
@@ -158,7 +160,7 @@ impl GroupState {
             let cuts = self.view.cuts.iter().filter(|cut| cut.0 == node);
             let to = cuts.map(|cut| cut.1).collect();
             let view = node_state.view.clone().map(|mut view| {
-                // Timers would run at the speed of playback.
+                // Hide the timers, which the web UI would count down in playback time.
                 view.election = None;
                 view.heartbeat = None;
                 view.check_quorum = None;
@@ -195,7 +197,9 @@ impl GroupState {
     }
 }
 
-/// Returns a running replica's ID and its voters. This omits replicas that were removed long ago.
+/// Returns the IDs of a running replica and of the voters in its membership, or nothing if the
+/// replica is down. The recording shows only these replicas, which hides those that were removed
+/// long ago.
 fn relevant_replicas(node_state: &NodeCard) -> Vec<u64> {
     match &node_state.view {
         Some(view) if node_state.condition != NodeCondition::Crashed => {
@@ -254,6 +258,7 @@ mod tests {
         let text = "profile ranges\nseed 1\nat 1000ms Crash 2\nheal 1500ms";
         let mut script: Script = text.parse().unwrap();
         assert!(script.recording().is_none());
+        // Make the run fail, by expecting a coverage counter that it never reaches.
         script.expected.push("migrations.aborted".into());
         let recording = script.recording().unwrap();
         let check = recording.check.unwrap();
@@ -262,6 +267,7 @@ mod tests {
             .captions
             .iter()
             .find(|caption| caption.input == "1000 ms: Crash(2)\n");
+        // The first item of that step lists the processes, and must show node 2 as crashed.
         let age = crash.unwrap().age + MARGIN;
         let item = &recording
             .items

@@ -173,6 +173,7 @@ impl Script {
             ("at", rest) => {
                 let (time, action) = first_word(rest);
                 self.advance(time)?;
+                // `advance` has just set `heal_at` to the time of this action.
                 self.actions.push((self.heal_at, parse_action(action)?));
             }
             ("heal", time) => self.advance(time)?,
@@ -248,7 +249,8 @@ impl fmt::Display for Script {
             writeln!(out, "plugins {}", self.plugins.join(" "))?;
         }
         for (at, action) in &self.actions {
-            // Either `"Name"` or `{"Name":value}`.
+            // The JSON is either `"Name"` or `{"Name":value}`. Convert it to `Name` or `Name
+            // value`.
             let json = serde_json::to_string(action).map_err(|_| fmt::Error)?;
             let text = json[1..json.len() - 1].trim_start_matches('"');
             writeln!(out, "at {}ms {}", at / 1_000, text.replacen("\":", " ", 1))?;

@@ -142,6 +142,7 @@ impl Search<'_> {
                 self.attempt(|script| drop(list(script).drain(start..end)));
                 end = start.min(list(&mut self.best).len());
             }
+            // Halve the chunk size, and keep it within the list, which may have become shorter.
             size = size.min(list(&mut self.best).len() + 1) / 2;
         }
     }
@@ -154,6 +155,7 @@ impl Search<'_> {
             {
                 self.attempt(|script| {
                     script.actions.remove(index);
+                    // The first removal has shifted the repair down by one position.
                     script.actions.remove(index + distance);
                 });
             }

@@ -35,7 +35,8 @@ impl Runner<'_> {
     /// Advances the cluster and then each plug-in by one tick.
     fn tick(&mut self) -> Result<(), CheckError> {
         if self.cx.phase == Phase::Faults {
-            // Extend the recorded fault phase first, so that it includes a tick that fails.
+            // Extend the script's fault phase before the tick runs. If the tick fails, a replay
+            // then includes it.
             self.script.heal_at = self.now() + TICK;
         }
         let result = self.cx.tick();
@@ -121,7 +122,8 @@ impl Runner<'_> {
         for (_, plugin) in &mut self.plugins {
             plugin.stop(&mut self.cx);
         }
-        // Bootstrap may need all initial members.
+        // Skip this phase if the cluster may not have been bootstrapped yet, because that can take
+        // all initial members and not just a majority.
         if self.cx.has_plugin("bootstrap") && self.cx.cluster.group(MAIN).newest_leader().is_none()
         {
             self.cx.count("liveness.skipped_during_bootstrap", 1);
@@ -132,7 +134,8 @@ impl Runner<'_> {
             self.cx.count("liveness.skipped_without_spare_node", 1);
             return Ok(());
         }
-        // Write one key per range, and one DNS key for `main`, through each node in turn.
+        // Write one key to each group, trying each node in turn. A range's key starts with its
+        // lower bound, and keys with `DNS_PREFIX` belong to `main`.
         let starts = self
             .cx
             .cluster
@@ -153,7 +156,9 @@ impl Runner<'_> {
             };
             self.cx.perform(Event::Write { node, key });
         }
-        // Another node may have stopped, or placement may have chosen one that it had not yet seen fail.
+        // Some write did not succeed. That is no violation if a group has lost its quorum in the
+        // meantime: another node may have stopped, or a replica may have been moved to a node that
+        // is down.
         if !self.cx.cluster.has_quorums_without(&self.nodes_down()) {
             self.cx.count("liveness.skipped_after_quorum_loss", 1);
             return Ok(());
@@ -168,7 +173,8 @@ impl Runner<'_> {
     pub(super) fn healed_phase(&mut self) -> Result<(), CheckError> {
         self.cx.phase = Phase::Healed;
         for _ in 0..TIMEOUT {
-            // Repeated, because a node that fails to leave the cluster stops.
+            // Heal in every tick, because a node can still stop: it does so when its request to
+            // leave the cluster is rejected.
             self.cx.cluster.heal();
             self.tick()?;
             if self.cx.cluster.is_idle() && self.busy_plugin().is_none() {
@@ -183,7 +189,8 @@ impl Runner<'_> {
             (_, Some(name)) => {
                 Err(format!("`{name}` is still busy after healing: {view:?}").into())
             }
-            // The final checks report what placement is waiting for.
+            // Only the cluster itself is still busy. The final checks will fail, and report the
+            // reason.
             _ => Ok(()),
         }
     }

@@ -38,18 +38,21 @@ fn update(row: &mut Mutant, options: &Options, progress: &dyn Fn(u64)) -> Result
         max_seeds,
         ..
     } = *options;
-    let uses_hints = mode.check || mode.update;
-    let seeds = |hint: Option<u64>, count| {
-        hint.filter(|_| uses_hints)
+    let tries_recorded_first = mode.check || mode.update;
+    // The seeds to try: possibly the one that the row records, and then `0..count`.
+    let seeds = |recorded: Option<u64>, count| {
+        recorded
+            .filter(|_| tries_recorded_first)
             .into_iter()
             .chain(0..count)
             .inspect(|seed| progress(*seed))
     };
     let mut message = String::new();
-    // First, the model checker: confirm the recorded counterexample, or with `--write` look for
-    // one.
+    // First, the model checker. If the row records a counterexample, confirm it. A default run
+    // skips that slow step, unless no simulator check catches the mutant. If the row records none,
+    // `--write` searches all scopes for one.
     if let Some(expected) = row.explored
-        && (uses_hints || mode.write || row.check.is_empty())
+        && (tries_recorded_first || mode.write || row.check.is_empty())
     {
         let Counterexample { scope, check, .. } = expected;
         let found = scopes()
@@ -64,6 +67,7 @@ fn update(row: &mut Mutant, options: &Options, progress: &dyn Fn(u64)) -> Result
         row.explored = scopes()
             .into_iter()
             .filter_map(|scope| counterexample(row, scope, OTHER_SCOPE_STATES))
+            // Ignore a scope in which only an assertion in the core fails.
             .find(|found| found.check != "NoPanic");
     }
     // Second, the simulator: find a seed that fails the named check.
@@ -73,8 +77,8 @@ fn update(row: &mut Mutant, options: &Options, progress: &dyn Fn(u64)) -> Result
         message = format!("seed {seed}: {failure}");
     }
     // Third, the consequence: the Raft guarantee that breaks if every node is mutated.
-    if let Some((check, hint)) = row.consequence.filter(|_| uses_hints) {
-        let seed = seeds(Some(hint), CONSEQUENCE_SEEDS)
+    if let Some((check, recorded_seed)) = row.consequence.filter(|_| tries_recorded_first) {
+        let seed = seeds(Some(recorded_seed), CONSEQUENCE_SEEDS)
             .find(|seed| row.consequence_of(*seed, steps) == Some(check))
             .with_context(|| format!("no seed has the consequence {check:?}"))?;
         row.consequence = Some((check, seed));
@@ -116,8 +120,8 @@ fn failing_seed(
     ))
 }
 
-/// Model-checks a core mutant. A scope that already fails during its setup has searched nothing,
-/// and does not count.
+/// Model-checks a mutant of the Raft core in one scope. A violation with an empty path happened
+/// while the scope was being set up, before any search, and does not count.
 fn counterexample(row: &Mutant, scope: Scope, states: usize) -> Option<Counterexample> {
     let Target::Core(rule) = row.target else {
         return None;

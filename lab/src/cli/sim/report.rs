@@ -17,11 +17,13 @@ pub fn failure(options: &Options, failed: &Outcome, shrinks: bool) -> Vec<String
     let mut lines = Vec::new();
     let mut max_runs = 0;
     if shrinks {
+        // A cluster run takes much longer than a run of a single group.
         max_runs = if is_cluster { 400 } else { 2_000 };
         eprintln!(
             "shrinking {original_len} actions with up to {max_runs} runs; --no-shrink skips this"
         );
     }
+    // With zero runs, `shrink` only replays the script.
     let outcome = failed
         .shrink(max_runs)
         .unwrap_or_else(|| failed.script.run());

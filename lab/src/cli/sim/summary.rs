@@ -12,7 +12,7 @@ pub const MAX_REPORTED: usize = 10;
 
 /// The results of all seeds.
 #[derive(Default)]
-pub struct Total {
+pub struct Totals {
     pub seeds: u64,
     pub threads: u64,
     pub seconds: f64,
@@ -23,7 +23,7 @@ pub struct Total {
     pub failures: Vec<Outcome>,
 }
 
-impl Total {
+impl Totals {
     pub fn add(&mut self, outcome: Outcome) {
         self.seeds += 1;
         self.counters.merge(&outcome.counters);
@@ -79,6 +79,7 @@ impl Total {
         let name = batch.profile.name;
         let seeds = self.seeds;
         let failed = self.violations;
+        // Only one seed in `one_in` runs, so each finished seed stands for that many.
         let by_seeds = seeds as f64 * batch.one_in as f64 / batch.seeds as f64;
         let by_time = batch
             .duration

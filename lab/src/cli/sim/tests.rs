@@ -30,7 +30,7 @@ static PANICKING: Profile = Profile {
     ..LYING
 };
 
-fn run(profile: &'static Profile, seeds: &str) -> (Total, Vec<String>) {
+fn run(profile: &'static Profile, seeds: &str) -> (Totals, Vec<String>) {
     let options = Options::parse_from(["sim", "--steps", "6000", "--seeds", seeds]);
     let total = run_batch(
         &options,
@@ -77,7 +77,8 @@ fn every_failure_has_a_link_and_the_first_is_shrunk() {
     }
 }
 
-/// Of 13 failing seeds, ten are described. Their links record no violation, because a replay has none.
+/// Of 13 failing seeds, only `MAX_REPORTED` (ten) are described. A replay does not reproduce this
+/// profile's panic, so their links carry no expected failure (`claim`).
 #[test]
 fn unreproducible_failures_are_linked_up_to_the_limit() {
     let (total, lines) = run(&PANICKING, "13");
@@ -94,6 +95,7 @@ fn unreproducible_failures_are_linked_up_to_the_limit() {
 #[test]
 fn a_panic_is_linked_up_to_the_previous_event() {
     let mut outcome = PANICKING.run(1);
+    // Pretend that the panic happened at event 301. The link must then stop at event 300.
     outcome.violation.as_mut().unwrap().event = 301;
     let run = outcome.playground_run().unwrap();
     let history = History::of_run(&run);
@@ -103,7 +105,7 @@ fn a_panic_is_linked_up_to_the_previous_event() {
 
 #[test]
 fn an_inconclusive_run_fails_without_a_violation() {
-    let mut total = Total::default();
+    let mut total = Totals::default();
     let mut outcome = PANICKING.run(4);
     outcome.violation = None;
     outcome.inconclusive = Some("too hard".into());

@@ -24,8 +24,9 @@ enum Check {
 #[derive(Default)]
 pub struct Checker {
     cluster: Option<String>,
-    /// The IDs that discovery has assigned, and the first disk that each ID had.
+    /// The node IDs that were assigned to hosts without `--id`.
     assigned: BTreeSet<u64>,
+    /// The first disk ID that was seen with each node ID.
     first_disks: BTreeMap<u64, u64>,
     /// The IDs that have followed a leader.
     pub active: BTreeSet<u64>,
@@ -38,6 +39,7 @@ pub struct Checker {
     pub removed: BTreeSet<u64>,
     /// The IDs whose disk was erased.
     pub lost: BTreeSet<u64>,
+    /// The highest feature level (protocol version) of any proposed entry.
     highest_level: u8,
     pub violation: Option<String>,
 }
@@ -60,7 +62,8 @@ impl Checker {
         self.violation.is_none()
     }
 
-    /// Whether another disk has had this ID before.
+    /// Whether this node ID was first seen with a different disk. The first call for an ID records
+    /// its disk.
     pub fn is_replacement(&mut self, id: u64, disk: u64) -> bool {
         *self.first_disks.entry(id).or_insert(disk) != disk
     }
@@ -107,8 +110,11 @@ impl Checker {
         }
     }
 
-    /// The used IDs that a node knows at a commit index. The server gets those that a snapshot skips from
-    /// the settings and its peers, which is not simulated.
+    /// The IDs of all past and present members up to a commit index.
+    ///
+    /// A real node that installs a snapshot misses some membership entries, and learns their IDs
+    /// from the cluster settings and from its peers. The simulation skips that, and uses this list
+    /// instead.
     pub fn used_ids_at(&self, commit: u64) -> &UsedIds {
         static NONE: UsedIds = UsedIds(Vec::new());
         self.used_ids
@@ -145,8 +151,9 @@ impl Hosts {
                 .values()
                 .filter(|host| members.contains(NodeId(host.machine)));
             let lowest = hosts.map(|host| host.level).min().unwrap_or(level);
-            // A level must be supported by all members when it is first used. After that it is always
-            // allowed, because an older node that joins later is rejected until it is upgraded.
+            // The first entry of a level may be proposed only if all members support that level.
+            // Later entries of that level are always allowed, because an older node that joins
+            // afterwards is rejected until it is upgraded.
             if level > checker.highest_level.max(lowest) {
                 checker.fail(
                     Check::Readable,

@@ -22,7 +22,8 @@ use std::collections::BTreeMap;
 const ROUND_TIMEOUT: u64 = 250_000;
 const RESERVATION_TIMEOUT: u64 = 2_000_000;
 
-/// HTTP requests and responses. The first number identifies the requester's round.
+/// HTTP requests and responses. Except in `Add`, the first number is a request ID, which the
+/// response repeats. A host that is looking for a cluster uses the ID of its current [`Round`].
 #[derive(Clone)]
 pub enum Message {
     GetStatus(u64),
@@ -98,12 +99,12 @@ impl Hosts {
         });
         let round_id = round.id;
         let is_open = world.now() < round.deadline;
-        // While the round is open, repeat the unanswered requests. An ID request that times out
-        // starts a new round; otherwise the responses decide what happens next.
+        // Until the round's deadline, repeat the requests that have no response yet.
         match round.id_provider {
             Some(member) if is_open => {
                 self.send(world, host_id, member, Message::ReserveId(round_id))
             }
+            // The request for an ID has failed or timed out, so start over.
             Some(_) => *round = next_round,
             None if is_open && !unresponsive.is_empty() => {
                 unresponsive
@@ -111,6 +112,7 @@ impl Hosts {
                     .for_each(|to| self.send(world, host_id, to, Message::GetStatus(round_id)));
             }
             None => {
+                // All hosts have responded, or the deadline has passed.
                 let finished = std::mem::replace(round, next_round);
                 self.decide(host_id, finished, &unresponsive);
             }
@@ -126,6 +128,7 @@ impl Hosts {
         // A host with an explicit ID only needs the cluster identity, from any member.
         if flags == Flags::Join {
             let status = members.get(self.rng.below(members.len().max(1) as u64) as usize)?;
+            // The simulated hosts have no URLs, so the URL to check is empty.
             check_id(machine, "", status).ok()?;
             return self.assign(host_id, Assignment::new(machine, status));
         }
@@ -156,15 +159,17 @@ impl Hosts {
         }
     }
 
-    /// Records a host's node ID, and moves the host to the simulated machine with that number.
+    /// Stores a host's node ID in its data directory. The simulator numbers its machines by node
+    /// ID, so the host then moves to the machine with that number.
     fn assign(&mut self, host_id: HostId, assignment: Assignment) -> Option<()> {
         let from = self.hosts[&host_id].machine;
         let id = assignment.id;
         let mut record = self.discovery(host_id)?.state;
         record.assignment = Some(assignment);
         self.persist(from, |data| data.join_state = Some(record));
-        // Restart the process. `persist` may have simulated a crash before the write, so read the
-        // assignment back from the data directory, and stop if it is missing.
+        // Restart the process, so that it runs a node with the new ID. `persist` may have simulated
+        // a crash before the write. So read the assignment back from the data directory, and stop
+        // if it is missing.
         let assignment = self
             .kill(from)?
             .data
@@ -179,8 +184,8 @@ impl Hosts {
             self.hosts.remove(&host_id)?;
             return Some(());
         }
-        // A simulated machine's number is its node ID, so move the host to machine `id`. If another
-        // host is waiting for its own ID on that machine, the two swap machines.
+        // Move the host to machine `id`. A host without an ID waits on any free machine, and may be
+        // on that one. In that case the two hosts swap machines.
         if let Some(waiting) = self.host_at(id) {
             waiting.machine = from;
         }
@@ -230,7 +235,9 @@ impl Hosts {
             // A running node requests a member's status only to learn whether it was removed. It uses
             // its incarnation as the request ID, so that it can ignore responses to an earlier process.
             (Message::Member(request_id, status), Some(incarnation)) => {
-                // `is_committed` tests whether the second status has committed the log of the first.
+                // `is_committed(before, now)` tests whether `now.commit` has reached `before.last`.
+                // Passing one status twice thus tests that the member has no uncommitted entries,
+                // which could still add this node.
                 let has_committed_whole_log = is_committed(&status, &status);
                 let is_removed = request_id == incarnation
                     && has_removed(&status, machine)
@@ -247,17 +254,17 @@ impl Hosts {
     fn on_response(&mut self, from: HostId, to: HostId, response: Message) -> Option<()> {
         let round = self.round(to)?;
         match response {
-            Message::Member(id, status) if id == round.id => {
+            Message::Member(request_id, status) if request_id == round.id => {
                 drop(round.members.insert(from, *status))
             }
-            Message::Unassigned(id, node) if id == round.id => {
+            Message::Unassigned(request_id, node) if request_id == round.id => {
                 drop(round.unassigned.insert(from, node))
             }
-            Message::Reserved(id, Some(assignment)) if id == round.id => {
+            Message::Reserved(request_id, Some(assignment)) if request_id == round.id => {
                 self.assign(to, assignment)?
             }
             // The reservation failed, so end the round at once.
-            Message::Reserved(id, None) if id == round.id => round.deadline = 0,
+            Message::Reserved(request_id, None) if request_id == round.id => round.deadline = 0,
             _ => {}
         }
         Some(())
@@ -271,7 +278,7 @@ impl Hosts {
         let members = view
             .membership()
             .into_iter()
-            .flat_map(|other| other.members.all());
+            .flat_map(|membership| membership.members.all());
         Some(Status {
             cluster: identity.cluster.to_string(),
             node: id,
@@ -323,8 +330,8 @@ impl Hosts {
             self.counters.add("bootstrap.used_ids_rejected", 1);
         }
         let next = match (self.reservations.remove(&round)?, reply) {
-            // The settings are current: pick an unused ID, and propose the settings that reserve
-            // it.
+            // The linearizable read has completed, so this node's copy of the cluster settings is
+            // current. Pick an unused node ID, and propose new settings that reserve it.
             (Reservation::Reading, Reply::Read(Ok(_))) => {
                 let status = self.status(world, machine)?;
                 let mut settings = Settings::of(world.store(machine)?);
@@ -336,6 +343,8 @@ impl Hosts {
                 world.platform_call(machine, round, Call::new(MAIN, write, RetryWindow::Short));
                 Reservation::Writing(Assignment::new(id, &status))
             }
+            // The write is a compare-and-swap. It succeeds only if no other request has changed the
+            // settings since the read.
             (Reservation::Writing(assignment), Reply::Write(WriteOutcome::Applied(write)))
                 if matches!(
                     write.result,

@@ -13,7 +13,8 @@ pub struct Message {
     hello: PeerHello,
     /// The feature level (protocol version) of the sender's binary.
     level: u8,
-    /// A connection does not outlive the process at either end.
+    /// Identifies the process that the message was sent to. If the receiver has restarted since, it
+    /// drops the message, because a real connection would have closed.
     receiver_incarnation: u64,
 }
 
@@ -21,7 +22,8 @@ pub struct Message {
 enum Phase {
     Dial,
     Accept,
-    /// The sender knows the receiver's ID with a different disk, so the receiver has lost its data.
+    /// The sender has seen the receiver's node ID with a different disk, so the receiver must have
+    /// lost its data. `is_leader` tells whether the sender reports this as the leader.
     Reject {
         is_leader: bool,
     },
@@ -106,17 +108,19 @@ impl Hosts {
             );
             return Some(());
         }
-        // `Accept` answers our own dial, and opens the connection. `Dial` gets an `Accept` or a
-        // `Reject`.
-        let has_dialed = matches!(message.phase, Phase::Accept);
+        // The peer's message is a `Dial` or an `Accept`, and its hello is checked in both cases. If
+        // the hello is valid, an `Accept` opens the connection that this node has dialed, and a
+        // `Dial` is answered with `Accept`.
+        let is_our_dial = matches!(message.phase, Phase::Accept);
         match self.admit(world, &ours, message)? {
-            Ok(()) if has_dialed => {
+            Ok(()) if is_our_dial => {
                 self.connections.entry((id, peer)).or_insert(world.now());
                 world.handshake(id, Handshake::Accepted(peer));
             }
             Ok(()) => self.send_phase(world, id, peer, Phase::Accept)?,
+            // The peer has come back with another disk. Tell it that it has lost its data.
             Err(HandshakeError::DiskChanged(_)) => {
-                let is_leader = has_dialed && world.leaders().any(|leader| leader.0 == id);
+                let is_leader = is_our_dial && world.leaders().any(|leader| leader.0 == id);
                 self.send_phase(world, id, peer, Phase::Reject { is_leader })?;
             }
             Err(HandshakeError::TooOld { .. }) => {
@@ -138,7 +142,7 @@ impl Hosts {
         let id = ours.node.0;
         let peer = theirs.hello.node.0;
         let admission = world.admission(id)?;
-        // Never evict a peer from the table of known disks.
+        // `check_peer` may forget the disk IDs of peers that are no longer needed. Keep them all.
         let is_needed = |_: u64| true;
         match check_handshake(ours, &theirs.hello)
             .and_then(|_| admission.check_peer(ours, &theirs.hello, is_needed))
@@ -152,7 +156,8 @@ impl Hosts {
                 world.handshake(id, Handshake::DiskIdsStored(known_disks));
             }
         }
-        // Finally, reject a peer whose feature level is too low for this node's log.
+        // Finally, reject a peer whose feature level (protocol version) is too low to read this
+        // node's log. `levels` is `None` in runs that do not simulate versions.
         Some(
             world
                 .member_registry(id)
@@ -185,8 +190,9 @@ impl Hosts {
             return None;
         }
         if !world.admission(to)?.is_open() {
-            // The receiver is not admitted yet. It still gets Raft messages, so that it can record
-            // their term before it discards them. All other messages are dropped here.
+            // The receiver may not take part in Raft yet, because it could have lost its data. It
+            // still gets Raft messages, so that it can record their term before it discards them.
+            // All other messages are dropped here.
             return raft.is_some().then_some(());
         }
         if let Some(Body::Append { entries, .. }) = raft.map(|message| &message.body) {

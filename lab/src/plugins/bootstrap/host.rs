@@ -35,7 +35,7 @@ pub struct Host {
     pub data: DataDir,
     pub process: Process,
     /// Whether a supervisor is about to start the process.
-    pub restarts: bool,
+    pub awaits_restart: bool,
 }
 
 /// The files in the data directory, other than the WAL.
@@ -71,6 +71,7 @@ pub enum Process {
 
 /// The state of a running node process.
 pub struct Node {
+    /// A random number that distinguishes this process from the host's earlier ones.
     pub incarnation: u64,
     /// Whether the node requests to be added as a member. `None` until its log is loaded.
     is_joining: Option<bool>,
@@ -85,7 +86,7 @@ impl Host {
             level,
             data: DataDir::default(),
             process: Process::Down,
-            restarts: true,
+            awaits_restart: true,
         }
     }
 
@@ -106,8 +107,9 @@ impl Host {
         }
     }
 
-    /// Records the highest feature level (protocol version) that the node's log uses, and requires its
-    /// peers to support that level. Entries count as soon as they are being written to disk.
+    /// Records the highest feature level (protocol version) that is needed to read the node's log.
+    /// From then on, the node rejects peers with a lower level. An entry counts as soon as its
+    /// write to disk has started, because it may survive a crash.
     pub fn record_log_level(&mut self, world: &mut World) -> Option<()> {
         // A host without an identity has no log yet.
         self.data.identity.as_ref()?;
@@ -136,7 +138,7 @@ impl Hosts {
         let host = self
             .host_at(id)
             .filter(|host| matches!(host.process, Process::Down))?;
-        host.restarts = false;
+        host.awaits_restart = false;
         // A removed node without `--id` erases its data, and joins again under a new ID.
         if host.flags == Flags::WithoutId && host.data.is_removed {
             self.start_over(id);
@@ -146,7 +148,8 @@ impl Hosts {
             self.initialize(world, id)?;
         }
         let incarnation = self.rng.bits();
-        let has_versions = self.has_operator;
+        // Only an operator runs hosts of different versions. Other runs skip the version checks.
+        let checks_versions = self.has_operator;
         let Host {
             data,
             level,
@@ -164,9 +167,10 @@ impl Hosts {
         options
             .admission
             .start(world.local_time(id, Time(world.now())), &start);
-        world.member_registry(id).levels =
-            has_versions.then(|| Levels::new(id, *level, data.peer_levels.clone(), data.log_level));
-        // An initial member never asks to be added. Any other node decides that from its log.
+        world.member_registry(id).levels = checks_versions
+            .then(|| Levels::new(id, *level, data.peer_levels.clone(), data.log_level));
+        // An initial member never asks to be added to the cluster. For any other node this stays
+        // `None`, until `run_node` decides it from the node's log.
         let is_joining = initial_members.contains(&id).then_some(false);
         *process = Process::Running(Node {
             incarnation,
@@ -181,7 +185,7 @@ impl Hosts {
         let token = self.rng.bits();
         let disk = self.rng.bits();
         let configured_members = self.initial_members.clone();
-        let round = self.rng.bits();
+        let round_id = self.rng.bits();
         let host = self.host_at(id)?;
         let record = host.data.join_state.get_or_insert(JoinState {
             token,
@@ -197,7 +201,7 @@ impl Hosts {
                 (ClusterId(cluster), assignment.initial_members.clone())
             }
             None => {
-                host.process = Process::Discovering(Round::new(round, world.now()));
+                host.process = Process::Discovering(Round::new(round_id, world.now()));
                 return None;
             }
         };
@@ -227,9 +231,9 @@ impl Hosts {
         Some(())
     }
 
-    /// Does the work of the node's process after each event: it checks the node, decides whether the
-    /// node must still ask to be added to the cluster, and runs the background tasks once per tick.
-    /// Returns `None` if the process has exited.
+    /// Does the work of a node's process after each simulation event. It runs the checker, decides
+    /// whether the node must still ask the leader to add it as a member, and runs the background
+    /// tasks once per tick. Returns `None` if the process has exited.
     pub(super) fn run_node(&mut self, world: &mut World, id: u64) -> Option<()> {
         // Stop here unless the host is running a node.
         self.host_at(id)?.node()?;
@@ -242,8 +246,9 @@ impl Hosts {
         let mut was_addition_lost = false;
         let is_joining = node.is_joining.get_or_insert_with(|| {
             let reason = join_request(raft, is_removed);
-            // Only for a coverage counter: detect that the cluster has committed another entry in
-            // place of the newest membership entry in this node's log.
+            // The rest of this closure only feeds a coverage counter. The counter records a restart
+            // with a log whose newest membership entry adds this node, while the cluster has
+            // committed a different entry at that index.
             let membership_entry = view
                 .membership()
                 .map(|membership| membership.id)
@@ -271,7 +276,8 @@ impl Hosts {
             self.counters
                 .add("bootstrap.restarts_after_lost_addition", 1);
         }
-        // Tell the node which IDs have been used up to its commit index.
+        // A node ID must never be assigned twice. The simulator does not track the used IDs itself,
+        // so give the node the IDs of all past and present members up to its commit index.
         world
             .member_registry(id)
             .used_ids
@@ -280,7 +286,9 @@ impl Hosts {
         Some(())
     }
 
-    /// Persists admission state, dials peers, and sends join and status requests, each at random.
+    /// Does the periodic work of a node's process: it saves the node's state to the data directory,
+    /// dials peers, and sends join and status requests. Each task runs only in some ticks, so that
+    /// a crash can come before it.
     fn run_background_tasks(&mut self, world: &mut World, id: u64, is_joining: bool) -> Option<()> {
         self.host_at(id)?.record_log_level(world);
         if self.chance_percent(40) {

@@ -58,8 +58,8 @@ impl Plugin for Operator {
     fn install(&mut self, cx: &mut Context) {
         let installed = with_hosts(cx, |hosts, _| {
             hosts.has_operator = true;
-            // Either all hosts discover their IDs, or all have explicit IDs and random feature
-            // levels.
+            // Either all hosts are started without `--id` and ask the cluster for an ID, or all
+            // have an explicit `--id` and a random feature level (protocol version).
             let has_ids = hosts.initial_members.len() == MIN_NODES && hosts.chance_percent(65);
             for machine in 1..=HOSTS {
                 let (flags, level) = match has_ids {
@@ -87,6 +87,8 @@ impl Plugin for Operator {
         })
     }
 
+    /// Upgrades and stops every host with an older version, so that all hosts can join the cluster
+    /// when they are started again.
     fn stop(&mut self, cx: &mut Context) {
         for (machine, _) in Vec::from_iter(cx.cluster.nodes()) {
             if cx.perform(Event::Host(machine, HostAction::Upgrade)) {
@@ -125,7 +127,8 @@ impl Hosts {
     /// Performs an operator action on node `id`. Returns `None` if it is impossible, or if the
     /// cluster is not expected to survive it.
     pub(super) fn operate(&mut self, world: &mut World, id: u64, action: HostAction) -> Option<()> {
-        // Process and disk actions take effect here. The others become a membership change.
+        // The arms that `return` act directly. The other arms yield a membership change, which is
+        // sent to a leader below.
         let change = match action {
             HostAction::Kill => return self.kill(id).map(drop),
             HostAction::Upgrade if self.host_at(id)?.level < LEVEL => {
@@ -140,7 +143,7 @@ impl Hosts {
                 self.counters.add("bootstrap.second_voters_spared", 1);
                 return None;
             }
-            HostAction::WriteAnyFormat => return self.write(world),
+            HostAction::WriteAnyFormat => return self.write_in_old_format(world),
             HostAction::Promote if self.lost_id().is_none() => {
                 self.promoted.insert(id);
                 MemberChange::Promote { id }
@@ -155,7 +158,7 @@ impl Hosts {
         };
         let leader = self.any_leader(world)?;
         let members = &world.raft(leader)?.view().membership()?.members;
-        // Never remove a voter from a cluster of the minimum size.
+        // Never remove a voter from a cluster that has no more than the minimum number of voters.
         let is_needed = members.is_voter(NodeId(id)) && members.voters.len() <= MIN_NODES;
         if action == HostAction::Remove && is_needed {
             return None;
@@ -164,14 +167,20 @@ impl Hosts {
         Some(())
     }
 
-    /// Writes in a random older request format, which the leader upgrades if it can.
-    fn write(&mut self, world: &mut World) -> Option<()> {
+    /// Sends a write that is encoded in one of three older request formats. The leader converts it
+    /// to a newer format if all members can read that. Only the format of the log entry matters, so
+    /// none of these writes changes a key. Returns `None` if there is no leader.
+    fn write_in_old_format(&mut self, world: &mut World) -> Option<()> {
+        // The store rejects a put in a session that does not exist.
         let unknown_session = u64::MAX;
         let sequence = 1;
         let put = raftwerk_kv::Request::tagged(unknown_session, sequence, Command::put("x", "1"));
         let command = match self.rng.below(3) {
+            // Format 2, which added checksums.
             0 => put.encode(),
+            // Format 3, which added a choice of how much detail the result has.
             1 => put.encode_with(Detail::Revisions),
+            // Format 4, which added transactions.
             _ => raftwerk_kv::Request::from(Command::Transaction(Transaction::default())).encode(),
         };
         let leader = self.any_leader(world)?;
@@ -184,23 +193,27 @@ impl Hosts {
         Some(())
     }
 
-    /// The current feature level (protocol version), or an older one with the given probability.
+    /// Picks the feature level (protocol version) of a new host: a random level with a chance of
+    /// `percent_older`, and otherwise the current one. Nobody upgrades hosts after the fault phase,
+    /// so a host that is added then always gets the current level.
     fn random_level(&mut self, percent_older: u32) -> u8 {
-        match self.injects_crashes && self.chance_percent(percent_older) {
+        match self.injects_faults && self.chance_percent(percent_older) {
             true => self.rng.between(FIRST_LEVEL.into(), LEVEL.into()) as u8,
             false => LEVEL,
         }
     }
 
-    /// An ID whose disk is lost, and that a member or a host still uses.
+    /// Finds a node ID whose disk was erased, but that still belongs to a member or a host.
     fn lost_id(&self) -> Option<u64> {
         let members = self.checker.members.all().into_iter().map(|node| node.0);
         let mut ids = members.chain(self.hosts.values().filter_map(Host::id));
         ids.find(|id| self.checker.lost.contains(id))
     }
 
-    /// Whether the cluster can tolerate losing this node. An initial member needs all the others
-    /// until it has joined, so none may be lost before then.
+    /// Whether the cluster is expected to survive the loss of node `id`.
+    ///
+    /// A new initial member cannot join until the other initial members have accepted it, so no
+    /// node may be lost before all of them have joined. Also, only one disk is lost at a time.
     fn can_tolerate_loss(&self, world: &World, id: u64) -> bool {
         let checker = &self.checker;
         let has_joined = |id| checker.active.contains(id) || checker.removed.contains(id);
@@ -212,13 +225,15 @@ impl Hosts {
             && world.selected().has_quorum_without(&[id])
     }
 
-    /// A promotion may still be queued at the leader, and two voters tolerate no loss.
+    /// Whether node `id` may be about to become the second voter, because its promotion may still
+    /// be queued at the leader. Such a node must not be lost: a cluster of two voters needs both
+    /// for a quorum.
     fn may_be_second_voter(&self, id: u64) -> bool {
         self.checker.members.voters.len() == 1 && self.promoted.contains(&id)
     }
 
-    /// Whether all peers have recorded this node's disk. A peer that has not cannot reject its
-    /// replacement.
+    /// Whether all peers have recorded the disk ID of node `id`. A peer without that record would
+    /// not notice if the node came back with an empty disk.
     fn is_known_to_all(&self, id: u64) -> bool {
         let mut others = self.hosts.values().filter(|host| host.machine != id);
         others.all(|host| host.flags == Flags::WithoutId || host.data.known_disks.contains_key(&id))
@@ -232,14 +247,16 @@ impl Hosts {
         Some(host)
     }
 
-    /// Follows the advice of the error messages: removes a member that can never rejoin, and gives the host
-    /// of a removed member a new ID. A node without `--id` gets its new ID by itself.
+    /// Performs one repair, as the server's error messages advise. If a removed member has an
+    /// explicit `--id`, its host is replaced by one that joins under a new ID. (A host without
+    /// `--id` does that by itself.) Otherwise, a member that can never rejoin is removed.
     fn repair(&mut self, world: &mut World) -> Option<()> {
         let lost = self.lost_id();
         let removed = &self.checker.removed;
         let is_replaceable = |host: &&Host| {
             host.flags != Flags::WithoutId
                 && removed.contains(&host.machine)
+                // While a disk is lost, replace no host but the one that lost it.
                 && lost.is_none_or(|id| id == host.machine)
         };
         if let Some(old) = self
@@ -254,12 +271,14 @@ impl Hosts {
             self.add(self.last_machine + 1, Flags::Join, level);
             return Some(());
         }
-        // An initial member that still waits for a removed peer can never be admitted.
+        // A new initial member takes part in Raft only after the other initial members have
+        // accepted it. If one of those peers has been removed, the member would wait forever, so
+        // remove it too.
         let waits_forever = |id: &u64| {
-            let not_admitted = world
+            let exclusion = world
                 .admission(*id)
                 .and_then(|admission| admission.exclusion(String::new));
-            matches!(not_admitted, Some(Exclusion::Waiting(peers)) if peers.iter().any(|peer| removed.contains(peer)))
+            matches!(exclusion, Some(Exclusion::Waiting(peers)) if peers.iter().any(|peer| removed.contains(peer)))
         };
         let id = lost.or_else(|| self.initial_members.iter().copied().find(waits_forever))?;
         let leader = self.any_leader(world)?;
@@ -267,8 +286,11 @@ impl Hosts {
         Some(())
     }
 
-    /// Stops all hosts. Without `--id`, all but one lose their disks. Otherwise all but one of the initial
-    /// members return with empty disks and their original flags.
+    /// Stops all hosts and erases most disks, to check that the empty hosts do not bootstrap a
+    /// second cluster.
+    ///
+    /// If the hosts were started without `--id`, all but one host lose their disks. Otherwise, all
+    /// but one of the initial members lose their disks, and restart with their original flags.
     fn lose_most_disks(&mut self) {
         let has_ids = self
             .hosts
@@ -280,12 +302,12 @@ impl Hosts {
         } else {
             machines.clone()
         };
-        // One random host keeps its disk.
+        // Spare one random host.
         lost.remove(self.rng.below(lost.len() as u64) as usize);
-        // All the other hosts lose their disks.
         for machine in lost {
             if self.erase(machine).is_none() {
-                // This initial member was replaced earlier. Its original host returns.
+                // No host is on this machine, because this initial member was replaced earlier.
+                // Bring back a host with the original flags and an empty disk.
                 self.add(machine, Flags::InitialMember, LEVEL);
             }
         }
@@ -295,7 +317,7 @@ impl Hosts {
         // The empty hosts start first, while no running node can tell them about the old cluster.
         self.hosts
             .values_mut()
-            .for_each(|host| host.restarts = host.data.identity.is_none());
-        self.injects_crashes = true;
+            .for_each(|host| host.awaits_restart = host.data.identity.is_none());
+        self.injects_faults = true;
     }
 }

@@ -43,13 +43,16 @@ struct Record {
     ttl: u64,
     /// When the last acknowledged grant or renewal was sent.
     renewed: Option<(u64, Incarnation)>,
-    /// When each copy was removed.
+    /// When the lease was removed from a store. It can have copies in several Raft groups, so there
+    /// may be several ends.
     ends: Vec<(u64, Incarnation)>,
+    /// Whether a range was recovered after the lease was granted, which may have lost or restored
+    /// it.
     predates_recovery: bool,
 }
 
-/// A range's copy of a lease that has ended. The range's leader knows that from its node's replica
-/// of `main`, and must delete the copy.
+/// A lease that the `main` group has recorded as ended, but of which a range still has a copy. The
+/// range's leader sees the end in its node's replica of `main`, and must delete the copy.
 struct StaleCopy {
     term: u64,
     lease: i64,
@@ -130,7 +133,7 @@ impl ExpectedLeases {
             .count() as u64
     }
 
-    pub(super) fn recover(&mut self) {
+    pub(super) fn on_recovery(&mut self) {
         self.records
             .values_mut()
             .for_each(|record| record.predates_recovery = true);
@@ -151,7 +154,8 @@ impl ExpectedLeases {
         });
         self.now += elapsed.max().unwrap_or(0);
         for (observation, _, result) in clients.applied() {
-            // Migrations and imports remove copies without ending their leases.
+            // A key migration or an import may remove a lease from one group's store, although the
+            // lease lives on. That is not an end.
             if matches!(
                 result,
                 CommandResult::Staged { .. } | CommandResult::Imported { .. }
@@ -189,9 +193,10 @@ impl ExpectedLeases {
         let Some((sent_at, incarnation)) = record.renewed else {
             return Ok(());
         };
-        // Use the first time that a copy of the lease ended. A recovery can restore an old instance
-        // (incarnation) of the lease, which expires on its own. So after a recovery, only the end of
-        // the instance that was renewed counts.
+        // A lease can have copies in several Raft groups, and counts as ended when the first copy
+        // ends. There is one exception. A range recovery can restore an older instance
+        // (incarnation) of the lease from a backup, and that instance expires on its own. So after
+        // a recovery, only the end of the renewed instance counts.
         match record
             .ends
             .iter()
@@ -236,8 +241,8 @@ impl ExpectedLeases {
         let Some((mut copy, applied_index)) = stale_copy(cluster, range) else {
             return Ok(());
         };
-        // If the same copy was already stale in this term, start its next round or continue the
-        // current one. Otherwise the count starts at zero.
+        // If the same leader already had this copy at the last check, keep counting its rounds.
+        // Otherwise the count starts at zero.
         if let Some(previous) =
             previous.filter(|previous| (previous.term, previous.lease) == (copy.term, copy.lease))
         {
@@ -258,9 +263,11 @@ impl ExpectedLeases {
     }
 }
 
-/// Finds a lease that has ended, but of which the range's leader still has a copy. Returns that copy
-/// and the leader's applied index. A range is exempt while it takes part in a key migration, or
-/// while its leader's node knows no leader of `main`.
+/// Finds a lease that has ended, but of which the range's leader still has a copy. Returns that
+/// copy and the leader's applied index.
+///
+/// Returns `None` while the leader is not required to delete such copies: while the range takes
+/// part in a key migration, or while the leader's node knows no leader of `main`.
 fn stale_copy(cluster: &Cluster, range: &KeyRange) -> Option<(StaleCopy, u64)> {
     let main = cluster.group(MAIN);
     let group = cluster.group(range.group);

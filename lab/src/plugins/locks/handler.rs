@@ -30,7 +30,7 @@ pub enum Outcome {
 
 /// One lock or unlock call at one node.
 pub struct Handler {
-    /// The client that waits for the outcome.
+    /// The index of the client that waits for the outcome. `None` once it has disconnected.
     pub client: Option<usize>,
     pub is_done: bool,
     id: u64,
@@ -43,8 +43,9 @@ pub struct Handler {
     /// The handler takes steps between these times.
     pub starts_at: u64,
     stops_at: u64,
-    /// How long after it stops the handler removes its waiter. The delay lets that cleanup arrive
-    /// after a later call has acquired the lock, whose key it must not delete.
+    /// How long after `stops_at` the handler tells the node that the call was abandoned, so that
+    /// the node deletes the call's lock key. With this delay, a later call may acquire the lock
+    /// first, and the cleanup must then leave the key alone.
     cleanup_delay: u64,
 }
 
@@ -71,8 +72,9 @@ impl Handler {
         }
     }
 
-    /// Disconnects the client. A lock call may notice this late. An unlock must notice at once: it
-    /// names only the key, so a later read could make it release the client's next acquisition.
+    /// Disconnects the client. The handler of a lock call may keep running for a while. The handler
+    /// of an unlock must stop at once. An unlock names only the key, so if it kept running, it
+    /// could release the lock after the client has acquired it again.
     pub fn disconnect(&mut self, now: u64, rng: &mut Stream) {
         self.client = None;
         self.stops_at = match self.job {
@@ -122,9 +124,9 @@ impl Handler {
         if cx.cluster.group(group).raft(replica).is_none() {
             return Some(Outcome::Failed);
         }
-        // Choose the next step if none is due. An unlock starts by reading its key. A lock call starts
-        // by handing its waiter (its state machine) to the node. The node then requests each step, so
-        // a lock call that has handed over its waiter has nothing to do until then.
+        // `next_step` is empty at the start of a call. An unlock then reads its key. A lock call
+        // instead hands its waiter (its state machine) to the node. From then on the node fills
+        // `next_step`, and until it does, `waiter.take()?` returns early.
         let step = match (self.next_step.take(), &mut self.job) {
             (Some(step), _) => step,
             (None, Job::Unlock(update)) => LockStep::Read(update.range()),
@@ -196,8 +198,9 @@ impl Handler {
                 self.notify_node(cx, LockInput::Wrote(written_revision));
                 match (&write.result, &self.job) {
                     (CommandResult::Rejected(StoreError::NoSuchLease), _) => Some(Outcome::NoLease),
-                    // An unlock is done if it deleted the key, or if its last read showed that the key
-                    // of this acquisition is gone. Otherwise it starts over with another read.
+                    // An unlock is done if it has deleted the key. It is also done if its last read
+                    // showed that the key was already gone, or belonged to a later lock call.
+                    // Otherwise it starts over with another read.
                     (_, Job::Unlock(update))
                         if written_revision.is_some() || !update.is_same_acquisition() =>
                     {
@@ -214,7 +217,8 @@ impl Handler {
         }
     }
 
-    /// Passes an input to the node, which ignores it unless it has this handler's waiter.
+    /// Passes an input to this call's waiter, the state machine in the node that queues for the
+    /// lock. The node ignores the input if the call has no waiter, as with an unlock.
     fn notify_node(&self, cx: &mut Context, input: LockInput) {
         let (group, replica) = self.target;
         cx.cluster.with_group(MAIN, |world| {

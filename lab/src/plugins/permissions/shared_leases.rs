@@ -15,14 +15,16 @@ use raftwerk_sim::Stream;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// How many leases wait for a migration to share them, which copies them to a second group.
+/// The most leases that wait to become shared. A lease is shared once a key migration has copied it
+/// to a second Raft group.
 const MAX_UNSHARED: usize = 32;
 /// Outlasts every run, so only Bob ends these leases.
 const TTL_SECONDS: u64 = 3_600;
 
 #[derive(Default)]
 pub struct SharedLeases {
-    /// The leases that wait for a migration to share them and for their race, each with its key.
+    /// The leases that have not been used in a race yet, each with the key that is attached to it.
+    /// A migration of that key makes the lease shared.
     waiting_leases: BTreeMap<i64, String>,
     /// The call ID and lease of each grant in progress.
     grants: Vec<(u64, i64)>,
@@ -38,13 +40,14 @@ struct Race {
     was_attached: bool,
 }
 
-/// An attachment or revocation that follows the [`LeaseTicket`] protocol. It gives up at the first
-/// failure.
+/// One side of a race: the attachment of the key, or the revocation. By the [`LeaseTicket`]
+/// protocol, it reserves the lease in one group, checks other groups, and then writes. It gives up
+/// at the first failure.
 struct Attempt {
     lease: SharedLease,
     ticket: LeaseTicket,
     settings: Arc<Settings>,
-    /// The home group, which is reserved first and written last.
+    /// The group in which the lease is reserved, and which gets the final write.
     home_group: u32,
     /// The groups that have yet to be checked.
     groups_to_check: VecDeque<u32>,
@@ -85,7 +88,8 @@ impl SharedLeases {
         Ok(())
     }
 
-    /// Grants leases, and gives each a key so that a migration can share it.
+    /// Grants leases, and attaches a key to each. When that key migrates to another Raft group, the
+    /// lease gets a copy there, and is then a shared lease.
     fn prepare(&mut self, cx: &mut Context, rng: &mut Stream) -> Option<()> {
         for (call, lease) in std::mem::take(&mut self.grants) {
             match cx.clients.response(call) {
@@ -136,15 +140,17 @@ impl SharedLeases {
         let first_key = &self.waiting_leases[&lease.id];
         let store = cx.clients.stores.get(&map.group_of(first_key.as_bytes()))?;
         if store.get(first_key.as_bytes()).is_some() {
-            // This key was only needed for a migration to share the lease. While it exists, Bob is
-            // always denied and there is no race. So delete it, and try again in a later tick.
+            // The lease's first key was only needed so that a migration would copy the lease. While
+            // that key exists, Bob's revocation is always denied, and there is no race. So delete
+            // the key, and try again in a later tick.
             send_by_key(cx, rng, first_key, Command::delete(first_key.as_str()));
             return None;
         }
         self.waiting_leases.remove(&lease.id);
         let all_groups = map.ranges.iter().map(|range| range.group).chain([MAIN]);
-        // Each attempt consists of a user, the key to attach (none for a revocation), and the groups
-        // to check before the write. The administrator checks only `main`, and Bob checks every group.
+        // Start both sides of the race. Each tuple holds the user, the key to attach (`None` for
+        // the revocation), and the groups to check for conflicts before the write. The
+        // administrator checks only `main`, and Bob checks every group.
         let attachment = (Caller::Supervisor, Some(key.clone()), [MAIN].into());
         let revocation = (bob, None, all_groups.collect());
         for (user, key, groups_to_check) in [attachment, revocation] {
@@ -177,7 +183,8 @@ impl SharedLeases {
     fn check(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         for mut race in std::mem::take(&mut self.races) {
             let stores = &cx.clients.stores;
-            // The lease log in `main` records which shared leases have ended.
+            // A shared lease has copies in several groups. The store of `main` has a table,
+            // `lease_log`, that records which of these leases have ended.
             let log = stores.get(&MAIN).and_then(|main| main.lease_log());
             let has_ended = log.is_some_and(|log| log.has_ended(race.lease));
             let is_attached = stores
@@ -266,7 +273,9 @@ impl Attempt {
         None
     }
 
-    /// Sends a step to a group's leader, unless a migration has interfered.
+    /// Sends one step of the attempt to a group's leader, and returns the call ID. Gives up if a
+    /// key migration is running or has started since the attempt began, because the lease's copies
+    /// may have moved.
     fn send(
         &self,
         cx: &mut Context,

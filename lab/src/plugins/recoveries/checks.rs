@@ -16,15 +16,15 @@ use raftwerk_sim::ranges::Cluster;
 use raftwerk_wire::ranges::{KeyMigration, RangesView, subtract};
 
 impl PlannedStore {
-    /// Whether this write or a later one is restored. A leased key may be missing only if the survivor's
-    /// log has deleted it since. Workloads delete no other keys.
+    /// Whether the recovery restores `item`, or a later write to its key. `survivor` is the store
+    /// of the surviving replica that the range is restored from, if any.
     fn restores(&self, item: &KeyValue, survivor: Option<&Store>) -> bool {
         let has_deleted =
             |store: &Store| store.revision() > item.mod_revision && store.get(&item.key).is_none();
         match self.items.iter().find(|restored| restored.key == item.key) {
             Some(restored) => restored.mod_revision >= item.mod_revision,
-            // A key may be missing only if it had a lease (ID 0 means none), and the surviving
-            // replica has since deleted it.
+            // The workloads delete keys only by ending their leases. So a key may be missing only
+            // if it had a lease (ID 0 means none), and the surviving replica has since deleted it.
             None => item.lease != 0 && survivor.is_some_and(has_deleted),
         }
     }
@@ -73,7 +73,10 @@ impl PlannedStore {
         copies: &[Lease],
     ) -> Result<(), CheckError> {
         for copy in copies {
-            // Find the restored lease that this copy points to, if there is one.
+            // `copy` is a lease in another Raft group. Its anchors are keys that lead to the
+            // lease's other copies: the group that owns an anchor should have one. Skip `copy`
+            // unless it has an anchor in the recovered range, and the recovery restores a lease
+            // with its ID.
             let points_to_this_range = copy
                 .anchors()
                 .iter()
@@ -85,19 +88,21 @@ impl PlannedStore {
             else {
                 continue;
             };
-            // The lease must come from one of the file's stores, unless an incoming migration may
-            // have brought it.
-            let mut saved_groups = file
+            // A recovery must not invent a lease: some store in the backup file must contain it.
+            // This is not checked if keys are migrating into the range, because the lease may have
+            // come with them.
+            let mut saved_stores = file
                 .into_iter()
                 .flat_map(|backup| backup.ranges.iter().chain([backup]));
             if self.migration.is_none()
-                && saved_groups.all(|backup| backup.store.lease(lease.id).is_none())
+                && saved_stores.all(|backup| backup.store.lease(lease.id).is_none())
             {
                 return Err(format!("a recovery recreates a lease: {lease:?}").into());
             }
-            // The restored lease must have all anchors of the copy, so that it finds the other groups.
-            // All copies of a lease have the same mark, so one with a different mark is an unrelated
-            // lease that only has the same ID.
+            // The restored lease must have all anchors of `copy`, or it could not find the other
+            // groups. But lease IDs can be reused. All copies of one lease carry the same number,
+            // its `mark`, so a restored lease with a different mark is unrelated, and is not
+            // checked.
             let is_same_lease = lease.mark().is_none() || lease.mark() == copy.mark();
             if is_same_lease
                 && copy
@@ -111,8 +116,8 @@ impl PlannedStore {
         Ok(())
     }
 
-    /// Checks that each key in transit to the range is restored, unless the operator was warned
-    /// about it.
+    /// Checks that the recovery restores the keys that were migrating into the range, except for
+    /// those that the command reports as lost.
     pub fn check_arriving(
         &self,
         cluster: &Cluster,
@@ -123,8 +128,10 @@ impl PlannedStore {
             .map()
             .incoming_migration(self.range.group)
             .map(KeyMigration::intervals);
-        // `self.missing` holds the key intervals that the operator was warned about.
-        let expected_intervals = subtract(&migrating_intervals.unwrap_or_default(), &self.missing);
+        let expected_intervals = subtract(
+            &migrating_intervals.unwrap_or_default(),
+            &self.reported_as_lost,
+        );
         let is_expected = |item: &KeyValue| {
             expected_intervals
                 .iter()
@@ -156,10 +163,14 @@ pub fn rejection(cluster: &Cluster, group: u32, key: &str) -> Option<StoreError>
     store.check_keys(&Keys::One(key.as_bytes().into())).err()
 }
 
-/// Checks that the new group rejects the keys that had migrated away. A node with a stale range map
-/// may still send them.
-pub fn check_fence(cluster: &Cluster, group: u32, fenced: &[&str]) -> Result<(), CheckError> {
-    for key in fenced {
+/// Checks that a recovered range's new Raft group rejects the keys that had migrated away from its
+/// old group. A node with a stale range map may still send requests for them.
+pub fn check_rejects_migrated_keys(
+    cluster: &Cluster,
+    group: u32,
+    migrated_keys: &[&str],
+) -> Result<(), CheckError> {
+    for key in migrated_keys {
         if cluster.map().group_of(key.as_bytes()) != group
             && rejection(cluster, group, key).is_none()
         {
@@ -171,12 +182,12 @@ pub fn check_fence(cluster: &Cluster, group: u32, fenced: &[&str]) -> Result<(),
 
 /// Checks that the new group's revision is above every revision of its lost predecessors.
 pub fn check_revision(cluster: &Cluster, group: u32) -> Result<(), CheckError> {
-    let changes = |group: GroupView| {
+    let highest_revision = |group: GroupView| {
         (0..)
             .map_while(|index| Some(group.model_change(index)?.revision))
             .max()
     };
-    let lost = cluster.replaced_groups(group).flat_map(changes);
+    let lost = cluster.replaced_groups(group).flat_map(highest_revision);
     let highest_seen = lost.max().unwrap_or(0);
     match cluster.store_at(group, LATEST).map_or(0, Store::revision) {
         new if new <= highest_seen => Err(format!(

@@ -30,7 +30,7 @@ const CHUNK_BYTES: u64 = 200;
 const MAX_PROMPT: u64 = 500_000;
 const PROPOSAL_TIMEOUT: u64 = 500_000;
 
-/// The planned store of a recovered range.
+/// The keys and leases that `range recover` plans to import into a range's new Raft group.
 #[derive(Clone)]
 pub struct PlannedStore {
     /// The range and its incoming migration, as the command saw them.
@@ -39,8 +39,8 @@ pub struct PlannedStore {
     pub leases: Vec<Lease>,
     pub items: Vec<KeyValue>,
     revision: u64,
-    /// The intervals that the operator is warned about.
-    pub missing: Vec<Keys>,
+    /// The key intervals that cannot be restored. The command warns the operator about them.
+    pub reported_as_lost: Vec<Keys>,
 }
 
 impl PlannedStore {
@@ -52,7 +52,8 @@ impl PlannedStore {
     }
 }
 
-/// Whether `migration` is the group's incoming migration, or there is none.
+/// Whether a plan that was made during `migration` is still valid for the group: either no keys are
+/// migrating into the group now, or the same migration is still running.
 fn matches_incoming_migration(map: &RangeMap, group: u32, migration: Option<u64>) -> bool {
     map.incoming_migration(group)
         .is_none_or(|incoming| Some(incoming.id) == migration)
@@ -120,7 +121,8 @@ impl Driver for Recovery {
         Ok(nodes.await)
     }
 
-    /// The operator is on the same side of a partition as `main`, and so reaches no lost node.
+    /// Whether the command can still reach a node that the cluster considers lost. It never can,
+    /// because the simulated operator is on the same side of any partition as the leader of `main`.
     async fn is_running(&mut self, _: u64) -> bool {
         false
     }
@@ -155,18 +157,20 @@ impl Driver for Recovery {
             .await
     }
 
+    /// Accepts any loss of data, as with `--accept-loss`.
     fn accept(&mut self, _: Loss) -> Result<(), RecoveryAbort> {
         Ok(())
     }
 
-    /// Downloads a node's replica of the range, or of the source of its incoming migration.
+    /// Downloads a node's replica of the range. If `source_of` names a key migration into the
+    /// range, downloads the node's replica of the group that the keys come from instead.
     async fn save(
         &mut self,
         node: u64,
         source_of: Option<&KeyMigration>,
     ) -> Result<Saved<Backup>, RecoveryAbort> {
-        let group = source_of.map_or(self.range.group, |source| source.source);
-        let migration = source_of.map(|source| source.id);
+        let group = source_of.map_or(self.range.group, |migration| migration.source);
+        let migration = source_of.map(|migration| migration.id);
         self.sim
             .with(move |cx, _| save(&cx.cluster, group, node, migration))
             .await
@@ -210,36 +214,41 @@ impl Driver for Recovery {
             leases: leases.expect("the stores are in memory"),
             items,
             revision: plan.revision(),
-            missing: plan.missing.clone(),
+            reported_as_lost: plan.missing.clone(),
         };
         content
             .check_leases(&self.view, self.file.as_ref(), &copies.leases)
             .map_err(RecoveryAbort::Violation)?;
-        // Check that the plan has the keys that the recovery must preserve. This does not apply to a
-        // backup file, which may be arbitrarily old, or if the range has changed since the planning.
+        // Check that the plan contains every key that the recovery must preserve. Skip this if the
+        // data comes from a backup, which may be arbitrarily old, or if the range has changed since
+        // the planning.
         let view = Rc::clone(&self.view);
         let data = Rc::clone(&self.data);
         let file = self.file.take();
         let lacks_migrating_keys = self.lacks_migrating_keys;
         let checked = self.sim.with(move |cx, state| {
             let cluster = &cx.cluster;
+            // Without a backup, `file` is the downloaded store of a replica that has survived.
             let survivor = file.as_ref().map(|file| &file.store);
             if content.fits(cluster.map()) && !matches!(*data, RecoverySource::Backup(_)) {
                 if survivor.is_some() {
                     content.check_survived(cluster, &view, survivor)?;
                 }
-                // A key that is migrating to this range may be missing from the plan if the surviving
-                // replica has deleted it. Only a replica that has received the keys can have done so.
+                // A key that is migrating into this range may be absent from the plan if the
+                // survivor has deleted it. If the survivor never received the migrating keys, their
+                // absence from its store is no deletion, so the survivor is not passed to the
+                // check.
                 let survivor_with_keys = survivor.filter(|_| !lacks_migrating_keys);
                 content.check_arriving(cluster, &cx.expected, survivor_with_keys)?;
             }
-            // The lost group has not been replaced yet, unless this is a rerun. Remember which keys it
-            // rejects because they have migrated away. The new group must reject them too.
+            // Remember which keys the lost Raft group rejects because they have migrated away,
+            // since its replacement must reject them too. `awaits_keys` means that an earlier,
+            // interrupted command has already done this and replaced the group.
             if !state.awaits_keys {
-                let is_fenced =
+                let has_migrated_away =
                     |key: &&str| rejection(cluster, group, key) == Some(StoreError::Moved);
                 state.migrated_keys = cluster.workload_keys().to_vec();
-                state.migrated_keys.retain(is_fenced);
+                state.migrated_keys.retain(has_migrated_away);
                 state.counter = match *data {
                     RecoverySource::Survivors => "recoveries.from_survivors",
                     RecoverySource::Backup(_) => "recoveries.from_backup",
@@ -258,13 +267,14 @@ impl Driver for Recovery {
     async fn replace_group(&mut self) -> Result<RangeMap, RecoveryAbort> {
         let group = self.range.group;
         let deadline = self.now().await + PROPOSAL_TIMEOUT;
-        // `state.recoveries` counts how often the range's group has been replaced. This closure returns
-        // the count to wait for, or `None` to give up. If an interrupted command has already created
-        // the new group, which still awaits its keys, there is nothing to propose.
+        // `state.recoveries` counts how often the range's group has been replaced. The closure
+        // returns the count to wait for, or `None` to give up.
         let proposed = self.sim.with(move |cx, state| {
             let view = cx.cluster.view();
             let range = view.map.group(group)?;
             if !may_replace(cx, range) {
+                // Propose nothing. If an earlier, interrupted command has already created the new
+                // group, continue with that group. Otherwise give up.
                 return state.awaits_keys.then_some(state.recoveries);
             }
             let leader = view.leader?;
@@ -296,13 +306,13 @@ impl Driver for Recovery {
             .filter(|_| matches_incoming_migration(&map, group, migration));
         let range = range.ok_or(RecoveryAbort::Interrupted)?;
         // First make the new group reject the keys that have migrated away.
-        if let Some(fence) = map.after_recovery(range) {
-            self.execute(range, fence).await?;
+        if let Some(reject_moved_keys) = map.after_recovery(range) {
+            self.execute(range, reject_moved_keys).await?;
         }
         let import = |step| self.execute(range, Command::Import { id, step });
         import(ImportStep::Begin).await?;
-        // `Begin` has displaced any import of an earlier, interrupted command. The range will get this
-        // command's keys, so tell the checker to expect those.
+        // `Begin` cancels any unfinished import of an earlier, interrupted command. So the range
+        // will get this command's keys, and the checker must expect those.
         let items = store.items.clone();
         self.sim
             .with(move |cx, _| cx.expected.recover(&cx.cluster, group, items.clone()))
@@ -316,7 +326,9 @@ impl Driver for Recovery {
             let (leases, items) = chunk?;
             import(ImportStep::Add { leases, items }).await?;
         }
-        // The new revision derives from the time, so that it exceeds all that clients have seen.
+        // The lost group may have reached a higher revision than the restored data has. The new
+        // revision is derived from the wall clock, so that it exceeds every revision that clients
+        // have seen.
         let now = START + Duration::from_micros(self.now().await);
         let clock = RevisionClock::covering(store.revision);
         let revision = clock.after_restore(&BackupHeader::default(), store.revision, now);
@@ -353,7 +365,8 @@ impl Recovery {
                 if let Some(OperationOutcome::Written(result)) = last.map(|last| &last.outcome) {
                     return Some(match result {
                         CommandResult::Imported { .. } => Ok(()),
-                        // A delayed `Begin` of an interrupted command has displaced this import.
+                        // The `Begin` of an earlier, interrupted command was applied late, and has
+                        // canceled this import.
                         CommandResult::Rejected(StoreError::NoSuchImport) => {
                             Err(RecoveryAbort::Interrupted)
                         }
@@ -372,7 +385,8 @@ impl Recovery {
     }
 }
 
-/// A node's replica of a group, if it can serve a stale backup.
+/// A node's replica of a group, if it is running and a backup can be taken from it without a
+/// quorum.
 pub fn replica_on(cluster: &Cluster, group: u32, node: u64) -> Option<(&Raft, &Store)> {
     let id = match group {
         MAIN => node,

@@ -154,7 +154,9 @@ impl Disk {
         counters.add("wal.starts_after_trim", is_trimmed.into());
         let ranges = wal.groups().filter(|(group, _)| *group != MAIN);
         let replicas = BTreeMap::from_iter(ranges.map(|(group, state)| (group, state.replica)));
-        // Each group's replica record must be the last synced one, or a newer one whose write failed.
+        // The WAL has a record for each range that names its replica on this machine, or marks that
+        // replica as destroyed. The record that is found must be the last synced one, or a newer
+        // one whose write reported an error but may have reached the disk.
         for (group, state) in &mut self.groups {
             let found = replicas.get(group).copied();
             let synced = state.replica;
@@ -181,7 +183,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Loads a replica of the selected group from the files, and checks that no synced data was lost.
+    /// Loads replica `id` of `group` from the files, and checks that no synced data was lost.
     pub fn load(
         &mut self,
         world: &mut World,
@@ -212,7 +214,8 @@ impl Disk {
             .check(&durable)
             .map_err(|detail| Failure::Violation(format!("starts {detail}")))?;
         let snapshot = durable.snapshot.as_ref().map(|meta| meta.last);
-        // For coverage: the replica can replay applied entries before it hears from a leader.
+        // For coverage: the applied-index file is ahead of the snapshot, so the replica can apply
+        // the entries between them before it hears from a leader.
         counters.add(
             "wal.replays_without_leader",
             (state.recorded_applied > snapshot).into(),
@@ -233,7 +236,8 @@ impl Disk {
         Ok(())
     }
 
-    /// Writes the record for a new replica of a range, or the tombstone for a destroyed one.
+    /// Records in the WAL that this machine has a new replica of a range, or that it has destroyed
+    /// its replica (a tombstone).
     pub fn replica_step(
         &mut self,
         range: &KeyRange,
@@ -242,15 +246,17 @@ impl Disk {
     ) -> Result<(), Failure> {
         let process = self.process.as_mut().expect("the process is running");
         let state = self.groups.entry(range.group).or_default();
-        let (id, destroyed, entries) = match step {
+        let destroyed = matches!(step, ReplicaStep::Destroy(_));
+        let (id, entries) = match step {
             ReplicaStep::Start(_) => return Ok(()),
-            ReplicaStep::Destroy(id) => (id, true, Vec::new()),
+            ReplicaStep::Destroy(id) => (id, Vec::new()),
             ReplicaStep::Create(id) => {
+                // Forget the previous replica's state, except for its record, which is still on disk.
                 *state = GroupState {
                     replica: state.replica,
                     ..GroupState::default()
                 };
-                (id, false, range.initial_entries(id))
+                (id, range.initial_entries(id))
             }
         };
         let replica = Replica { id, destroyed };
@@ -388,7 +394,8 @@ impl Disk {
         true
     }
 
-    /// Lets a WAL that is low on space try to reclaim its reserve.
+    /// If the WAL is low on space, lets it try to recreate its reserve: the disk space that it sets
+    /// aside so that it can keep working on a full disk.
     fn restore_reserve(&mut self) {
         if let Some(process) = self
             .process
@@ -400,6 +407,7 @@ impl Disk {
         }
     }
 
+    /// Ends all disk faults. A scheduled I/O error is canceled by postponing it beyond any run.
     pub fn heal(&mut self) {
         self.inject(HostAction::FailWal(UNREACHABLE_CALL_COUNT));
         self.inject(HostAction::FailSnapshots(UNREACHABLE_CALL_COUNT));
@@ -413,9 +421,10 @@ impl Disk {
 
     /// Simulates a process exit or a power cut, and records what the next start must find.
     pub fn crash(&mut self, world: &mut World, counters: &mut Counters) {
-        // A power cut may garble the whole disk block that is being written. Synced records must
-        // survive, so this is simulated only if that block cannot hold any. It can if batches have
-        // shared blocks, or if the process is still starting.
+        // A power cut may garble the whole disk block that is being written, but synced records
+        // must survive. So garbling is simulated only if that block holds no synced record.
+        // Normally each batch starts a new block. The exceptions are a WAL that has been low on
+        // space, which packs several batches into a block, and a process that is still starting.
         let mut may_garble = false;
         if let Some(process) = self.process.take() {
             self.has_shared_blocks |= process.wal.is_low_on_space();

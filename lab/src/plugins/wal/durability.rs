@@ -64,8 +64,9 @@ impl Expected {
         }
     }
 
-    /// The first index that an unsynced write may have removed. An install counts only if its
-    /// snapshot file is present, because the log must not be dropped before that.
+    /// The first log index that an unsynced write may have removed, by truncating the log or by
+    /// installing a snapshot. An installation counts only if the restart has found that snapshot,
+    /// because the log must not be dropped before the snapshot is on disk.
     fn first_removed(&self, found: &Durable) -> Option<Index> {
         let removed = self.unsynced.iter().flat_map(|write| {
             let last = write.install.as_ref().map(|meta| meta.last.index);

@@ -32,13 +32,13 @@ impl SnapshotWriter {
 
     /// Makes the directory match the simulated replica.
     pub fn follow(&mut self, wanted: &SnapshotFiles) -> io::Result<()> {
-        let newer = wanted
+        let newly_active = wanted
             .active
             .filter(|(meta, _)| Some(meta.last) != self.current);
-        // Write the files of the replica's own snapshots: the one in progress (`wanted.local`), and
-        // a new active one that was not received from a leader. The latter may have been started
-        // and completed since the last call.
-        let completed = newer.filter(|(meta, _)| !self.staged.contains(&meta.last));
+        // Write the files of the snapshots that the replica has taken itself. One may be in
+        // progress (`wanted.local`). Another may have been started and completed since the last
+        // call: it is then the new active snapshot, and is not among those received from a leader.
+        let completed = newly_active.filter(|(meta, _)| !self.staged.contains(&meta.last));
         for (meta, state) in completed.into_iter().chain(wanted.local) {
             if self.local.replace(meta.last) != Some(meta.last) {
                 self.dir.write(&with_checksum(meta, state), state)?;
@@ -59,7 +59,7 @@ impl SnapshotWriter {
         for last in self.staged.extract_if(.., is_unwanted) {
             self.dir.remove(&staged_name(last))?;
         }
-        if let Some((meta, _)) = newer {
+        if let Some((meta, _)) = newly_active {
             self.current = Some(meta.last);
             self.dir.remove_older(meta.last)?;
         }

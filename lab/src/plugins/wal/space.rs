@@ -23,8 +23,9 @@ pub fn max_batch_bytes(batch: &[(u32, Write)], groups: usize, sizes: Sizes) -> u
 /// Detects a WAL that stays much larger than the entries it must keep.
 #[derive(Default)]
 pub struct TrimChecker {
-    /// The oldest segment of an oversized WAL, and the number of batches that it has outlived.
+    /// While the WAL is too large, the number of its oldest segment.
     oldest: Option<u64>,
+    /// How many batches have been written without that segment being removed.
     batches: usize,
 }
 
@@ -43,8 +44,9 @@ impl TrimChecker {
         // The WAL trims itself at twice the needed bytes plus some spare segments. Allow double
         // that, because segment files are preallocated.
         let limit = 2 * (2 * needed + SPARE_SEGMENTS * sizes.segment) + reserve;
-        // Trimming copies live entries out of the oldest segment, which the WAL postpones on a full
-        // disk. `free_space` is `Some` only while such a fault is injected.
+        // To trim itself, the WAL copies the needed entries out of its oldest segment, and it
+        // postpones that on a full disk. So skip the check while a full disk is simulated, which is
+        // when `free_space` is `Some`.
         if used <= limit || files.free_space().is_some() {
             self.oldest = None;
             return Ok(());

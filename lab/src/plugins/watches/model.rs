@@ -47,9 +47,11 @@ impl Model {
 /// A client's position in the event stream.
 #[derive(Clone, Debug)]
 pub(super) struct Position {
-    /// The request that would resume the watch. It is never used to read.
+    /// The request with which the client would reconnect. Its `progress()` is the last revision
+    /// that the client has received completely.
     pub request: Watch,
-    /// The number of events of the next revision that have arrived as fragments.
+    /// A large revision arrives in several fragments. This counts the events that the client has
+    /// received of the revision after `request.progress()`.
     received: usize,
 }
 
@@ -76,8 +78,12 @@ impl Position {
             .skip(self.received)
     }
 
-    /// Checks that the watch does not advance past a migration of its keys. A migration produces no
-    /// event, so it must cancel the watch. A new watch may start at the migration's revision.
+    /// Checks that the watch does not advance to revision `until` past a migration of one of its
+    /// keys.
+    ///
+    /// A key that migrates to or from another Raft group produces no event, so the node must cancel
+    /// the watch instead. A migration at the watch's very first revision is allowed, because a
+    /// client restarts its canceled watch there.
     fn check_no_migration(&self, model: &Model, until: u64) -> Result<(), CheckError> {
         let first = self.request.progress() + 1;
         let mut passed = model
@@ -103,7 +109,8 @@ impl Position {
         let events = &update.events;
         self.check_no_migration(model, revision)?;
         let mut expected: Vec<Event> = self.missing(model, revision).cloned().collect();
-        // Previous values are sent only on request, and only while they are not compacted.
+        // An event includes the key's previous value only if the watch asked for that, and the
+        // store still has the revision before the event.
         if !self.request.previous || revision <= store.oldest_revision() {
             expected.iter_mut().for_each(|event| event.previous = None);
         }
@@ -147,7 +154,9 @@ impl Position {
         self.progress(model, revision)
     }
 
-    /// Checks that a watch may be canceled as compacted at `revision`.
+    /// Checks a watch that was canceled because the store is compacted up to `revision`. The client
+    /// must still need that revision, and the store must really have compacted the watched keys up
+    /// to it.
     pub fn compacted(&self, revision: u64, store: &Store) -> Result<(), CheckError> {
         if revision <= self.request.progress()
             || revision != store.compacted_revision_of(&self.request.keys)

@@ -18,7 +18,8 @@ const CLIENTS: u64 = 4;
 const USER_CLIENT: usize = 0;
 /// The number of simulation events per client step.
 const EVENTS_PER_STEP: u64 = 8;
-/// An open watch must survive this many compactions. The server's limit is higher.
+/// An open watch must survive this many compactions of the store, even if its client is slow. The
+/// server tolerates more.
 const TOLERATED_COMPACTIONS: u64 = 32;
 /// A `cancelable_at_compaction` that lets the node cancel a watch at any time.
 const CANCELABLE_AT_ONCE: u64 = 0;
@@ -56,8 +57,8 @@ struct Connection {
     watch: Watch,
     /// Whether the watch has caught up, and has not been woken since.
     is_idle: bool,
-    /// A node may cancel a slow watch whose next events it has compacted, but only once the node's
-    /// compaction count has reached this number.
+    /// The node may cancel this watch for being too slow only once the node's entry in
+    /// `compaction_counts` has reached this number.
     cancelable_at_compaction: u64,
 }
 
@@ -93,11 +94,13 @@ impl Watchers {
                         .add("watches.resumed", u64::from(lost.is_some()));
                 }
             }
-            // A snapshot may skip any number of events, so the node may then cancel every open watch.
+            // A snapshot may skip any number of events, so the node may cancel every open watch.
+            // Use up each watch's whole allowance of compactions.
             NodeEvent::Installed => *compaction_count += TOLERATED_COMPACTIONS,
             NodeEvent::Applied(command, CommandResult::Compacted { .. }) => {
                 *compaction_count += 1;
-                // Client requests have sessions, so one without is an automatic compaction.
+                // Every client request has a session. So a compaction without a session was
+                // proposed by the leader itself.
                 let is_automatic =
                     Request::decode(command).is_ok_and(|request| request.session.is_none());
                 self.counters
@@ -124,9 +127,11 @@ impl Watchers {
         }
     }
 
-    /// Handles a step of a key migration that a node has applied. The steps `Seal` and `Activate`
-    /// compact the store. That allows the node to cancel the watches of the migrating keys at once,
-    /// and counts as one ordinary compaction for all other watches.
+    /// Handles a step of a key migration that a node has applied.
+    ///
+    /// The step `Seal` in the source group and the step `Activate` in the target group both compact
+    /// the store. The node may then cancel any watch on the migrating keys at once. For all other
+    /// watches, the step counts as one ordinary compaction.
     fn observe_migration_step(&mut self, node: u64, entry: &[u8]) -> Option<()> {
         let Command::Migration { id, step } = Request::decode(entry).ok()?.command else {
             return None;
@@ -221,7 +226,8 @@ impl Watchers {
             self.counters.add("watches.denied", 1);
             self.disconnect(index, world);
         } else if connection.is_idle && self.rng.below(4) > 0 {
-            // A client that was not woken must not be missing any event.
+            // The node has not woken this watch since it caught up, so there must be no new event
+            // for it up to the node's current revision.
             client.position.progress(&self.model, revision)?;
         } else if let Some(compacted) = self.read(index, world, access)? {
             self.counters.add("watches.compacted", 1);
@@ -264,7 +270,8 @@ impl Watchers {
                 // Give the node's watches the current store, and queue the clients that it wakes.
                 host.woken.extend(host.watches.publish(&store).wake);
             }
-            // The start revision is gone. Check that, and retry from the compaction revision.
+            // The revision at which the watch should start has been compacted. Check that this is
+            // true, and start after the compacted revision in the next attempt.
             Err(OpenWatchError::Compacted(Compacted { revision })) => {
                 client.position.compacted(revision, &store)?;
                 client.position.request.skip_to(revision);
@@ -327,7 +334,9 @@ impl Watchers {
                     break;
                 }
                 Ok(None) => {}
-                // A read fails only if the watch was compacted, which must not happen too early.
+                // A read fails only if the node has canceled the watch, because its next events
+                // were compacted. That is a violation until the watch has survived its allowance of
+                // compactions.
                 Err(_)
                     if self.compaction_counts[&connection.node]
                         < connection.cancelable_at_compaction =>

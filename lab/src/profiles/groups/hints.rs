@@ -17,8 +17,11 @@ pub(super) fn setup(seed: u64) -> Setup {
     setup
 }
 
-/// Sends false hints in three situations, none of which may depose the leader. Then crashes the
-/// leader, and requires true hints to replace it within 100 ms.
+/// A failover hint tells a follower that its leader has stopped, so that the follower need not wait
+/// for its election timeout.
+///
+/// This sends false hints in three situations, none of which may depose the leader. Then it crashes
+/// the leader, and requires true hints to replace it within 100 ms.
 pub(super) fn false_then_true(world: &mut World) {
     let Some((leader, node, _)) = await_leader(world) else {
         return;

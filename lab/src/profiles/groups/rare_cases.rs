@@ -77,6 +77,7 @@ pub(super) fn isolated_leader(world: &mut World) {
         put_as(world, client, leader, &"x".repeat(1_000));
     }
     let timing = world.setup().timing;
+    // The simulator's own checks fail if the leader's uncommitted entries exceed the limit.
     run_for(world, 4 * timing.election_max.0);
 }
 
@@ -183,6 +184,8 @@ pub(super) fn outdated_snapshots(world: &mut World) {
     act(world, Action::Isolate(node));
     write_until_snapshot(world, leader);
     act(world, Action::Reconnect(node));
+    // Hold the chunks of each snapshot in the network until the leader has taken another snapshot,
+    // and only then deliver them.
     for _ in 0..4 {
         run_until(world, 2_000_000, |world| !world.chunks().is_empty());
         let held = world.chunks();

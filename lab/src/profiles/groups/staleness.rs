@@ -25,9 +25,13 @@ pub(super) fn setup(seed: u64) -> Setup {
     }
 }
 
-/// Partitions the leader with the learners, and requests that they replace the other voters. Those
-/// voters elect another leader, and commit a write. A client then sends a stale read to the first
-/// leader, whose response reports the age of its state.
+/// Checks that a leader in joint consensus does not report its state as fresh while it reaches only
+/// the new voters.
+///
+/// The leader is partitioned together with the two learners, and is asked to make them voters in
+/// place of the other two. The old voters elect another leader, and commit a write. A client then
+/// sends a stale read to the first leader. The response states how old its data may be, which the
+/// simulator checks.
 pub(super) fn joint_consensus(world: &mut World) {
     let Some((leader, ..)) = await_leader(world) else {
         return;
