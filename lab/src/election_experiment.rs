@@ -164,6 +164,7 @@ fn setup(series: Series, assumptions: Assumptions, number: u64) -> Setup {
             ..base.disk
         },
         host: HostModel {
+            // To model jitter, every input finds its server busy for a random time.
             busy_per_million: if assumptions.jitter > 0 { 1_000_000 } else { 0 },
             busy_max: assumptions.jitter,
             ..base.host
@@ -190,6 +191,7 @@ fn setup(series: Series, assumptions: Assumptions, number: u64) -> Setup {
             ..base.switches
         },
         #[cfg(feature = "mutants")]
+        // The core never sends RequestVote early, so enable the deliberate bug that does, on all nodes.
         core_mutant: assumptions
             .requests_before_fsync
             .then_some(raftwerk_sim::CoreMutant {
@@ -200,7 +202,7 @@ fn setup(series: Series, assumptions: Assumptions, number: u64) -> Setup {
     }
 }
 
-/// Elects S1 and opens every client's session.
+/// Elects S1, and waits until it has led for 100 ms. Then opens every client's session with a write.
 fn elect_first_leader(world: &mut World) {
     let mut attempts = 0;
     let mut leader_since = None;
@@ -224,17 +226,20 @@ fn elect_first_leader(world: &mut World) {
     drain_messages(world);
 }
 
-/// Drops the responses of one server after another, so that each log ends up one entry longer than the
-/// previous server's. S2 has the shortest log, and S5 has the leader's full log. S2 and S3 cannot get three
-/// votes.
+/// Gives the followers logs of four different lengths: S2 gets one more entry, S3 two, S4 three and S5
+/// four. S2 and S3 then cannot get three votes.
+///
+/// The leader sends a follower no further entry until the previous one is acknowledged. So once a
+/// follower's link to the leader is cut, it receives exactly one more entry.
 fn make_logs_differ(world: &mut World) {
     for muted in 2..=4 {
         let cut = Action::Cut { from: muted, to: 1 };
         world.act(&cut).expect("links can be cut");
+        // Each write uses its own client, because the last two writes never complete.
         let client = muted - 1;
         put(world, client);
         if muted < 4 {
-            // The others still form a majority.
+            // With at most two followers muted, the write can still commit.
             await_response(world, client);
         }
         drain_messages(world);
@@ -318,6 +323,7 @@ mod tests {
         };
         assert_eq!(times(Rules::Paper), times(Rules::Paper));
         assert_ne!(times(Rules::Paper), times(Rules::Shipped));
+        // The shortest election timeout is 150 ms, and the last heartbeat came up to 75 ms before the crash.
         for time in times(Rules::Paper).into_iter().flatten() {
             assert!(
                 time >= 75_000,

@@ -123,7 +123,8 @@ pub struct Machine {
 impl Hash for Machine {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.state.hash(hasher);
-        // `Time` hashes as nothing, but the end of a quiet period affects later verdicts.
+        // The model checker's hasher skips every `Time`. But the time until which a node must not vote
+        // affects later verdicts, so hash it as a plain number.
         for node in self.state.nodes.values() {
             node.quiet_until.0.hash(hasher);
         }
@@ -131,14 +132,16 @@ impl Hash for Machine {
 }
 
 impl Machine {
-    /// Declares that a node has just started from the server's WAL. That has two effects without a
-    /// trace event: the node restores a commit index (`Raft::recall`), and it may take unrequested
-    /// snapshots on a full disk.
+    /// Declares that a node has just started from the server's real write-ahead log. Such a node does
+    /// two things that the trace does not show: it restores its commit index to `commit`
+    /// (`Raft::recall`), and on a full disk it takes snapshots that the core has not requested.
     pub(crate) fn started_from_wal(&mut self, node: NodeId, commit: Index) {
-        // The world's own checks reject a recalled index that was never committed.
+        // Cap the restored index at the end of the committed log. A higher index would be a bug, but
+        // the simulator has its own check for that.
         let committed = Index(self.state.committed.len() as u64);
         let node = self.state.node_mut(node);
         node.commit = commit.min(committed);
+        // Allow for a snapshot at any time, as if the core had requested one.
         node.snapshot_requested = true;
     }
 
@@ -160,7 +163,8 @@ impl Machine {
         machine
     }
 
-    /// Sets the length of the quiet period for lease reads. With `None` it is not checked.
+    /// Sets how long a node must not vote or campaign after a start, a vote or contact with a leader.
+    /// Leader leases rely on this quiet period. With `None` it is not checked.
     #[must_use]
     pub fn with_quiet_period(mut self, quiet_period: Option<Span>) -> Machine {
         self.state.quiet_period = quiet_period;
@@ -263,7 +267,8 @@ impl fmt::Display for Rejection {
 fn validate(state: &mut State, event: &Event) -> RuleResult {
     let node = event.node;
     let kind = &event.kind;
-    // A node reports log corruption and its start before it counts as running.
+    // A starting node reports any log corruption (`FoundRot`), and then `Booted`. It does not count as
+    // running yet, so the general rules do not apply to these two events.
     if let Kind::FoundRot { suspicion, .. } = *kind {
         return suspect::corruption_found(state, node, suspicion);
     }

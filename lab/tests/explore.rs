@@ -23,11 +23,13 @@ fn every_scope_passes_a_short_search() {
         let message = report.violation.map(|violation| violation.to_string());
         assert_eq!(message, None, "{}", scope.name);
         assert!(report.reached.leaders > 0, "{}", scope.name);
-        // The reference machine validates every scope that has no injected host fault.
+        // Traces are validated against the reference machine (the paper's rules), both during the
+        // search and on random walks. Only a scope with an injected host fault skips this.
         let validated = report.validated;
         let has_fault = scope.fault.is_some();
         assert_eq!(validated.walks, scope.walks, "{}", scope.name);
         assert_eq!(scope.walks > 0, !has_fault, "{}", scope.name);
+        // The walks must not be trivial: they produce at least 20 trace events each, on average.
         assert!(validated.events >= 20 * validated.walks, "{}", scope.name);
         assert_eq!(
             scope.validation == Validation::Nothing,
@@ -35,6 +37,7 @@ fn every_scope_passes_a_short_search() {
             "{}",
             scope.name
         );
+        // If paths are tracked, at least one leads to each state. Otherwise none are counted.
         let tracks_paths = scope.validation == Validation::Paths;
         assert_eq!(
             validated.paths_visited >= report.states,
@@ -42,6 +45,7 @@ fn every_scope_passes_a_short_search() {
             "{}",
             scope.name
         );
+        // `machines` counts the distinct states of the reference machine.
         assert_eq!(validated.machines == 0, has_fault, "{}", scope.name);
     }
 }
@@ -61,7 +65,8 @@ fn rejected_trace_is_a_violation() {
             let violation = search(&scope, 200_000).violation.expect(scope.name);
             let steps = violation.path.len();
             let check = violation.finding.check;
-            // Replaying the path on fresh nodes gives the same rejection.
+            // "Refinement" is the check that fails when the reference machine rejects an event. Its
+            // message must equal `rejected`, which comes from replaying the path on fresh nodes.
             let detail = (check == "Refinement").then_some(violation.finding.detail);
             assert!(
                 detail.is_none() || detail == violation.rejected,
@@ -100,11 +105,11 @@ fn two_candidates() -> Scope {
     }
 }
 
-/// Tracking paths does not change the state count, and symmetry reduction also merges paths.
+/// Trace validation can be off, cover each step once, or cover every path to each state. All three
+/// modes must find the same cluster states. Symmetry reduction must also reduce the number of paths.
 #[test]
 fn validating_every_path_does_not_change_the_states() {
     let small = two_candidates();
-    // The second argument enables symmetry reduction.
     let search = |validation, symmetric| {
         let scope = Scope {
             validation,
@@ -115,34 +120,38 @@ fn validating_every_path_does_not_change_the_states() {
         assert!(report.exhausted() && report.violation.is_none());
         report
     };
-    let nothing = search(Validation::Nothing, true);
-    let steps = search(Validation::Steps, true);
-    let with_paths = search(Validation::Paths, true);
-    let full = search(Validation::Paths, false);
-    assert_eq!((nothing.states, nothing.steps), (steps.states, steps.steps));
+    let symmetric = true;
+    let unvalidated = search(Validation::Nothing, symmetric);
+    let each_step = search(Validation::Steps, symmetric);
+    let every_path = search(Validation::Paths, symmetric);
+    let without_symmetry = search(Validation::Paths, !symmetric);
     assert_eq!(
-        (with_paths.states, with_paths.reached),
-        (steps.states, steps.reached)
+        (unvalidated.states, unvalidated.steps),
+        (each_step.states, each_step.steps)
     );
     assert_eq!(
-        (nothing.validated.machines, steps.validated.paths_visited),
-        (0, 0)
+        (every_path.states, every_path.reached),
+        (each_step.states, each_step.reached)
     );
+    // The cheaper modes keep no reference machine states and no paths, respectively.
+    assert_eq!(unvalidated.validated.machines, 0);
+    assert_eq!(each_step.validated.paths_visited, 0);
+    // Some states are reached on several paths, so validating every path takes more steps.
     assert!(
-        with_paths.validated.paths_visited > with_paths.states
-            && with_paths.validated.steps > steps.validated.steps
+        every_path.validated.paths_visited > every_path.states
+            && every_path.validated.steps > each_step.validated.steps
     );
     // Three nodes have six permutations, so symmetry reduction saves at most a factor of six.
-    let reduced = with_paths.validated.paths_visited;
-    let all = full.validated.paths_visited;
+    let reduced = every_path.validated.paths_visited;
+    let all = without_symmetry.validated.paths_visited;
     assert!(
         5 * reduced < all && all <= 6 * reduced,
         "{reduced} of {all}"
     );
 }
 
-/// The reference machine validates the path to every violation. It detects invalid node behavior, but not
-/// faults that the host hides from the node.
+/// The path to every violation is also checked against the reference machine (the paper's rules). The
+/// machine sees only the nodes' trace events, so it misses a host fault that leaves those events valid.
 #[test]
 fn the_path_to_a_violation_is_validated() {
     let rejected: Vec<(&str, Option<&str>)> = broken_scopes()
@@ -161,6 +170,7 @@ fn the_path_to_a_violation_is_validated() {
             )
         })
         .collect();
+    // Each scope, with the rule that its path breaks, or `None` if the machine accepts the path.
     let expected = [
         ("promises-early", None),
         (

@@ -43,18 +43,23 @@ fn restore(from: u64, to: u64) -> Action {
 
 /// Runs the schedule above and returns the final world.
 pub fn play(setup: &Setup) -> World {
-    // Times are in microseconds. The cut links decide which requests reach whom.
+    // Times are in microseconds.
     let actions = [
+        // S2 wins a pre-vote and enters term 1. Its stalled disk holds back its RequestVote.
         (160_000, Action::TimeOut(2)),
         (161_500, Action::StallDisk(2)),
+        // S1's first pre-vote reaches only S2, whose response tells S1 about term 1.
         (164_000, cut(3, 1)),
         (164_000, cut(1, 3)),
         (165_000, Action::TimeOut(1)),
+        // S3 will not hear S2's campaign, so it will grant S1's second pre-vote, for term 2.
         (168_000, cut(2, 3)),
         (169_900, restore(3, 1)),
         (169_900, restore(1, 3)),
         (170_000, Action::TimeOut(1)),
+        // S2's RequestVote leaves now, so S1 votes for S2 just before S3's pre-vote arrives.
         (170_200, Action::CompleteWrite(2)),
+        // S2 leads with a lease. Keep it from learning of any later term from S1.
         (172_500, cut(1, 2)),
         (172_500, cut(2, 1)),
     ];

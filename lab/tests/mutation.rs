@@ -87,14 +87,15 @@ fn a_link_opens_the_run_with_its_mutant() {
 #[test]
 fn surviving_mutant_fails_the_run() {
     // One seed is too few to catch this mutant, so it survives.
-    let seeds = ["--max-seeds", "1", "--json", "--only"];
-    let output = run_binary(&[&seeds[..], &["r8-too-large"]].concat());
+    let run_one_seed = |mutant: &str| run_binary(&["--max-seeds", "1", "--json", "--only", mutant]);
+    let output = run_one_seed("r8-too-large");
     assert_eq!(output.status.code(), Some(1));
     assert_eq!(last(&output)["survivors"], 1);
     let text = String::from_utf8(output.stdout).unwrap();
     assert!(text.contains("r8-too-large: not caught by"));
-    // The model checker catches this mutant, so it needs no seed.
-    let output = run_binary(&[&seeds[..], &["m10-speaks"]].concat());
+    // In contrast, one seed is enough for a mutant that the model checker (`explore`) catches. The
+    // report then names the model checker's scenario (scope) and check instead of a seed.
+    let output = run_one_seed("m10-speaks");
     assert!(output.status.success());
     let last = last(&output);
     assert_eq!(
@@ -110,6 +111,7 @@ fn surviving_mutant_fails_the_run() {
     assert!(row["scope_steps"].as_u64().unwrap() > 0 && row["seed"].is_null());
 }
 
+/// `--control` runs the simulations without any mutant.
 #[test]
 fn the_control_run_finds_nothing() {
     let output = run_binary(&["--control", "--max-seeds", "2", "--steps", "2000", "--json"]);

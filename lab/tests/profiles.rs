@@ -33,6 +33,7 @@ fn assert_reaches(profile: &'static str, min: u64, names: &str) {
     assert_reaches_all(profile, min, names.split_whitespace().collect());
 }
 
+/// Like `assert_reaches`, for counter names that contain spaces.
 fn assert_reaches_all(profile: &'static str, min: u64, mut missing: Vec<&str>) {
     let mut total = Counters::default();
     for seed in 0..200 {
@@ -172,7 +173,8 @@ fn learners_campaign_after_interrupted_promotions() {
     }
 }
 
-/// Applying a batch takes longer than a session client's first timeout.
+/// Applying a batch takes 400 ms, twice as long as a client's first timeout. The run must still pass,
+/// including its lease grants.
 #[test]
 fn a_slow_store_grants_the_last_leases() {
     let mut script = Profile::named("service").unwrap().script(12);
@@ -219,6 +221,7 @@ fn a_lock_is_held_and_granted_across_migrations() {
     );
 }
 
+/// The time at which faults end (`heal_at`) grows linearly with the requested number of steps.
 #[test]
 fn steps_scale_the_fault_phase_of_a_cluster() {
     let script = Profile::named("service").unwrap().script(1);

@@ -14,7 +14,9 @@ fn with_node_3_cut_off() -> Cluster {
         let mut setup = Setup::playground(5, seed);
         setup.clients = Readers::CLIENTS;
         setup.switches.lease_reads = true;
-        let mut cluster = Cluster::new(setup, 0);
+        let zones = 0;
+        let mut cluster = Cluster::new(setup, zones);
+        // The range (shard) `r` holds the keys from `a` up to `g`.
         cluster.act_when_idle(vec![Event::add("r", "a", "g")]);
         cluster.act_when_idle(vec![Event::CutOff(vec![3])]);
         cluster
@@ -25,8 +27,8 @@ fn with_node_3_cut_off() -> Cluster {
     found.expect("some seed has another leader")
 }
 
-/// Writes a key through node 1, and reads it through node 3. Returns the number of completed and
-/// redirected reads.
+/// Writes a key through node 1, and reads it through node 3, which has an outdated range map (the table
+/// that routes keys to Raft groups). Returns the number of completed reads and the number of redirects.
 fn write_and_read(
     mut cluster: Cluster,
     key: &str,
@@ -41,9 +43,12 @@ fn write_and_read(
         key: key.clone(),
     })?;
     cluster.wait("no write", &|cluster| cluster.acked_write(&key).is_some())?;
+    // Node 3 is still part of the cluster, but has missed the latest map.
     assert!(cluster.view_of(3).map.generation < cluster.map().generation);
     assert!(cluster.nodes().any(|(id, _)| id == 3));
-    let mut readers = Readers::new(&mut Streams::new(0), std::slice::from_ref(mode));
+    // `Readers` performs the read, and returns an error if the result is stale or misrouted.
+    let seed = 0;
+    let mut readers = Readers::new(&mut Streams::new(seed), std::slice::from_ref(mode));
     readers.begin(&mut cluster, 3, key);
     readers.wait(&mut cluster)?;
     Ok((readers.completed, readers.redirected))

@@ -23,7 +23,8 @@ fn regression_scripts_pass_and_reach_their_counters() {
         assert!(!script.expected.is_empty(), "no `expect` line: {text}");
         let outcome = script.run();
         assert_eq!(outcome.failure(), None, "{text}");
-        // After the timing has drifted, an action may name a node that no longer exists.
+        // A skipped action usually means that the script no longer tests what it was written for. Only
+        // a script that declares `expect actions.rejected` skips an action, and then exactly one.
         let rejections = usize::from(script.expected.contains(&"actions.rejected".into()));
         assert_eq!(outcome.skipped.len(), rejections, "{text}");
     }
@@ -39,8 +40,8 @@ fn a_short_run_passes_and_its_script_replays_it() {
     }
 }
 
-/// A misdirected write is a fault of the simulator's disk model. It is injected once without
-/// plug-ins, and not at all if the `wal` plug-in replaces that model with the real WAL.
+/// A misdirected write lands at the wrong place on disk. Only the simulator's disk model supports this
+/// fault, so it has no effect if the `wal` plug-in replaces that model with the real WAL.
 #[test]
 fn misdirected_write_applies_only_to_the_modeled_disk() {
     let node = 1;
@@ -113,13 +114,16 @@ fn a_failure_shrinks_to_its_cause() {
     assert!(
         outcome.failure().unwrap().contains("both paused") && outcome.script.actions.len() > 90
     );
-    let script = outcome.shrink(200).unwrap().script;
+    let max_runs = 200;
+    let script = outcome.shrink(max_runs).unwrap().script;
     assert!(script.run().fails_like(&outcome));
     assert_eq!((script.actions.len(), script.plugins), (2, vec!["fragile"]));
+    // A failure that the script does not reproduce cannot be shrunk.
     outcome.violation.as_mut().unwrap().detail = "another panic".into();
-    assert!(outcome.shrink(200).is_none());
+    assert!(outcome.shrink(max_runs).is_none());
 }
 
+/// A profile's opening is a list of steps that run before the random actions. This one never completes.
 #[test]
 fn an_opening_that_times_out_is_a_violation() {
     static STUCK: Profile = Profile {
@@ -135,7 +139,8 @@ fn an_opening_that_times_out_is_a_violation() {
     );
 }
 
-/// The script has no fault phase, so nothing is committed before the majority-only phase.
+/// After its faults, a run must make progress with only a majority of the nodes. This script has no
+/// fault phase, so that majority must also elect the very first leader.
 #[test]
 fn a_majority_must_elect_the_first_leader() {
     let outcome = FRAGILE.script(0).run();

@@ -3,6 +3,9 @@
 use raftwerk_lab::runner::{Outcome, Script};
 use raftwerk_sim::{Action, History, Run, Setup, World, heal};
 
+/// How many shorter scripts the shrinker may try.
+const MAX_SHRINK_RUNS: u64 = 600;
+
 fn generate(setup: Setup) -> Outcome {
     Script::classic(setup).without("trace").generate(20_000)
 }
@@ -18,13 +21,15 @@ fn assert_link_replays(run: &Run) {
         (history.position(), history.hash()),
         (claim.event, claim.hash)
     );
-    // A violation found by the final full check is not visible during the replay.
+    // Most violations recur during the replay. One that is found only by the checks after a run does
+    // not, and the replay must then have reached the end of the run.
     if let Some(violation) = history.world().violation() {
         let claimed = (claim.check.as_str(), &claim.detail);
         assert_eq!((violation.check, &violation.detail), claimed);
     } else {
         assert_eq!(history.position(), history.end());
     }
+    // The lab must report the same violation when it runs the link, without trace validation as before.
     let second = Script::of_run(&decoded).without("trace").run();
     assert_eq!(
         second.playground_run().expect("a single group").claim,
@@ -68,7 +73,8 @@ fn random_faults_replay_as_actions() {
             );
         }
         let [run, replayed] = [&first, &second].map(|outcome| outcome.playground_run().unwrap());
-        // The replay must perform the same actions, except for those that no node would accept.
+        // The replay must perform the original actions in the same order. It may skip only the kinds
+        // below, which a node can reject or which can already be in effect.
         let mut replayed_actions = replayed.actions.iter().peekable();
         for timed in &run.actions {
             let is_admin_request = matches!(
@@ -87,7 +93,8 @@ fn random_faults_replay_as_actions() {
             );
         }
         assert_eq!(replayed_actions.next(), None, "seed {seed}");
-        // The web UI replays the healing actions too.
+        // The web UI's player (`History`) must end in the same state, after the actions that end all
+        // faults.
         let history = History::of_run(&replayed);
         assert_eq!(history.hash(), second.hash, "seed {seed}");
         let is_request = |action: &Action| matches!(action, Action::Request { .. });
@@ -106,10 +113,15 @@ fn random_faults_replay_as_actions() {
 #[test]
 fn lost_synced_writes_shrink_to_a_few_actions() {
     let mut setup = Setup::random(4);
+    // Each disk acknowledges its last eight fsyncs from a cache that a crash loses.
     setup.disk.volatile_syncs = 8;
     let failed = generate(setup);
     assert!(failed.script.actions.len() > 20);
-    let run = failed.shrink(600).unwrap().playground_run().unwrap();
+    let run = failed
+        .shrink(MAX_SHRINK_RUNS)
+        .unwrap()
+        .playground_run()
+        .unwrap();
     assert!(run.fault_phase_len() <= 8, "{:?}", run.actions);
     assert_link_replays(&run);
 }
@@ -125,11 +137,18 @@ fn core_mutants_shrink_to_a_few_actions() {
         ("r23-boot-commits", 12),
     ] {
         let mutant = raftwerk_lab::mutation::Mutant::named(name).unwrap();
-        let mut outcomes = (0..50).map(|seed| generate(mutant.setup(seed).unwrap().1));
+        let mut outcomes = (0..50).map(|seed| {
+            let (_, setup) = mutant.setup(seed).unwrap();
+            generate(setup)
+        });
         let failed = outcomes
             .find(|outcome| outcome.violation.is_some())
             .unwrap();
-        let run = failed.shrink(600).unwrap().playground_run().unwrap();
+        let run = failed
+            .shrink(MAX_SHRINK_RUNS)
+            .unwrap()
+            .playground_run()
+            .unwrap();
         assert!(run.actions.len() <= limit, "{name}: {:?}", run.actions);
         assert_link_replays(&run);
     }

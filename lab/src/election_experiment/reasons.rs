@@ -25,7 +25,8 @@ const FAST: Assumptions = Assumptions {
     ..PAPER
 };
 
-/// Writes are slower, to make up for the candidate's write no longer delaying its requests.
+/// A candidate sends RequestVote without waiting for its own fsync. A round of voting then waits for
+/// one write instead of two, so writes are made slower to keep the round about as long as before.
 const REQUESTS_BEFORE_FSYNC: Assumptions = Assumptions {
     write_latency: (6_000, 10_000),
     requests_before_fsync: true,
@@ -52,6 +53,8 @@ const fn variant(series: Series, description: &'static str, assumptions: Assumpt
     }
 }
 
+// Each series has a minimum and a maximum election timeout in milliseconds, and a number of trials.
+// The spread is the difference between the two timeouts.
 const NO_SPREAD: Series = series(150, 150, 100);
 const SPREAD_5: Series = series(150, 155, 1_000);
 const SPREAD_50: Series = series(150, 200, 1_000);

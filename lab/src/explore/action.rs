@@ -192,6 +192,7 @@ impl Action {
             tag::DELIVER => Action::Deliver(message),
             tag::DUPLICATE => Action::Duplicate(message),
             tag::DELAY => Action::Delay(message),
+            // Bits 24 to 26 lie between the message number and the tag.
             tag::FORGE => Action::Forge {
                 message,
                 voter: (code >> 24) as u8 & 7,
@@ -207,6 +208,7 @@ impl Action {
                 node,
                 ticket: argument,
             },
+            // The argument holds the request ID above two bits for the read path.
             tag::READ => Action::Read {
                 node,
                 ticket: argument >> 2,
@@ -227,6 +229,7 @@ impl Action {
             },
             tag::STALL_WRITES => Action::StallWrites(node),
             tag::TRANSFER_TIMEOUT => Action::TransferTimeout(node),
+            // These two actions have a second argument, in bits 16 to 23.
             tag::CHANGE => Action::Change {
                 node,
                 target: (code >> 16) as u8,

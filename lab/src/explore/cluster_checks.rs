@@ -21,7 +21,7 @@ use super::host::Finding;
 use super::summary::{EntrySummary, NodeSummary, satisfy_log_matching};
 use super::symmetry::{node_id, node_index};
 use super::table::Table;
-use super::world::{FIRST_CHANGE, FIRST_READ, TERMS, World};
+use super::world::{FIRST_CHANGE, FIRST_READ, MAX_TERMS, World};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{
     Body, EntryBody, Index, LogId, Members, NodeId, Outcome, Output, Ticket, quorum,
@@ -147,7 +147,8 @@ fn record_response(
         } => check_transfer_completed(world, ticket, *to),
         Output::ReadAt { index, .. } => check_read_index(world, table, node, ticket, *index),
         _ => {
-            // A failed read is no longer pending either.
+            // Nothing to check. Tickets from `FIRST_READ` on are reads, so this is a failed read,
+            // which is no longer pending.
             if ticket.0 >= u64::from(FIRST_READ) {
                 world.set_read(ticket.0 as u8, None);
             }
@@ -179,7 +180,7 @@ fn check_committed(
 /// A leadership transfer that is reported as complete must have made the target leader (thesis 3.10).
 fn check_transfer_completed(world: &World, ticket: Ticket, to: NodeId) -> Result<(), Finding> {
     let led_term = |term| world.leader(term).map(node_id) == Some(to);
-    if (1..=TERMS).any(led_term) {
+    if (1..=MAX_TERMS).any(led_term) {
         return Ok(());
     }
     let detail = format!("request {ticket} is reported as a transfer to {to}, which never led");
@@ -220,15 +221,15 @@ pub(crate) fn check_transfer(
 ) -> Result<(), Finding> {
     let leader_log = &table.summary(world.state(node)).log;
     for message in sends {
-        let message_record = &table.message_record(*message).message;
-        if !matches!(message_record.body, Body::TimeoutNow { .. }) {
+        let message = &table.message_record(*message).message;
+        if !matches!(message.body, Body::TimeoutNow { .. }) {
             continue;
         }
-        let target = node_index(message_record.to).map(|to| table.summary(world.state(to)));
+        let target = node_index(message.to).map(|to| table.summary(world.state(to)));
         if target.is_none_or(|target| target.disk.get(leader_log.len() - 1) != leader_log.last()) {
             let detail = format!(
                 "{} asks {} to campaign, which lags",
-                message_record.from, message_record.to
+                message.from, message.to
             );
             return Err(Finding::new("HandsOverToCaughtUp", detail));
         }
@@ -240,7 +241,7 @@ pub(crate) fn check_transfer(
 fn check_lost_not_committed(world: &World, committed_logs: &CommittedLogs) -> Result<(), Finding> {
     let committed = committed_logs.entries(world.committed_log()).iter();
     let mut commands = committed.filter_map(|entry| entry.entry.command);
-    // `lost` has one bit per request ID.
+    // A proposal's command is its own request ID (ticket), and `lost` has one bit per ID.
     match commands.find(|ticket| (world.lost() >> ticket) & 1 == 1) {
         None => Ok(()),
         Some(ticket) => {
@@ -288,7 +289,8 @@ pub(crate) fn check(
         }
     }
     // With a fixed membership, committed entries must stay on a quorum forever.
-    if table.env.targets.is_empty() {
+    let is_membership_fixed = table.env.targets.is_empty();
+    if is_membership_fixed {
         check_durable_on_quorum(world, table, committed_logs, &table.env.members)
     } else {
         Ok(())
@@ -304,6 +306,8 @@ fn check_leader_completeness(
     if summary.role != Role::Leader {
         return Ok(());
     }
+    // Each entry summary includes a digest of the log up to it. So it is enough to check the last entry
+    // that was committed before the leader's term.
     let last_older = committed
         .iter()
         .rposition(|entry| entry.commit_term < summary.term);
@@ -337,8 +341,9 @@ fn check_durable_on_quorum(
     let index = committed.len() - 1;
     let has_entry = |disk: &[EntrySummary]| disk.get(index) == Some(&last.entry);
     let on_disk = |node: u8| has_entry(&table.summary(world.state(node)).disk);
-    // A suspect node, which has detected log corruption, counts because it never helps to overwrite
-    // lost entries (FAST 2018).
+    // A node that has lost entries to corruption (a suspect node) counts as holding the entry. It does
+    // not vote until it has recovered, so it cannot help to elect a leader that lacks the entry
+    // (Protocol-Aware Recovery, FAST 2018).
     let counts = |node: u8| on_disk(node) || table.summary(world.state(node)).suspect;
     if quorum::reached(members, |node| node_index(node).is_some_and(counts)) {
         return Ok(());

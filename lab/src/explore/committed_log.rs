@@ -7,7 +7,7 @@
 use super::fingerprint::Fingerprint;
 use super::index::Index;
 use super::summary::EntrySummary;
-use super::table::{Part, Table, part};
+use super::table::{Component, Table, component_hash};
 use raftwerk_core::Term;
 
 /// An entry of the committed log.
@@ -24,9 +24,9 @@ pub(crate) struct CommittedEntry {
 struct CommittedLog {
     entries: Vec<CommittedEntry>,
     /// For each permutation of the node IDs, the number of this log with its IDs permuted.
-    permuted_ids: Box<[u32]>,
+    permuted_copies: Box<[u32]>,
     /// The hash of each of those copies. A cluster state's fingerprint is a sum of such hashes.
-    parts: Box<[u128]>,
+    permuted_hashes: Box<[u128]>,
 }
 
 /// All distinct committed logs, by number.
@@ -43,7 +43,7 @@ impl CommittedLogs {
             index: Index::default(),
         };
         let empty = logs.intern(Vec::new());
-        logs.set_permuted_ids(empty, vec![empty; perms].into());
+        logs.set_permuted_copies(empty, vec![empty; perms].into());
         logs
     }
 
@@ -52,14 +52,14 @@ impl CommittedLogs {
         &self.logs[log as usize].entries
     }
 
-    /// A log's contribution to its world's fingerprint under a permutation.
-    pub fn part(&self, log: u32, perm: usize) -> u128 {
-        self.logs[log as usize].parts[perm]
+    /// The hash of a log with its node IDs permuted. Membership entries contain such IDs.
+    pub fn permuted_hash(&self, log: u32, perm: usize) -> u128 {
+        self.logs[log as usize].permuted_hashes[perm]
     }
 
     /// The number of a log's copy under a permutation.
     fn permuted(&self, log: u32, perm: usize) -> u32 {
-        self.logs[log as usize].permuted_ids[perm]
+        self.logs[log as usize].permuted_copies[perm]
     }
 
     /// Appends the entries that the node in `state` has newly committed, and returns the longer
@@ -67,7 +67,7 @@ impl CommittedLogs {
     pub fn extend(&mut self, log: u32, table: &Table, state: u32) -> u32 {
         let perms = table.symmetries.len();
         let extended = |perm: usize| {
-            let summary = table.summary(table.node(state).permuted_ids[perm]);
+            let summary = table.summary(table.node(state).permuted_copies[perm]);
             let mut entries = self.entries(self.permuted(log, perm)).to_vec();
             let newly_committed = summary.log[entries.len()..summary.commit].iter();
             entries.extend(newly_committed.map(|entry| CommittedEntry {
@@ -76,27 +76,30 @@ impl CommittedLogs {
             }));
             entries
         };
+        // Symmetry reduction needs a copy of the longer log for every permutation of the node IDs.
         let copies: Vec<Vec<CommittedEntry>> = (0..perms).map(extended).collect();
-        let ids: Vec<u32> = copies
+        let numbers: Vec<u32> = copies
             .into_iter()
             .map(|entries| self.intern(entries))
             .collect();
-        // Applying permutation `b` to the copy under `a` gives the copy under their composition.
-        for (a, number) in ids.iter().enumerate() {
-            let permuted_ids = (0..perms).map(|b| ids[table.symmetries.compose(b, a)]);
-            self.set_permuted_ids(*number, permuted_ids.collect());
+        // Each copy needs its own list of copies. Permuting the log by `first` and then by `second`
+        // equals permuting it once by their composition, so `numbers` already holds them all.
+        for (first, number) in numbers.iter().enumerate() {
+            let permuted_copies =
+                (0..perms).map(|second| numbers[table.symmetries.compose(second, first)]);
+            self.set_permuted_copies(*number, permuted_copies.collect());
         }
-        // Permutation 0 is the identity.
-        ids[0]
+        // Permutation 0 is the identity, so this is the longer log itself.
+        numbers[0]
     }
 
-    fn set_permuted_ids(&mut self, number: u32, permuted_ids: Box<[u32]>) {
+    fn set_permuted_copies(&mut self, number: u32, permuted_copies: Box<[u32]>) {
         let log = &mut self.logs[number as usize];
-        log.parts = permuted_ids
+        log.permuted_hashes = permuted_copies
             .iter()
-            .map(|permuted| part(Part::CommittedLog, *permuted))
+            .map(|permuted| component_hash(Component::CommittedLog, *permuted))
             .collect();
-        log.permuted_ids = permuted_ids;
+        log.permuted_copies = permuted_copies;
     }
 
     /// Returns the log's number, and stores the log if it is new.

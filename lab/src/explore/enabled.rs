@@ -45,7 +45,7 @@ impl Model {
     /// Adds the deliveries and write completions for ordered delivery: the head of the queue, and
     /// any delayed item.
     fn add_ordered_deliveries(&self, world: &World, actions: &mut Vec<Action>) {
-        if let Some(first) = world.first_fifo() {
+        if let Some(first) = world.queue_head() {
             self.add_completion(world, first, actions);
             if world.left(Budget::Delays) > 0 {
                 // A queue item is a message number, or the `WRITE` flag with the index of a node.

@@ -73,17 +73,19 @@ pub(crate) fn mix(value: u128) -> u128 {
     folded ^ (folded >> 64)
 }
 
-/// The position of the RNG state among the words of a core's hash.
+/// Where the RNG state appears in the sequence of 64-bit words that `Raft` feeds to a `Hasher`, or
+/// `None` if that is unknown.
 ///
-/// When the election timer fires on a node that is not a voter in any membership, the node only draws a new
-/// timeout. So two such nodes that differ by one firing differ only in their RNG state, apart from
-/// timestamps. The position is used only if nothing but the configuration precedes it, so that it is the same
-/// in every node.
+/// Fingerprints skip this word. The RNG draws election timeouts, but the search fires timers itself,
+/// so states that differ only in their RNG are equivalent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RngPosition(Option<usize>);
 
 impl RngPosition {
-    /// Locates the RNG state by experiment.
+    /// Locates the RNG state by experiment, because the core does not expose it.
+    ///
+    /// A node with an empty disk cannot campaign, so when its election timer fires, it only draws a new
+    /// timeout. The one word that differs afterwards is therefore the RNG state.
     pub fn find(config: &Config, now: Time) -> RngPosition {
         let Ok(mut fresh) = Raft::boot(config.clone(), Durable::default(), now) else {
             return RngPosition(None);
@@ -100,15 +102,16 @@ impl RngPosition {
         let differ = |word: &usize| fresh[*word] != fired[*word];
         let differing: Vec<usize> = (0..fresh.len()).filter(differ).collect();
         match differing[..] {
-            // Exactly one word must differ, and it must directly follow the configuration.
+            // The word must directly follow the configuration, whose length is fixed. After a field of
+            // varying length, such as the log, its position would differ from state to state.
             [word] if word == words(config).len() => RngPosition(Some(word)),
             _ => RngPosition(None),
         }
     }
 }
 
-/// Normalizes a core for comparison: drains it and resets its last input, which affects only the
-/// wording of its trace.
+/// Makes two cores comparable. Discards pending outputs, and ends with a fixed no-op input, because
+/// the core's hash includes its last input (which it keeps only to explain trace events).
 fn normalize(raft: &mut Raft, now: Time) {
     while raft.poll().is_some() {}
     // A link report for a nonexistent node has no other effect.
@@ -154,7 +157,7 @@ impl<F: FnMut(u64)> Hasher for Stream<F> {
         (self.0)(n as u64);
         (self.0)((n >> 64) as u64);
     }
-    /// The core hashes timestamps through this method, and fingerprints must ignore them.
+    /// The core hashes every `Time` and `Span` as an `i128`, so that a hasher can skip them, as here.
     fn write_i128(&mut self, _: i128) {}
     fn write_usize(&mut self, n: usize) {
         (self.0)(n as u64);
@@ -177,7 +180,7 @@ mod tests {
         Config::demo(NodeId(1), ClusterId(7), 3)
     }
 
-    fn of(raft: &Raft, rng_position: RngPosition) -> u128 {
+    fn fingerprint(raft: &Raft, rng_position: RngPosition) -> u128 {
         let mut hasher = Fingerprint::new();
         hasher.add_core(raft, rng_position);
         hasher.get()
@@ -212,6 +215,7 @@ mod tests {
         raft.receive(NOW, heartbeat.clone());
         normalize(&mut raft, NOW);
         let once = raft.clone();
+        // The second, identical heartbeat changes only the RNG state, by drawing a new election timeout.
         raft.receive(NOW, heartbeat);
         normalize(&mut raft, NOW);
         assert_ne!(
@@ -219,13 +223,20 @@ mod tests {
             once.digest(),
             "the core's own digest must cover the RNG state"
         );
-        assert_eq!(of(&raft, rng_position), of(&once, rng_position));
-        assert_ne!(of(&raft, RngPosition(None)), of(&once, RngPosition(None)));
+        assert_eq!(
+            fingerprint(&raft, rng_position),
+            fingerprint(&once, rng_position)
+        );
+        let include_rng = RngPosition(None);
+        assert_ne!(
+            fingerprint(&raft, include_rng),
+            fingerprint(&once, include_rng)
+        );
         raft.fire(NOW, Timer::Election);
         normalize(&mut raft, NOW);
         assert_ne!(
-            of(&raft, rng_position),
-            of(&once, rng_position),
+            fingerprint(&raft, rng_position),
+            fingerprint(&once, rng_position),
             "other changes must count"
         );
     }

@@ -105,13 +105,14 @@ pub(crate) struct Host {
     pub open: Vec<Ticket>,
     /// Whether the disk has failed. This incarnation must then not write or send anything.
     pub failed: bool,
-    /// The membership under which this node, as a learner, has blocked a candidate by having a newer log.
+    /// Set when this node, as a learner, rejects a candidate for an outdated log. Holds the ID of the
+    /// node's membership entry at that time. While that entry is active, the learner may campaign.
     pub blocked_under: Option<LogId>,
 }
 
 impl Host {
     /// Boots a node for the first time.
-    pub fn first(id: NodeId, env: &Environment) -> Result<Host, Finding> {
+    pub fn first_boot(id: NodeId, env: &Environment) -> Result<Host, Finding> {
         let disk = if env.members.contains(id) {
             Durable::bootstrap(&env.members)
         } else {
@@ -150,16 +151,21 @@ impl Host {
             hasher.add(&self.snapshot_state);
         }
         for (write, submitted_at) in &self.writes {
-            // Exact times would multiply the states, so hash only whether the write has been
-            // waiting.
+            // Exact times would multiply the states, so hash only whether the clock has advanced
+            // since the write was submitted.
             hasher.add(&(write, *submitted_at < self.now));
         }
-        // Times matter only in scopes where clocks advance, and then only the times that timers and leases depend on.
+        // The core's hash omits all timestamps. If clocks advance in this search, add the timestamps
+        // that leases and leader stickiness depend on.
         if env.clocks.is_some() {
             let view = self.raft.view();
-            let times = [Some(self.now), view.lease(), view.quiet()];
+            let lease_end = view.lease();
+            let no_votes_until = view.quiet();
+            let times = [Some(self.now), lease_end, no_votes_until];
             hasher.add(&times.map(|time| time.map_or(0, |time| time.0)));
+            // On a leader: when each voter began its promise not to vote for another node.
             hasher.add(&view.contacts());
+            // The send times of heartbeats and of RequestVote, from which a lease can start.
             view.sent().iter().for_each(|time| hasher.add(&time.0));
             if env.config.switches.stickiness {
                 last_contacts(&view)
@@ -207,15 +213,20 @@ impl Host {
         }
     }
 
-    /// Performs a write. Drops a snapshot that is not staged and entries that would leave a gap in the log;
-    /// both happen only with a faulty host.
+    /// Applies a write to the disk.
+    ///
+    /// With a `HostFault`, the disk may lack something that the write depends on, so the write is first
+    /// reduced to what still applies. For example, if the log on disk ends at 2 because the write of
+    /// entry 3 was lost, entry 4 is dropped. With a correct host, nothing is dropped.
     fn write(&mut self, mut write: Write) {
-        write.install = write.install.filter(|meta| self.take_staged(meta));
+        // A snapshot can be installed only if it was received and stored (staged) earlier.
+        write.install = write.install.filter(|meta| self.activate_staged(meta));
         let last = write
             .install
             .as_ref()
             .map_or(self.disk.last(), |meta| meta.last);
-        // Find the index at which the log on disk continues, and skip the new entries before it.
+        // The first appended entry must directly follow the log on disk, after the write's own
+        // truncation (`cut_from`). Skip ahead to that entry, or skip all if the write lacks it.
         let next = last.index.next();
         let next = write.cut_from.map_or(next, |cut| cut.min(next));
         let skipped = write
@@ -229,8 +240,10 @@ impl Host {
         self.disk.perform(&write);
     }
 
-    /// Simulates log corruption: truncates the log after `kept` entries, and atomically records the
-    /// range that may have been acknowledged. Further corruption extends that range.
+    /// Simulates log corruption that leaves only the first `kept` entries readable.
+    ///
+    /// The node may have acknowledged the lost entries, so their index range is stored on disk as a
+    /// `Suspicion`. If the node has not recovered from an earlier corruption, the ranges are merged.
     pub fn corrupt_log(&mut self, kept: usize) {
         let disk = &mut self.disk;
         let end = disk.entries.last().map_or(Index(0), |last| last.id.index);
@@ -255,6 +268,7 @@ impl Host {
         let lost = self.writes.len() - kept;
         // Each `HostFault` below breaks the storage contract on purpose, to test the checks.
         if env.fault == Some(HostFault::KeepsLaterWrites) && kept > 0 && lost > 0 {
+            // Lose the oldest write, although the `kept` writes after it survive.
             self.writes.pop_front();
         }
         self.complete_writes(kept);
@@ -281,9 +295,11 @@ impl Host {
 /// The times that leader stickiness depends on: the last contact with the leader or, on the leader,
 /// with each peer.
 fn last_contacts(view: &View<'_>) -> Vec<u64> {
-    let majority = view.check_quorum().map(|deadline| deadline.set);
+    let check_quorum_start = view.check_quorum().map(|deadline| deadline.set);
     let peers = view.peers().into_iter().map(|peer| peer.heard);
-    let contacts = [view.leader_heard(), majority].into_iter().chain(peers);
+    let contacts = [view.leader_heard(), check_quorum_start]
+        .into_iter()
+        .chain(peers);
     contacts.map(|time| time.map_or(0, |time| time.0)).collect()
 }
 
@@ -298,9 +314,9 @@ fn boot(
         Some(HostFault::SameSeed) => 0,
         _ => u64::from(incarnation),
     };
-    // Nodes with the same incarnation number share a seed, because symmetry reduction needs them to
-    // behave alike. Here the seed only determines the ID of a node's first read request, which no
-    // other node inspects.
+    // The seed changes with every restart, so that a node does not reuse its read request IDs. It does
+    // not depend on the node ID, because symmetry reduction needs all nodes to behave alike. Sharing a
+    // seed is harmless: a node only ever compares read request IDs that it has issued itself.
     let seed = env.config.seed + incarnation;
     let config = Config {
         id,

@@ -73,9 +73,12 @@ fn check_open_requests(host: &Host) -> Result<(), Finding> {
     Err(Finding::new("NobodyIsForgotten", detail))
 }
 
-/// Records that this node, a learner, must reject a candidate for its outdated log, although the
-/// candidate's last entry is newer than the learner's membership entry.
-pub(crate) fn record_vote_request(host: &mut Host, body: &Body) {
+/// Notes a vote request that entitles this node, a learner, to campaign.
+///
+/// If the candidate's last entry is newer than the learner's membership entry, the candidate may hold
+/// a promotion that the learner lacks, and may need the learner's vote. If the learner's log is newer
+/// still, the learner must reject it. Then possibly no voter can win, so the learner campaigns itself.
+pub(crate) fn record_blocked_candidate(host: &mut Host, body: &Body) {
     let view = host.raft.view();
     if let Body::Vote { last, .. } | Body::PreVote { last, .. } = *body
         && let Some(membership) = view.membership()
@@ -87,9 +90,11 @@ pub(crate) fn record_vote_request(host: &mut Host, body: &Body) {
     }
 }
 
-/// A node may campaign only in three cases: it is a voter in its newest membership, it is a voter
-/// in the previous one while the newest is not known to be committed, or it is a learner that has
-/// rejected a candidate for its outdated log (`blocked_under`).
+/// Checks that a candidate is one of the following:
+///
+/// - a voter in its newest membership
+/// - a voter in its previous membership, while the newest is not known to be committed
+/// - a learner that has blocked a candidate since its newest membership took effect
 fn check_candidate_is_eligible(host: &Host) -> Result<(), Finding> {
     let view = host.raft.view();
     if !matches!(view.role(), Role::Candidate | Role::PreCandidate) {
@@ -102,15 +107,16 @@ fn check_candidate_is_eligible(host: &Host) -> Result<(), Finding> {
         _ => None,
     });
     let newest = memberships.next();
-    let before = memberships
+    let previous_if_uncommitted = memberships
         .next()
         .filter(|_| newest.is_some_and(|(index, _)| index > view.commit()));
     let is_voter = |members: &Members| members.is_voter(id);
+    let has_blocked_candidate = view
+        .membership()
+        .is_some_and(|newest| host.blocked_under == Some(newest.id));
     if newest.is_some_and(|(_, members)| is_voter(members))
-        || view
-            .membership()
-            .is_some_and(|newest| host.blocked_under == Some(newest.id))
-        || before.is_some_and(|(_, members)| is_voter(members))
+        || has_blocked_candidate
+        || previous_if_uncommitted.is_some_and(|(_, members)| is_voter(members))
     {
         return Ok(());
     }

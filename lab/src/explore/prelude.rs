@@ -129,7 +129,7 @@ pub(crate) fn prepare(model: &mut Model) -> Result<(World, Vec<Action>), Finding
         mut world,
         actions,
     } = prelude;
-    world.grant(&budgets);
+    world.set_budgets(&budgets);
     model.searching = true;
     Ok((world, actions))
 }
@@ -138,7 +138,7 @@ impl Prelude<'_> {
     /// Performs one action outside the search's budgets.
     fn act(&mut self, action: Action) -> Result<(), Finding> {
         // Reset the budgets, so that every prelude step is allowed.
-        self.world.grant(&Budgets {
+        self.world.set_budgets(&Budgets {
             timeouts: 1,
             heartbeats: 1,
             proposals: 1,

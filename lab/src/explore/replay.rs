@@ -19,7 +19,7 @@ impl Replay {
     pub fn new(table: &Table, nodes: u8) -> (Replay, Vec<Event>) {
         let mut events = Vec::new();
         let first = |node| {
-            let host = Host::first(node_id(node), &table.env).ok()?;
+            let host = Host::first_boot(node_id(node), &table.env).ok()?;
             let collect_trace = true;
             // This input changes nothing. It only collects the trace events of the node's start.
             let result = host.run(Input::Link(NO_NODE, true), &table.env, collect_trace);

@@ -78,7 +78,7 @@ pub struct Scope {
     pub paths: &'static [ReadPath],
     /// Clocks that advance independently; without them, no time passes.
     pub clocks: Option<Clocks>,
-    /// The prelude that leads to the initial state.
+    /// Fixed steps, such as electing a leader, that lead to the state in which the search starts.
     pub prelude: &'static [PreludeStep],
     /// Whether writes stay pending until the search completes them, instead of completing immediately.
     pub slow_disk: bool,
@@ -86,14 +86,14 @@ pub struct Scope {
     pub configure: fn(&mut Config),
     /// Selects messages that are always dropped, to shrink the state space.
     pub drop_if: fn(&Body) -> bool,
-    /// Whether obsolete replies are pruned (see `transition`).
+    /// Whether replies that their receiver will always ignore are dropped, to shrink the state space.
     pub prune_replies: bool,
     /// Whether states that differ only in node IDs are merged.
     pub symmetric: bool,
     /// Whether outgoing messages are checked against the sender's disk.
     pub check_durability: bool,
-    /// How much of the search the reference machine validates: nothing in scopes with a deliberate
-    /// fault, unless a test asks for it.
+    /// How much of the search is validated against the reference machine, a separate implementation of
+    /// the paper's rules. Scopes with a deliberate fault default to `Nothing`.
     pub validation: Validation,
     /// The number of random walks to validate after the search.
     pub walks: u64,
@@ -135,8 +135,9 @@ impl Scope {
         }
     }
 
-    /// Activates a core mutant. Disables reply pruning and symmetry reduction, which may be unsound
-    /// for a faulty core.
+    /// Activates a mutant: a deliberate bug in the core, which the search must find. Disables reply
+    /// pruning and symmetry reduction, which assume a correct core. Also disables trace validation and
+    /// random walks, so that only the search's own checks can report the bug.
     #[cfg(feature = "mutants")]
     #[must_use]
     pub fn with_mutant(self, rule: raftwerk_core::Rule) -> Scope {

@@ -15,11 +15,13 @@ use super::host::Finding;
 use super::index::Index;
 use super::prelude;
 use super::scope::{Order, Scope, Validation};
-use super::table::{Part, part};
+use super::table::{Component, component_hash};
 use super::transition::{Effect, Model};
 use super::validator::TraceValidator;
 use super::walks::{self, Coverage};
 use super::world::World;
+
+const PATHS_PER_PROGRESS_REPORT: usize = 4_096;
 
 /// What a search found.
 #[derive(Clone, Debug)]
@@ -188,7 +190,7 @@ impl Search {
                 ..Layer::default()
             };
             for index in 0..layer.ends.len() {
-                if index % 4_096 == 0 {
+                if index % PATHS_PER_PROGRESS_REPORT == 0 {
                     let progress = Progress {
                         states: self.worlds.len() as u64,
                         depth: self.depth,
@@ -215,7 +217,8 @@ impl Search {
         self.complete = true;
     }
 
-    /// The number of the trace validator's state after the prelude, or 0 if validation is disabled.
+    /// Runs the trace validator over the prelude (the fixed actions before the search), and returns
+    /// the number under which the resulting state is interned. Returns 0 if validation is disabled.
     fn initial_validator_state(&mut self) -> Result<u32, Finding> {
         if self.model.scope.validation == Validation::Nothing {
             return Ok(0);
@@ -251,9 +254,9 @@ impl Search {
             };
             let stepped_node = match effect {
                 Effect::World(stepped_node) => stepped_node,
-                // The action has not changed the world. Skip it, unless its trace events have changed
-                // the validator's state, which makes it a different path.
+                // The action has changed neither the cluster's state nor the trace validator's.
                 _ if next_validator_state == validator_state => continue,
+                // Only the validator's state has changed, which still makes this a new path.
                 _ => None,
             };
             self.steps += 1;
@@ -301,7 +304,7 @@ impl Search {
         // The hash of the validator's state under a permutation of the node IDs.
         let validator_hash = |perm| {
             if tracks_paths {
-                self.validator.part(validator_state, perm)
+                self.validator.permuted_hash(validator_state, perm)
             } else {
                 0
             }
@@ -317,9 +320,10 @@ impl Search {
         (is_new_world, is_new_path)
     }
 
-    /// Updates the coverage maxima with a new world.
+    /// Tracks the highest number of terms with a leader, committed entries and completed requests in
+    /// any cluster state (`world`). The report shows them as evidence that the search got far enough.
     fn update_maxima(&mut self, world: &World) {
-        let leaders = (1..=super::world::TERMS).filter(|term| world.leader(*term).is_some());
+        let leaders = (1..=super::world::MAX_TERMS).filter(|term| world.leader(*term).is_some());
         let committed = self
             .model
             .committed_logs
@@ -328,10 +332,11 @@ impl Search {
         let reached = &mut self.reached;
         reached.leaders = reached.leaders.max(leaders.count() as u32);
         reached.committed = reached.committed.max(committed);
-        reached.ended = reached.ended.max(world.ended().count_ones());
+        reached.ended = reached.ended.max(world.completed_requests().count_ones());
     }
 
-    /// Records a violation, and reconstructs its path from the predecessor links.
+    /// Records a violation that the action `last` has caused at the end of path `path_number`.
+    /// Reconstructs that path's actions by following the predecessor links back to the start.
     fn record_violation(&mut self, path_number: u32, last: Action, finding: Finding) {
         let mut path = vec![last];
         let mut current = path_number;
@@ -362,9 +367,9 @@ impl Search {
             let prelude = &self.prelude;
             let rejected =
                 walks::rejection_reason(&self.model, prelude, &path, &mut self.validated);
-            // A trace validation failure names an event number. The search shares validator states
-            // between paths, so its number may be that of another path. The replay's number is
-            // right.
+            // "Refinement" means that the trace validator has rejected an event, and the message
+            // includes that event's position in the trace. The search shares validator states between
+            // paths, so the position may belong to another path. Use the replay's message instead.
             if let ("Refinement", Some(reason)) = (finding.check, &rejected) {
                 finding.detail.clone_from(reason);
             }
@@ -395,15 +400,18 @@ impl Search {
     }
 }
 
-/// Returns two fingerprints: one of the world (cluster state) alone, and one of the world together
-/// with the trace validator's state. `validator_hash` hashes that state under a permutation.
+/// Returns two fingerprints: the first covers only the cluster's state (`world`), and the second
+/// also covers the trace validator's state. `validator_hash(perm)` hashes the validator's state with
+/// the node IDs permuted by permutation number `perm`.
 ///
-/// Each is the minimum over all permutations of the node IDs, so that states which differ only in
-/// their IDs get the same fingerprint. With ordered delivery, no IDs are permuted.
+/// States that differ only in node IDs, such as "S1 leads" and "S2 leads", should be searched once.
+/// So a state is hashed under every permutation, and the smallest hash is its fingerprint.
 fn fingerprints(model: &Model, world: &World, validator_hash: impl Fn(usize) -> u128) -> [u128; 2] {
     if model.scope.order == Order::Fifo {
-        let sum = Fingerprint::of(&world.words());
-        return [sum, sum.wrapping_add(validator_hash(0))];
+        // Ordered delivery is not symmetric in the node IDs, so only the identity applies.
+        let identity = 0;
+        let hash = Fingerprint::of(&world.words());
+        return [hash, hash.wrapping_add(validator_hash(identity))];
     }
     let mut smallest = [u128::MAX; 2];
     for perm in 0..model.symmetries().len() {
@@ -419,18 +427,21 @@ fn fingerprints(model: &Model, world: &World, validator_hash: impl Fn(usize) -> 
     smallest.map(|sum| sum ^ id_independent)
 }
 
-/// An order-independent sum of the parts that depend on node IDs, under a permutation.
+/// Hashes the components of a world that contain node IDs, with those IDs permuted. The hashes are
+/// added up, so that the order of the nodes and of the messages does not matter.
 fn permuted_sum(model: &Model, world: &World, perm: usize) -> u128 {
     let table = &model.table;
     let symmetries = model.symmetries();
     let states = world.states().iter();
-    let states = states.map(|state| table.node(*state).parts[perm]);
+    let states = states.map(|state| table.node(*state).permuted_hashes[perm]);
     let pending = world.pending().iter();
-    let pending = pending.map(|message| table.message_record(*message).parts[perm]);
+    let pending = pending.map(|message| table.message_record(*message).permuted_hashes[perm]);
     let leaders = world.renamed_leaders(|node| symmetries.permute_index(perm, node));
     let history = [
-        model.committed_logs.part(world.committed_log(), perm),
-        part(Part::Leaders, leaders),
+        model
+            .committed_logs
+            .permuted_hash(world.committed_log(), perm),
+        component_hash(Component::Leaders, leaders),
     ];
     states
         .chain(pending)

@@ -15,7 +15,8 @@ use raftwerk_core::{
 };
 use std::borrow::Cow;
 
-/// The round number that marks an append as a snapshot. No real leader reaches it.
+/// The model checker sends a snapshot as an AppendEntries that holds all the entries it covers. This
+/// heartbeat round number, which no real leader reaches, marks such a message.
 pub(crate) const SNAPSHOT_ROUND: Round = Round(u64::MAX);
 
 /// The snapshots of a host.
@@ -23,11 +24,12 @@ pub(crate) const SNAPSHOT_ROUND: Round = Round(u64::MAX);
 pub(crate) struct SnapshotState {
     /// The entries that the active snapshot covers.
     pub entries: Vec<Entry>,
-    /// Received and staged on disk.
+    /// Snapshots that were received and stored, but not yet installed, each with its entries.
     pub staged: Vec<(SnapshotMeta, Vec<Entry>)>,
     /// Whether the core has requested a snapshot; false between steps.
     pub requested: bool,
-    /// A transfer that has not been reported to the core yet. `None` between steps.
+    /// The receiver and replication session of a snapshot that was sent, until the host reports the
+    /// delivery to the core. `None` between steps.
     pub sent: Option<(NodeId, Lane)>,
 }
 
@@ -51,7 +53,8 @@ impl Host {
         if base == 0 {
             return kept;
         }
-        // A snapshot that is about to replace the log on disk is still staged.
+        // Entries up to `base` are compacted, so take them from the core's current snapshot. If the
+        // write that installs that snapshot is still pending, the host has it among the staged ones.
         let mut staged = self.snapshot_state.staged.iter();
         let staged = staged.find(|(meta, _)| Some(meta) == view.snapshot());
         let entries = staged.map_or(&self.snapshot_state.entries, |(_, entries)| entries);
@@ -81,6 +84,7 @@ impl Host {
         if !std::mem::take(&mut self.snapshot_state.requested) {
             return false;
         }
+        // The core has requested a snapshot, so take one of everything that is applied.
         if let Some(meta) = self.raft.snapshot_meta(self.applied) {
             self.snapshot_state.entries = self.log()[..self.applied.0 as usize].to_vec();
             self.disk.snapshot = Some(meta.clone());
@@ -119,7 +123,8 @@ impl Host {
         })
     }
 
-    /// Stages a received snapshot on disk.
+    /// Stores a received snapshot without installing it, and reports it to the core. The message is an
+    /// AppendEntries that holds every entry in the snapshot, as built by [`stream`](Self::stream).
     pub fn stage(&mut self, message: &Message) {
         let Body::Append { lane, entries, .. } = &message.body else {
             return;
@@ -165,8 +170,9 @@ impl Host {
         Ok(())
     }
 
-    /// Activates a staged snapshot. Returns false if it is missing, which implies a faulty host.
-    pub fn take_staged(&mut self, meta: &SnapshotMeta) -> bool {
+    /// Makes a received (staged) snapshot the active one. Returns false if it is missing, which happens
+    /// only with a `HostFault`.
+    pub fn activate_staged(&mut self, meta: &SnapshotMeta) -> bool {
         let staged = &mut self.snapshot_state.staged;
         let position = staged.iter().position(|(other, _)| other == meta);
         if let Some(position) = position {

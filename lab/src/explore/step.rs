@@ -104,7 +104,7 @@ impl StepResult {
         match input {
             Input::Deliver(message) if snapshots::is_snapshot(message) => host.stage(message),
             Input::Deliver(message) => {
-                node_checks::record_vote_request(host, &message.body);
+                node_checks::record_blocked_candidate(host, &message.body);
                 host.raft.receive(now, message.clone());
             }
             Input::Persist(count) => self.persist(count, env),
@@ -161,6 +161,7 @@ impl StepResult {
         let (last_write, _) = &host.writes[count - 1];
         let seq = last_write.seq;
         host.complete_writes(count);
+        // A host with this fault has already reported the writes, when they were submitted.
         if env.fault != Some(HostFault::ReportsEarly) {
             host.raft.persisted(host.now, seq);
         }
@@ -213,26 +214,29 @@ impl StepResult {
         self.host.open.extend(accepted.then_some(ticket));
     }
 
-    /// Handles all of the core's outputs. The core remembers its last input in order to explain
-    /// trace events. So this always ends with the same no-op input (a link report for a nonexistent
-    /// node), or otherwise equal states would hash differently.
+    /// Handles the core's outputs and performs the host's own tasks, such as applying entries, until
+    /// neither is left. Then checks the node's invariants.
+    ///
+    /// The core remembers its last input in order to explain trace events, and that input is part of
+    /// its hash. So every step ends with the same no-op input, a link report for a nonexistent node.
+    /// Without it, two equal states that were reached by different inputs would count as different.
     fn drain(&mut self, env: &Environment) -> Result<(), Finding> {
-        let mut sent_noop = false;
+        let mut last_input_was_noop = false;
         loop {
-            let mut no_output = true;
+            let mut had_output = false;
             while let Some(output) = self.host.raft.poll() {
-                no_output = false;
+                had_output = true;
                 self.handle_output(output, env)?;
             }
             self.collect_events();
-            // A host task may produce more outputs. Stop only when the no-op input has produced
-            // none.
             if self.host.run_host_task(env) {
-                sent_noop = false;
-            } else if !no_output || !sent_noop {
+                // The task has reported its result to the core, which may cause more outputs.
+                last_input_was_noop = false;
+            } else if had_output || !last_input_was_noop {
                 self.host.raft.link(self.host.now, NO_NODE, true);
-                sent_noop = true;
+                last_input_was_noop = true;
             } else {
+                // The no-op input came last, and has caused no further work.
                 break;
             }
         }
@@ -283,7 +287,7 @@ impl StepResult {
                 .snapshot_state
                 .staged
                 .retain(|(other, _)| *other != *meta),
-            // The node has recovered from log corruption.
+            // The node has recovered from log corruption, so remove the record of it from the disk.
             Output::Trusted => host.disk.condition = Condition::Clean,
             // A node fences itself by stopping permanently. Only a failed disk justifies that.
             Output::Fenced(Fence::Storage) if host.failed => {}

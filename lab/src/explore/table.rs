@@ -20,9 +20,9 @@ pub(crate) struct NodeRecord {
     pub host: Host,
     pub summary: NodeSummary,
     /// For each permutation of the node IDs, the table index of this state with its IDs permuted.
-    pub permuted_ids: Box<[u32]>,
+    pub permuted_copies: Box<[u32]>,
     /// The hash of each of those copies. A cluster state's fingerprint is a sum of such hashes.
-    pub parts: Box<[u128]>,
+    pub permuted_hashes: Box<[u128]>,
 }
 
 /// An interned message.
@@ -30,9 +30,9 @@ pub(crate) struct NodeRecord {
 pub(crate) struct MessageRecord {
     pub message: Message,
     /// For each permutation of the node IDs, the table index of this message with its IDs permuted.
-    pub permuted_ids: Box<[u32]>,
+    pub permuted_copies: Box<[u32]>,
     /// The hash of each of those copies.
-    pub parts: Box<[u128]>,
+    pub permuted_hashes: Box<[u128]>,
 }
 
 /// A memoized node transition.
@@ -97,10 +97,11 @@ impl Table {
         &self.steps[step as usize]
     }
 
-    /// The number of the same step under a permutation.
+    /// Returns the number of the step that equals `step`, except that its node IDs are permuted by
+    /// permutation number `perm`.
     pub fn permuted(&self, step: u32, perm: usize) -> u32 {
         let (state, action) = self.step(step).source;
-        let permuted = self.nodes[state as usize].permuted_ids[perm];
+        let permuted = self.nodes[state as usize].permuted_copies[perm];
         let key = step_key(permuted, self.permute_action(perm, action));
         self.step_index
             .find(key)
@@ -116,14 +117,15 @@ impl Table {
     pub fn initial_states(&mut self, nodes: u8) -> Result<Vec<u32>, Finding> {
         let mut states = Vec::new();
         for node in 0..nodes {
-            let host = Host::first(node_id(node), &self.env)?;
+            let host = Host::first_boot(node_id(node), &self.env)?;
             states.push(self.intern_node(host));
         }
-        // Initial states differ only in their node ID, so permuting one gives another node's state.
+        // Link each state to its copies with permuted node IDs. Initial states differ only in their own
+        // ID. So under a permutation that maps S1 to S2, the copy of S1's state is S2's state.
         for (node, state) in (0..).zip(&states) {
             let permuted = |perm| states[usize::from(self.symmetries.permute_index(perm, node))];
-            let permuted_ids = (0..self.symmetries.len()).map(permuted).collect();
-            self.nodes[*state as usize].set_permuted_ids(permuted_ids);
+            let permuted_copies = (0..self.symmetries.len()).map(permuted).collect();
+            self.nodes[*state as usize].set_permuted_copies(permuted_copies);
         }
         Ok(states)
     }
@@ -142,7 +144,7 @@ impl Table {
         let perms = self.symmetries.len();
         let mut steps = Vec::with_capacity(perms);
         for perm in 0..perms {
-            let permuted = self.nodes[state as usize].permuted_ids[perm];
+            let permuted = self.nodes[state as usize].permuted_copies[perm];
             let permuted_action = self.permute_action(perm, action);
             steps.push(
                 match self.step_index.find(step_key(permuted, permuted_action)) {
@@ -151,13 +153,14 @@ impl Table {
                 },
             );
         }
-        // Permutation 0 is the identity, so `steps[0]` is the requested step. Without other
-        // permutations, the next state is its own only copy.
+        // Permutation 0 is the identity, so `steps[0]` is the requested step. Both branches link the
+        // resulting node state to its permuted copies.
         if perms > 1 && self.step(steps[0]).finding.is_none() {
             self.verify_symmetry(&steps);
         } else if perms == 1 {
+            // With only the identity, the list of copies holds just the state itself.
             let next = self.step(steps[0]).next;
-            self.nodes[next as usize].set_permuted_ids(Box::new([next]));
+            self.nodes[next as usize].set_permuted_copies(Box::new([next]));
         }
         steps[0]
     }
@@ -220,7 +223,7 @@ impl Table {
             let mut expected: Vec<u32> = self.step(steps[0]).sends.to_vec();
             expected
                 .iter_mut()
-                .for_each(|message| *message = self.message_record(*message).permuted_ids[perm]);
+                .for_each(|message| *message = self.message_record(*message).permuted_copies[perm]);
             let mut sent = self.step(steps[perm]).sends.to_vec();
             expected.sort_unstable();
             sent.sort_unstable();
@@ -234,10 +237,13 @@ impl Table {
         // Store the copies of a new state. A known state must have the same copies as before.
         for (state, copies) in states_with_copies {
             let known = &mut self.nodes[state as usize];
-            if known.permuted_ids.is_empty() {
-                known.set_permuted_ids(copies);
+            if known.permuted_copies.is_empty() {
+                known.set_permuted_copies(copies);
             } else {
-                assert_eq!(known.permuted_ids, copies, "the core depends on node IDs");
+                assert_eq!(
+                    known.permuted_copies, copies,
+                    "the core depends on node IDs"
+                );
             }
         }
     }
@@ -283,12 +289,12 @@ impl Table {
         }
     }
 
-    /// The action with all node IDs permuted. The node state determines which node acts.
+    /// The action with all node IDs permuted.
     fn permute_action(&self, perm: usize, action: Action) -> Action {
         let permute = |node: u8| self.symmetries.permute_index(perm, node);
         match action {
             Action::Deliver(message) => {
-                Action::Deliver(self.message_record(message).permuted_ids[perm])
+                Action::Deliver(self.message_record(message).permuted_copies[perm])
             }
             Action::LinkDown { node, peer } => Action::LinkDown {
                 node: permute(node),
@@ -316,8 +322,8 @@ impl Table {
             self.nodes.push(NodeRecord {
                 summary: NodeSummary::of(&host),
                 host,
-                permuted_ids: Box::new([]),
-                parts: Box::new([]),
+                permuted_copies: Box::new([]),
+                permuted_hashes: Box::new([]),
             });
         }
         state
@@ -328,7 +334,8 @@ impl Table {
         if let Some(known) = self.message_index.find(Fingerprint::of(&message)) {
             return known;
         }
-        // Intern all permuted copies at once, and link each to the others.
+        // Symmetry reduction needs a copy of the message for every permutation of the node IDs.
+        // Intern them all now. `numbers[perm]` is the number of the copy for permutation `perm`.
         let perms = self.symmetries.len();
         let mut numbers = Vec::with_capacity(perms);
         for perm in 0..perms {
@@ -337,50 +344,51 @@ impl Table {
             if is_new {
                 self.messages.push(MessageRecord {
                     message: copy,
-                    permuted_ids: Box::new([]),
-                    parts: Box::new([]),
+                    permuted_copies: Box::new([]),
+                    permuted_hashes: Box::new([]),
                 });
             }
             numbers.push(number);
         }
-        // Applying permutation `b` to the copy under permutation `a` gives the copy under their
-        // composition. Permutation 0 is the identity, so `numbers[0]` is the original message.
-        for (a, number) in numbers.iter().enumerate() {
-            let permuted_ids: Box<[u32]> = (0..perms)
-                .map(|b| numbers[self.symmetries.compose(b, a)])
+        // Each copy needs its own list of copies. Permuting the message by `first` and then by `second`
+        // equals permuting it once by their composition, so `numbers` already holds them all.
+        for (first, number) in numbers.iter().enumerate() {
+            let permuted_copies: Box<[u32]> = (0..perms)
+                .map(|second| numbers[self.symmetries.compose(second, first)])
                 .collect();
             let record = &mut self.messages[*number as usize];
-            record.parts = permuted_ids
+            record.permuted_hashes = permuted_copies
                 .iter()
-                .map(|permuted| part(Part::Message, *permuted))
+                .map(|permuted| component_hash(Component::Message, *permuted))
                 .collect();
-            record.permuted_ids = permuted_ids;
+            record.permuted_copies = permuted_copies;
         }
+        // Permutation 0 is the identity, so this is the original message.
         numbers[0]
     }
 }
 
 impl NodeRecord {
-    fn set_permuted_ids(&mut self, permuted_ids: Box<[u32]>) {
-        self.parts = permuted_ids
+    fn set_permuted_copies(&mut self, permuted_copies: Box<[u32]>) {
+        self.permuted_hashes = permuted_copies
             .iter()
-            .map(|permuted| part(Part::Node, *permuted))
+            .map(|permuted| component_hash(Component::Node, *permuted))
             .collect();
-        self.permuted_ids = permuted_ids;
+        self.permuted_copies = permuted_copies;
     }
 }
 
-/// The kinds of parts that are summed into a world's fingerprint.
+/// The components of a cluster state whose hashes are added up to form its fingerprint.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Part {
+pub(crate) enum Component {
     Node = 1,
     Message,
     CommittedLog,
     Leaders,
 }
 
-/// One part of a fingerprint. Summing the parts makes the fingerprint independent of their order.
-pub(crate) fn part(kind: Part, number: u32) -> u128 {
+/// Hashes one component of a cluster state. `number` identifies it among the components of its kind.
+pub(crate) fn component_hash(kind: Component, number: u32) -> u128 {
     mix((kind as u128) << 64 | u128::from(number))
 }
 

@@ -16,7 +16,7 @@ use super::host::Finding;
 use super::scope::{Order, Scope};
 use super::symmetry::{Symmetries, node_id, node_index};
 use super::table::Table;
-use super::world::{Budget, DELAYED, TERMS, WRITE, World};
+use super::world::{Budget, DELAYED, MAX_TERMS, WRITE, World};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Body, Message};
 
@@ -45,7 +45,7 @@ pub(crate) enum Effect {
 impl Model {
     /// Starts with an empty table.
     pub fn new(scope: &Scope) -> Model {
-        assert!(scope.terms <= TERMS, "at most {TERMS} terms");
+        assert!(scope.terms <= MAX_TERMS, "at most {MAX_TERMS} terms");
         let symmetries = scope.symmetries();
         Model {
             committed_logs: CommittedLogs::new(symmetries.len()),
@@ -58,7 +58,7 @@ impl Model {
 
     /// Whether no queued message or write must be handled first.
     pub fn is_quiescent(&self, world: &World) -> bool {
-        self.scope.order == Order::Any || world.first_fifo().is_none()
+        self.scope.order == Order::Any || world.queue_head().is_none()
     }
 
     /// The permutations used for symmetry reduction.
@@ -143,7 +143,8 @@ impl Model {
             return;
         };
         world.spend(budget);
-        // With ordered delivery, a spontaneous event that overtakes queued messages also costs a delay.
+        // With ordered delivery, queued messages normally arrive before anything else happens. A
+        // timeout, request or fault that comes first delays them, so it also uses the delay budget.
         let is_spontaneous = !matches!(
             budget,
             Budget::Duplicates | Budget::Delays | Budget::Forgeries
@@ -267,20 +268,27 @@ impl Model {
     }
 }
 
-/// Whether a reply belongs to a request that its receiver will never repeat, even after a crash.
+/// Whether the receiver, in node state `state`, can never use this reply again, so that the search
+/// need not deliver it.
+///
+/// Terms are compared with the receiver's term on disk, because a crash can undo a newer term that is
+/// only in memory. A reply with a higher term is never obsolete, since the receiver adopts that term.
 fn is_obsolete(table: &Table, reply: &Message, state: u32) -> bool {
     let summary = table.summary(state);
-    let is_requesting = |role| summary.role == role && summary.term == reply.term;
+    // A node that has stopped being the candidate or leader of a term never resumes that role in it.
+    let has_role_in_reply_term = |role| summary.role == role && summary.term == reply.term;
     match reply.body {
         Body::VoteReply { .. } => {
-            reply.term <= summary.term_on_disk && !is_requesting(Role::Candidate)
+            reply.term <= summary.term_on_disk && !has_role_in_reply_term(Role::Candidate)
         }
         Body::AppendReply { .. } => {
-            reply.term <= summary.term_on_disk && !is_requesting(Role::Leader)
+            reply.term <= summary.term_on_disk && !has_role_in_reply_term(Role::Leader)
         }
+        // A pre-vote asks about the next term, so it is over once the receiver has reached that term.
         Body::PreVoteReply { proposed, .. } => {
             proposed <= summary.term_on_disk && reply.term <= summary.term_on_disk
         }
+        // A follower may wait for a read index at any time in a term, so the term must be over.
         Body::ReadIndexReply { .. } => reply.term < summary.term_on_disk,
         _ => false,
     }

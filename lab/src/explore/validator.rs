@@ -24,7 +24,7 @@ struct MachineRecord {
     machine: Machine,
     /// The hash of this state under each permutation of the node IDs. The search adds it to the
     /// cluster state's hash, to tell apart paths that leave the machine in different states.
-    parts: Box<[u128]>,
+    permuted_hashes: Box<[u128]>,
 }
 
 /// Interned machine states and memoized transitions.
@@ -43,19 +43,19 @@ impl TraceValidator {
     pub fn intern(&mut self, symmetries: &Symmetries, machine: Machine) -> u32 {
         let (number, is_new) = self.index.insert(Fingerprint::of(&machine));
         if is_new {
-            let parts =
+            let hashes =
                 (0..symmetries.len()).map(|perm| permuted_fingerprint(symmetries, perm, &machine));
             self.machines.push(MachineRecord {
-                parts: parts.collect(),
+                permuted_hashes: hashes.collect(),
                 machine,
             });
         }
         number
     }
 
-    /// A machine state's contribution to a path's fingerprint under a permutation.
-    pub fn part(&self, machine: u32, perm: usize) -> u128 {
-        self.machines[machine as usize].parts[perm]
+    /// The hash of a machine state with its node IDs permuted by permutation number `perm`.
+    pub fn permuted_hash(&self, machine: u32, perm: usize) -> u128 {
+        self.machines[machine as usize].permuted_hashes[perm]
     }
 
     /// The number of distinct machine states.
@@ -82,13 +82,17 @@ impl TraceValidator {
         Ok(number)
     }
 
-    /// Verifies that the machine treats all node IDs alike, under one permutation at a time.
+    /// Verifies that the reference machine treats all node IDs alike, which symmetry reduction relies on.
+    ///
+    /// The node step `step` has taken the machine from state `machine` to state `after`. If the node IDs
+    /// in `machine` and `step` are permuted, the result must be `after` with the same IDs permuted.
     fn verify_symmetry(&self, table: &Table, machine: u32, step: u32, after: u32) {
         let perms = table.symmetries.len();
         if perms == 1 {
             return;
         }
-        // Rotate through the permutations, and skip number 0, which is the identity.
+        // Each call checks only one permutation, to save time. The number of memoized transitions
+        // grows with every call, so it rotates through all of them except 0, the identity.
         let perm = 1 + self.after.len() % (perms - 1);
         let mut permuted = renamed(
             &table.symmetries,
@@ -97,7 +101,7 @@ impl TraceValidator {
         );
         let events = &table.step(table.permuted(step, perm)).events;
         let result = validate(&mut permuted, events).map(|()| Fingerprint::of(&permuted));
-        let expected = self.part(after, perm);
+        let expected = self.permuted_hash(after, perm);
         assert_eq!(
             result,
             Ok(expected),
@@ -106,7 +110,8 @@ impl TraceValidator {
     }
 }
 
-/// Validates a node's trace events.
+/// Validates a node's trace events. A rejected event fails the "Refinement" check: the real node has
+/// done something that the reference machine does not allow.
 pub(crate) fn validate(machine: &mut Machine, events: &[Event]) -> Result<(), Finding> {
     let mut events = events.iter();
     events

@@ -71,9 +71,9 @@ pub(crate) enum Budget {
 }
 
 /// The maximum number of terms in a world.
-pub(crate) const TERMS: u64 = 8;
-/// The first ticket for membership changes. A ticket is the core's request ID, and lower ones
-/// belong to proposals.
+pub(crate) const MAX_TERMS: u64 = 8;
+/// The first ticket (request ID) of a membership change. Each kind of request has its own tickets:
+/// 0 to 7 for proposals, 8 to 11 for changes, 12 to 15 for leadership transfers, and 16 to 19 for reads.
 pub(crate) const FIRST_CHANGE: u8 = 8;
 /// The first ticket of a transfer.
 pub(crate) const FIRST_TRANSFER: u8 = 12;
@@ -82,12 +82,15 @@ pub(crate) const FIRST_READ: u8 = 16;
 /// The tickets of proposals and of membership changes.
 pub(crate) const PROPOSAL_TICKETS: std::ops::Range<u8> = 0..FIRST_CHANGE;
 pub(crate) const CHANGE_TICKETS: std::ops::Range<u8> = FIRST_CHANGE..FIRST_TRANSFER;
-/// Marks a word that stands for a node's pending write.
+/// A flag on an item in `World::pending`: the item is a disk write, and its low bits are the node's
+/// index. Without the flag, the item is the number of an in-flight message.
 pub(crate) const WRITE: u32 = 1 << 31;
-/// Marks a delayed item, which may arrive at any time or never.
+/// A flag on an item in `World::pending`: the item has left the ordered queue, and may now complete at
+/// any time or never.
 pub(crate) const DELAYED: u32 = 1 << 30;
 
-/// A global state of the cluster, in the packed layout described above.
+/// A global state of the cluster, packed into words: first one per node, then the fixed words whose
+/// offsets are listed below, and then the in-flight messages and pending writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct World {
     words: Vec<u32>,
@@ -137,7 +140,7 @@ impl World {
         &self.words[..self.nodes]
     }
 
-    /// The state number of a node.
+    /// The number under which a node's state is interned in the `Table`.
     pub fn state(&self, node: u8) -> u32 {
         self.words[usize::from(node)]
     }
@@ -161,7 +164,7 @@ impl World {
     /// The leaders of all terms with node IDs permuted, packed.
     pub fn renamed_leaders(&self, rename: impl Fn(u8) -> u8) -> u32 {
         let mut renamed = 0;
-        for term in 1..=TERMS {
+        for term in 1..=MAX_TERMS {
             if let Some(node) = self.leader(term) {
                 renamed |= (u32::from(rename(node)) + 1) << leader_shift(term);
             }
@@ -169,7 +172,7 @@ impl World {
         renamed
     }
 
-    /// The number of the committed log.
+    /// The number under which this world's committed log is interned in `CommittedLogs`.
     pub fn committed_log(&self) -> u32 {
         self.words[self.nodes + COMMITTED_LOG]
     }
@@ -205,7 +208,7 @@ impl World {
     }
 
     /// One bit for each completed request.
-    pub fn ended(&self) -> u32 {
+    pub fn completed_requests(&self) -> u32 {
         self.words[self.nodes + ENDED]
     }
 
@@ -234,7 +237,7 @@ impl World {
     }
 
     /// Sets all budgets.
-    pub fn grant(&mut self, budgets: &Budgets) {
+    pub fn set_budgets(&mut self, budgets: &Budgets) {
         assert!(
             budgets.proposals <= 8,
             "at most eight proposals have request IDs"
@@ -313,8 +316,9 @@ impl World {
         self.words[first..].sort_unstable();
     }
 
-    /// The next item in delivery order.
-    pub fn first_fifo(&self) -> Option<u32> {
+    /// The message or disk write that is next in the ordered queue. Delayed items have left the queue
+    /// and are stored after it, so the queue is empty if the first item is delayed.
+    pub fn queue_head(&self) -> Option<u32> {
         self.pending()
             .first()
             .copied()
@@ -327,13 +331,14 @@ impl World {
         late.map(|item| item & !DELAYED)
     }
 
-    /// Delays a message or write. With `all`, delays every copy of it.
-    pub fn delay(&mut self, item: u32, all: bool) {
+    /// Takes a message or write out of the ordered queue, so that it may complete at any time or never.
+    /// If the queue holds equal items, only the first is delayed, unless `every_copy` is set.
+    pub fn delay(&mut self, item: u32, every_copy: bool) {
         let first = self.nodes + FIXED_WORDS;
         for pending in &mut self.words[first..] {
             if *pending == item {
                 *pending |= DELAYED;
-                if !all {
+                if !every_copy {
                     break;
                 }
             }
@@ -344,9 +349,9 @@ impl World {
     /// Moves delayed items to the end, and sorts them because their order does not matter.
     pub fn sort_delayed(&mut self) {
         let first = self.nodes + FIXED_WORDS;
-        let fifo = |item: u32| item & DELAYED == 0;
-        // The sort is stable, so items with the key 0 keep their queue order.
-        self.words[first..].sort_by_key(|item| if fifo(*item) { 0 } else { *item });
+        let is_queued = |item: u32| item & DELAYED == 0;
+        // All queued items get the lowest key. The sort is stable, so they keep their order.
+        self.words[first..].sort_by_key(|item| if is_queued(*item) { 0 } else { *item });
     }
 
     /// Removes a message or write, preferring a copy that is not delayed.
@@ -362,8 +367,8 @@ impl World {
 /// The bit shift of a term's leader in the `LEADERS` word.
 fn leader_shift(term: u64) -> u32 {
     assert!(
-        (1..=TERMS).contains(&term),
-        "only terms 1 to {TERMS} are supported"
+        (1..=MAX_TERMS).contains(&term),
+        "only terms 1 to {MAX_TERMS} are supported"
     );
     // Each term takes four bits, starting with term 1.
     4 * (term - 1) as u32

@@ -84,8 +84,9 @@ impl State {
                 .with_observation(observed),
             Action::CompareAndSet { expect, .. } => {
                 let state = self.with_observation(observed)?.try_no_change(revision)?;
-                // The comparison failed. That contradicts this state only if the comparison was certain
-                // to succeed, which is the case if assuming its success adds nothing to the state.
+                // The comparison failed, which is impossible only if it was certain to succeed. For
+                // example, "mod revision is 5" can fail if the state allows 4 to 6, but not if the state
+                // allows only 5. In the certain case, assuming success leaves the state unchanged.
                 let always_succeeds =
                     state.clone().with_expectation(expect).as_ref() == Some(&state);
                 (!always_succeeds).then_some(state)
@@ -105,7 +106,8 @@ impl State {
         }
     }
 
-    /// Whether this state represents every store that `other` does.
+    /// Whether this state is at least as general as `other`: the same value and version, with revision
+    /// bounds that are no tighter.
     pub fn covers(&self, other: &State) -> bool {
         let covers_key = match (&self.key, &other.key) {
             (Some(ours), Some(theirs)) => {
@@ -183,6 +185,7 @@ impl State {
     /// Assumes that a comparison succeeded. Returns `None` if that contradicts this state.
     fn with_expectation(mut self, expect: &Expect) -> Option<State> {
         match (expect, &mut self.key) {
+            // A missing key compares as revision 0.
             (Expect::Absent | Expect::Revision(0), None) => {}
             (Expect::Value(value), Some(key)) if key.value == *value => {}
             (Expect::Revision(revision), Some(key)) => {

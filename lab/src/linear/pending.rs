@@ -76,8 +76,9 @@ pub(super) fn after(
         if let Some(state) = candidate.state.clone().after_response(action, response) {
             let pending = candidate.pending.clone();
             add(&mut explained, Candidate { state, pending });
-            // The response shows the whole record, so any further explanation would end in the same
-            // record and only have fewer writes left. This candidate makes those redundant.
+            // This candidate explains the response. Applying more pending writes first might explain it
+            // too. But if the response shows the key's whole state, that would end in the same state
+            // with fewer writes left to explain later responses. So it is not worth trying.
             if is_complete(&response.observed) {
                 continue;
             }
@@ -92,7 +93,7 @@ pub(super) fn after(
     explained
 }
 
-/// Adds a candidate, unless another one covers it.
+/// Adds a candidate, unless a known one can already explain every future response that it can.
 fn add(candidates: &mut Vec<Candidate>, new: Candidate) {
     if !candidates.iter().any(|known| known.covers(&new)) {
         candidates.push(new);
@@ -111,7 +112,8 @@ fn is_complete(observed: &Observation) -> bool {
     }
 }
 
-/// An upper bound on the revision of any change to the key before this response.
+/// The highest revision at which the key can have changed before this response. A write cannot be
+/// newer than the key's reported mod revision, or than the reported store revision.
 fn max_change_revision(response: &Response) -> u64 {
     let observed = match &response.observed {
         Observation::Present(record) => record.mod_revision,

@@ -32,7 +32,8 @@ impl Recorder {
             let times = Some((finished.started, finished.ended));
             if *newest != times {
                 *newest = times;
-                // For a read, this log index later shows whether the group still owned the key.
+                // For a read, this is the applied index at which it was served. Keys can migrate
+                // between Raft groups, and `group_history` checks who owned the key at that index.
                 let index = world.read_at(client);
                 self.history
                     .extend(operation(client, finished).map(|operation| (operation, index)));
@@ -46,7 +47,8 @@ impl Recorder {
         self.group_history(world.selected())
     }
 
-    /// Like [`history`](Self::history), for any group. Omits the reads that were redirected to another group.
+    /// Like [`history`](Self::history), for any Raft group. Omits each read of a key that the group did
+    /// not own at the time, because a server redirects such a read instead of returning its result.
     pub(crate) fn group_history(&self, world: GroupView) -> Vec<Operation> {
         let pending = (1..=world.setup().clients).filter_map(|client| {
             let (op, called) = world.pending_operation(client)?;
@@ -87,10 +89,11 @@ impl Recorder {
     }
 }
 
+/// Converts a simulated operation for the checker. Returns `None` if it is not to be checked.
 fn action(op: &Op) -> Option<Action> {
-    // Two kinds of keys are not checked. A key that starts with `#` only labels an internal
-    // command. A key that starts with `~` is sent directly to one range, so several ranges may hold
-    // it.
+    // Two kinds of keys are not checked. A key that starts with `#` is no real key, but a label for an
+    // internal command. A key that starts with `~` bypasses routing and goes straight to a chosen
+    // shard, so several shards may hold unrelated values for it.
     let is_checked = !op.key().starts_with(['#', '~']);
     Action::of(op).filter(|_| is_checked)
 }
@@ -105,7 +108,8 @@ fn operation(client: u64, finished: &FinishedOperation) -> Option<Operation> {
         OperationOutcome::Unknown(_) => Outcome::Unknown,
         OperationOutcome::Failed(_) => Outcome::Failed,
         OperationOutcome::Read { item, .. } => completed(Response::read(item.as_ref())),
-        // An earlier attempt may have executed before the key migrated.
+        // A group rejects a write whose key has migrated away. But the client may have retried, and an
+        // earlier attempt may have taken effect before the migration.
         OperationOutcome::Written(CommandResult::Rejected(_)) => Outcome::Unknown,
         OperationOutcome::Written(result) => {
             let response = Response::written(&action, result);

@@ -84,8 +84,9 @@ fn events(history: &[Operation], indexes: &[usize]) -> (Vec<(u64, u64, Event)>, 
                 events.push((called, at, Event::Completed(index)));
             }
             Outcome::Unknown if operation.action != Action::Get => {
-                // Values that no operation mentions cannot be told apart, so the first stands in
-                // for all. Their writes are then equal, and it only matters how many happen.
+                // A write without a response. If no operation ever reads or expects its value, the
+                // value does not matter, so all such writes get the same placeholder value. The search
+                // then only has to try how many of them took effect, not which ones.
                 let mut write = operation.action.clone();
                 if let Some(value) = write.value_mut()
                     && !mentioned.contains(&*value)
@@ -97,6 +98,8 @@ fn events(history: &[Operation], indexes: &[usize]) -> (Vec<(u64, u64, Event)>, 
                 if known.is_none() {
                     writes.push(write);
                 }
+                // The event only makes the write pending, so it takes no time. The write itself may
+                // take effect at any later point.
                 events.push((called, called, Event::Pending(number)));
             }
             Outcome::Unknown | Outcome::Failed => {}
@@ -154,8 +157,8 @@ impl Progress {
 /// A response that did not fit the state in which it was tried.
 #[derive(Debug)]
 struct DeadEnd {
-    /// The length of the partial linearization, then the response time. Among equally deep dead
-    /// ends the earliest response ranks highest, because it cannot be postponed.
+    /// Decides which dead end the error report shows. The one reached after the most linearized events
+    /// ranks highest. On a tie the earliest response wins, because it cannot be postponed.
     rank: (usize, Reverse<u64>),
     operation: usize,
     state: State,
@@ -166,6 +169,8 @@ struct DeadEnd {
 struct Key {
     /// The number of events linearized so far.
     linearized: usize,
+    /// The states that the key may be in. There can be several, because a write without a response may
+    /// or may not have taken effect.
     candidates: Vec<Candidate>,
 }
 
@@ -182,6 +187,7 @@ impl Search<'_> {
                 let operation = &self.history[index];
                 let (at, response) = operation.response().expect("the operation is completed");
                 let action = &operation.action;
+                // Each candidate that is tried counts as one state against the search limit.
                 let proceed = || progress.spend(1, 0);
                 let next = pending::after(&key.candidates, &self.writes, action, response, proceed);
                 let rank = (key.linearized, Reverse(at));

@@ -142,8 +142,9 @@ fn resolve_start_index(state: &mut State, id: NodeId, at: Index) -> RuleResult {
         return Ok(());
     }
     let is_known_snapshot = node.snapshots.contains(&at);
-    // The host may also have finished a snapshot, and crashed before it reported that. Such a snapshot
-    // cannot be older than the oldest one in `node.snapshots`, which is known to be durable.
+    // The host may also have finished a snapshot, and crashed before reporting it. Such a snapshot
+    // ends at or before `unreported_snapshot`. It cannot be older than the oldest snapshot in
+    // `node.snapshots`, because that one is known to be on disk.
     let oldest_durable = node.snapshots.first().copied().unwrap_or_default();
     let may_be_unreported_snapshot = at >= oldest_durable && at <= node.unreported_snapshot;
     let is_possible = at == Index(0) || is_known_snapshot || may_be_unreported_snapshot;
@@ -161,8 +162,8 @@ fn resolve_start_index(state: &mut State, id: NodeId, at: Index) -> RuleResult {
     }
     node.commit = node.commit.max(at);
     node.applied = at;
-    // While a received snapshot replaces the log, only the committed prefix counts as durable. That
-    // limit was based on an upper bound for the start index, so lower it to the real one.
+    // If the node has begun to install a leader's snapshot since its restart, `durable` was capped at
+    // the highest commit index that the node could have had. Now cap it at the real one.
     if node.installing.is_some() {
         node.durable = node.durable.min(at);
     }
@@ -220,9 +221,11 @@ fn by_quorum(state: &State, id: NodeId, to: Index, matched: &[(NodeId, Index)]) 
     })
 }
 
-/// Paper figure 2, AppendEntries: commitIndex = min(leaderCommit, index of last new entry). A
-/// commit index from an earlier leader may be used if the log matches the current leader's, because
-/// that leader has every earlier committed entry (paper 5.4).
+/// Paper figure 2, AppendEntries: commitIndex = min(leaderCommit, index of last new entry).
+///
+/// The follower's log must match the current leader's up to `to`, and the leader of this or an earlier
+/// term must have committed that far. An earlier leader is enough, because the current leader has
+/// every entry that was committed before its term (paper 5.4).
 fn by_leader_commit(state: &State, id: NodeId, to: Index, leader: NodeId) -> RuleResult {
     let node = state.node(id);
     let leader_state = state
@@ -292,7 +295,8 @@ fn applying(state: &mut State, id: NodeId, from: Index, to: Index) -> RuleResult
     Ok(())
 }
 
-/// Thesis 6.4: a read index is at least the term's no-op entry, and otherwise at most commitIndex.
+/// Thesis 6.4: a read index must reach the no-op entry of the leader's term. It must not exceed
+/// commitIndex, except that it may be the no-op's index before that entry is committed.
 fn read_confirmed(state: &State, id: NodeId, index: Index) -> RuleResult {
     let commit = state.node(id).commit;
     let noop = state
@@ -304,7 +308,9 @@ fn read_confirmed(state: &State, id: NodeId, index: Index) -> RuleResult {
     })
 }
 
-/// HotCloud 2017: a quorum read uses the highest last index in a majority of a membership known to be committed.
+/// HotCloud 2017: a quorum read bypasses the leader. A majority of the voters report their last log
+/// indexes, and the highest is the read index. The membership that defines the majority must be
+/// known to be committed.
 fn quorum_read_confirmed(
     state: &State,
     id: NodeId,
@@ -317,7 +323,7 @@ fn quorum_read_confirmed(
     let members = state.memberships.get(&membership);
     let reported = |voter: NodeId| last_indexes.iter().any(|(other, _)| *other == voter);
     let majority = members.is_some_and(|members| is_majority(members, reported));
-    // After a restart from a snapshot, the trace does not reveal the commit index.
+    // After a restart from a snapshot, the exact commit index is not known, so use an upper bound.
     let is_committed = membership.index <= node.highest_commit();
     require(
         is_committed && majority && highest == Some(index),

@@ -16,12 +16,16 @@ enum Change {
     Replace(Log, Index),
 }
 
-/// The possible contents of a disk.
+/// Everything that a node's disk could hold after a crash.
+///
+/// Writes reach the disk in order, but late. So the log on disk is `base` with any prefix of `changes`
+/// applied, and the term and vote (the hard state) are any one of `hard_states`.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Disk {
     /// The oldest log that may be there.
     base: Log,
-    /// The changes since then, each with the index of the hard state at that time.
+    /// The later changes to the log, oldest first. Each is paired with the position in `hard_states` of
+    /// the term and vote that the node had when it made the change.
     changes: Vec<(Change, usize)>,
     /// The possible terms and votes, oldest first.
     hard_states: Vec<HardState>,
@@ -49,14 +53,14 @@ impl Disk {
             .push((Change::TruncateTo(length), self.newest_hard_state()));
     }
 
-    /// Records that a snapshot replaced the log, which it matches up to `agreed`.
-    pub fn replace(&mut self, log: Log, agreed: Index) {
-        let change = Change::Replace(log, agreed);
+    /// Records that a snapshot has replaced the log. `log` holds the entries that the snapshot covers.
+    pub fn replace(&mut self, log: Log, unchanged_up_to: Index) {
+        let change = Change::Replace(log, unchanged_up_to);
         self.changes.push((change, self.newest_hard_state()));
     }
 
     /// Records a change of term or vote.
-    pub fn hard_state(&mut self, hard: HardState) {
+    pub fn set_hard_state(&mut self, hard: HardState) {
         if self.hard_states.last() != Some(&hard) {
             self.hard_states.push(hard);
         }
@@ -105,7 +109,7 @@ impl Disk {
             let first_changed_index = match change {
                 Change::Append(_) => length_before + 1,
                 Change::TruncateTo(to) => to.0 + 1,
-                Change::Replace(_, agreed) => agreed.0 + 1,
+                Change::Replace(_, unchanged_up_to) => unchanged_up_to.0 + 1,
             };
             if first_changed_index <= durable.0 {
                 last_durable_change = Some((position, *hard_state_position));

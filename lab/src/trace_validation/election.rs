@@ -94,7 +94,7 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
             }
             became_follower(state, id, *was, *reason)
         }
-        Kind::ElectionTimedOut { .. } => timed_out(state, id),
+        Kind::ElectionTimedOut { .. } => check_not_leader(state, id),
         Kind::StartedPreVote { proposed, last } => started_pre_vote(state, id, *proposed, *last),
         Kind::StartedElection { reason, last } => started_election(state, id, *reason, *last),
         Kind::BecameLeader { votes } => became_leader(state, id, votes),
@@ -143,7 +143,7 @@ fn enter_term(state: &mut State, id: NodeId, term: Term, vote: Option<NodeId>) {
     node.term = term;
     node.vote = vote;
     node.highest_term = node.highest_term.max(term);
-    node.disk.hard_state(HardState { term, vote });
+    node.disk.set_hard_state(HardState { term, vote });
 }
 
 /// Paper 5.1, paper 5.2: the reason for becoming a follower must be consistent with the node's role
@@ -161,15 +161,17 @@ fn became_follower(state: &mut State, id: NodeId, was: Role, reason: FollowerRea
         }
         FollowerReason::VoteLost => is_campaigning,
         FollowerReason::Voted { to } => {
-            // A pre-candidate gives up when it votes for another node. If its host has reported
-            // that the leader stopped (a failover hint), granting a pre-vote is enough.
+            // A pre-candidate gives up when it votes for another node, `to`. During a fast failover,
+            // it may also give up when it merely grants that node a pre-vote.
             let node = state.node(id);
+            // Pre-votes are sorted by proposed term, so this skips those for earlier terms.
             let mut pre_votes = state.pre_votes.range((node.term, id, to)..);
-            let yields = pre_votes.any(|(_, voter, candidate)| (*voter, *candidate) == (id, to));
-            role == Role::PreCandidate && (node.vote == Some(to) || yields)
+            let has_granted_pre_vote =
+                pre_votes.any(|(_, voter, candidate)| (*voter, *candidate) == (id, to));
+            role == Role::PreCandidate && (node.vote == Some(to) || has_granted_pre_vote)
         }
-        // CheckQuorum has failed. The counts cover the new voter set, but under joint consensus the
-        // old set may be the one that lacks a quorum.
+        // The leader has not heard from a majority (CheckQuorum). `heard` and `need` count only the new
+        // voters. Under joint consensus, the old voters may be the ones that lack a majority.
         FollowerReason::QuorumSilent { heard, need } => {
             let joint = state
                 .membership(id)
@@ -195,8 +197,8 @@ fn became_follower(state: &mut State, id: NodeId, was: Role, reason: FollowerRea
     Ok(())
 }
 
-/// Paper 5.2: followers and candidates have an election timer, leaders do not.
-fn timed_out(state: &State, id: NodeId) -> RuleResult {
+/// Paper 5.2: only followers and candidates have an election timer and campaign.
+fn check_not_leader(state: &State, id: NodeId) -> RuleResult {
     let role = state.node(id).role;
     require(role != Role::Leader, LEADER_NEVER_CAMPAIGNS, || {
         format!("{role:?}")
@@ -206,7 +208,8 @@ fn timed_out(state: &State, id: NodeId) -> RuleResult {
 /// Thesis 9.6: a pre-vote tests whether a campaign could succeed, and changes neither currentTerm
 /// nor votedFor.
 fn started_pre_vote(state: &mut State, id: NodeId, proposed: Term, last: LogId) -> RuleResult {
-    check_may_campaign(state, id, last, false)?;
+    let follows_pre_vote = false;
+    check_may_campaign(state, id, last, follows_pre_vote)?;
     let term = state.node(id).term;
     require(proposed.0 == term.0 + 1, NEXT_TERM, || {
         format!("{proposed} in term {term}")
@@ -221,16 +224,15 @@ fn started_pre_vote(state: &mut State, id: NodeId, proposed: Term, last: LogId) 
     Ok(())
 }
 
-/// Checks that a node is eligible to campaign. With `follows_pre_vote`, the campaign continues a
-/// pre-vote, so it does not count as a second attempt.
+/// Checks that a node is eligible to campaign, and records if a learner uses up its single attempt.
+/// With `follows_pre_vote`, the campaign continues a pre-vote, so it is not a second attempt.
 fn check_may_campaign(
     state: &mut State,
     id: NodeId,
     last: LogId,
     follows_pre_vote: bool,
 ) -> RuleResult {
-    // As for an election timeout, the node must not be a leader.
-    timed_out(state, id)?;
+    check_not_leader(state, id)?;
     let node = state.node(id);
     require(last == node.last(), OWN_LOG, || {
         format!("{last}, log ends at {}", node.last())
@@ -243,8 +245,9 @@ fn check_may_campaign(
     let before = state.membership_before(id).filter(|_| is_uncommitted);
     let is_voter_somewhere =
         newest.is_some_and(|(_, members)| is_voter(members)) || before.is_some_and(is_voter);
-    // A learner may campaign once after it has rejected (blocked) a candidate for its older log. That
-    // candidate may need the learner's vote, in which case no node could win otherwise.
+    // A learner may campaign once after it has rejected a candidate whose log is older. That candidate
+    // may hold the learner's promotion and need its vote, and then only the learner's log can win.
+    // `blocked_under` is the membership entry that the learner had at the time of the rejection.
     let has_blocked = newest.is_some_and(|(entry, _)| node.blocked_under == Some(entry));
     let has_attempt_left = follows_pre_vote || !node.has_campaigned;
     require(

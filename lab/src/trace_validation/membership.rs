@@ -158,16 +158,18 @@ fn membership_activated(
     )
 }
 
-/// Resets matchIndex for new and returning peers, whose logs are unknown.
+/// Forgets the matchIndex of each peer that is in `members` but was not in the previous membership.
+/// Such a peer may have been a member earlier, and what the leader knew about its log is outdated.
 fn reset_new_peers(state: &mut State, id: NodeId, members: &Members) {
     let before = state.membership_before(id).cloned().unwrap_or_default();
     let node = state.node_mut(id);
-    let keeps_match_index = |peer: &NodeId| before.contains(*peer) || !members.contains(*peer);
-    node.matched.retain(|peer, _| keeps_match_index(peer));
+    let is_added = |peer: &NodeId| !before.contains(*peer) && members.contains(*peer);
+    node.matched.retain(|peer, _| !is_added(peer));
 }
 
-/// Thesis 4.1: a single-server change adds or removes one voter. paper 6, thesis 4.3: any other
-/// change goes through joint consensus before the new voter set decides alone.
+/// Checks that majorities before and after a change overlap. A direct change adds or removes at most
+/// one voter (thesis 4.1). Any larger change takes two steps: `Joint` enters joint consensus, and
+/// `Leave` ends it (paper 6, thesis 4.3).
 fn check_overlap(before: &Members, after: &Members, step: Step) -> RuleResult {
     let old = &before.voters;
     let new = &after.voters;

@@ -79,15 +79,17 @@ pub(super) fn check_running(state: &State, event: &Event) -> RuleResult {
         .nodes
         .get(&event.node)
         .is_some_and(|node| node.is_running);
-    // A fenced node still reports the requests that it abandons.
-    let is_notice = matches!(
+    // A node that has stopped itself after a fatal error (is fenced) may still emit these two events.
+    let is_allowed_when_fenced = matches!(
         event.kind,
         Kind::ReadFailed { .. } | Kind::MembershipCommitted { .. }
     );
     let has_started = state.nodes.contains_key(&event.node);
-    require(is_running || (has_started && is_notice), RUNNING, || {
-        format!("{} is not running", event.node)
-    })
+    require(
+        is_running || (has_started && is_allowed_when_fenced),
+        RUNNING,
+        || format!("{} is not running", event.node),
+    )
 }
 
 /// Checks that a starting node's state is a possible content of its disk, and resets its volatile
@@ -100,30 +102,25 @@ pub(super) fn booted(
     last: LogId,
 ) -> RuleResult {
     let hard_state = HardState { term, vote };
-    // Besides the log, three things carry over a restart: the snapshots that may be on disk, the highest
-    // index at which the node may have a snapshot that it never reported, and its highest term so far.
-    let on_first_start = (BTreeSet::new(), Index(0), term);
-    let (log, (snapshots, unreported_snapshot, highest_term)) = match state.nodes.get(&id) {
-        None => (initial_log(state, id, hard_state, last)?, on_first_start),
+    // These three carry over a restart. The initial values apply to a node's first start.
+    let mut snapshots = BTreeSet::new();
+    let mut unreported_snapshot = Index(0);
+    let mut highest_term = term;
+    let log = match state.nodes.get(&id) {
+        None => initial_log(state, id, hard_state, last)?,
         Some(before) => {
             check_hard_state(before, hard_state)?;
-            let log = recover_log(before, last)?;
-            // If a snapshot was requested, the host may have finished one up to the applied index
-            // without reporting it.
+            // If a snapshot was requested, the host may have finished it and crashed before reporting
+            // it. Such a snapshot ends at or before the applied index.
             let unreported_bound = if before.snapshot_requested {
                 before.applied
             } else {
                 Index(0)
             };
-            let unreported_snapshot = unreported_bound.max(before.unreported_snapshot);
-            (
-                log,
-                (
-                    before.snapshots.clone(),
-                    unreported_snapshot,
-                    before.highest_term.max(term),
-                ),
-            )
+            unreported_snapshot = unreported_bound.max(before.unreported_snapshot);
+            snapshots.clone_from(&before.snapshots);
+            highest_term = before.highest_term.max(term);
+            recover_log(before, last)?
         }
     };
     require(last.term <= term, TERM_COVERS_LOG, || {
@@ -154,6 +151,7 @@ pub(super) fn booted(
         unreported_snapshot,
         installing: None,
         highest_term,
+        // Corruption that was reported during this start now bars the node from elections.
         suspect: state.nodes.get(&id).and_then(|before| before.corruption),
         corruption: None,
         quiet_until: Time(0),
@@ -170,6 +168,7 @@ fn initial_log(
     hard_state: HardState,
     end: LogId,
 ) -> Result<Log, RuleViolation> {
+    // If logs start empty, the initial membership is recorded at index 0 instead of index 1.
     let starts_empty = state.memberships.contains_key(&LogId::ORIGIN);
     let log: Log = if state.initial_members.contains(id) && !starts_empty {
         vec![Term(0)]
@@ -197,9 +196,11 @@ fn check_hard_state(before: &Node, hard_state: HardState) -> RuleResult {
 ///
 /// A node has restarted with a log that ends at `last`. Returns that log, if its disk could have held it.
 fn recover_log(before: &Node, last: LogId) -> Result<Log, RuleViolation> {
-    // A node that reports corruption truncates its log before the first corrupt entry, so a log that
-    // reaches that entry is not explained by the corruption. The exception is a node that was already
-    // suspect of corruption. It reports the lowest index that it ever lost, and may have regained it.
+    // Corruption excuses a shortened log, but only if the log ends before the first corrupt entry. A
+    // node that reports corruption from index 5 must restart with at most 4 entries.
+    //
+    // The exception is a node that is still recovering from an earlier corruption (`before.suspect`).
+    // It reports index 5 again even if it has since regained entries 5 to 7 and now lost only entry 8.
     let is_too_long =
         |corruption: &Suspicion| before.suspect.is_none() && last.index >= corruption.from;
     let corruption = before
@@ -232,7 +233,8 @@ fn persisted(state: &mut State, id: NodeId, durable: Index) -> RuleResult {
     Ok(())
 }
 
-/// A message is held back until the state it depends on is durable.
+/// Checks a vote, a RequestVote (`OwnVote`) or an acknowledgment that the node holds back until the
+/// state behind the message is on disk.
 fn held(state: &State, id: NodeId, message: Held) -> RuleResult {
     let node = state.node(id);
     match message {

@@ -75,6 +75,8 @@ fn check_vote(state: &State, id: NodeId, at: Time, to: NodeId, proposed: Term) -
 fn check_remaining(state: &State, id: NodeId, at: Time, left: Span) -> RuleResult {
     let period = state.quiet_period;
     let until = state.node(id).quiet_until;
+    // The node may report a later end than `until`, because heartbeats extend the period without a
+    // trace event. It must not report an earlier end, or more than a whole period.
     let is_valid = left > Span(0) && period.is_none_or(|span| left <= span) && at + left >= until;
     require(is_valid, BOUNDED, || {
         let at = at.0;

@@ -1,7 +1,7 @@
 //! Replicating the log (paper 5.3; paper figure 2, "AppendEntries RPC", "Leaders").
 
 use super::election::check_leader;
-use super::state::{State, contains, last, match_index_of, term_at};
+use super::state::{State, contains, last, last_matching_index, term_at};
 use super::{Rule, RuleResult, RuleViolation, require};
 use raftwerk_core::trace::{Kind, Role};
 use raftwerk_core::{Index, LogId, NodeId, Term};
@@ -128,6 +128,7 @@ pub(super) fn appended(
 ) -> RuleResult {
     let leader_state = state.leader_state_of(id);
     let has_noop = leader_state.is_some_and(|leader_state| leader_state.noop.is_some());
+    // A node that does not lead passes here, so that `append` reports the more fitting rule.
     require(has_noop || leader_state.is_none(), NOOP_FIRST, || {
         format!("{entry}")
     })?;
@@ -161,6 +162,9 @@ fn append(state: &mut State, id: NodeId, entry: LogId) -> RuleResult {
 }
 
 /// Paper figure 2, AppendEntries: if prevLogIndex and prevLogTerm match, append any new entries.
+///
+/// The request ends at index `to`, and the follower reports that `new` of its entries were new. The
+/// event does not list them, so they are copied from the leader's log.
 fn accepted(
     state: &mut State,
     id: NodeId,
@@ -190,7 +194,7 @@ fn accepted(
     entries.into_iter().for_each(|term| node.append(term));
     let node = state.node(id);
     let leader_log = &state.leader_states[&term].log;
-    let match_len = match_index_of(&node.log, leader_log);
+    let match_len = last_matching_index(&node.log, leader_log);
     require(match_len >= to, MATCHES_LEADER, || {
         format!("agrees up to {match_len}, not {to}")
     })
@@ -217,6 +221,7 @@ fn rejected(
 ) -> RuleResult {
     check_follows(state, id, leader)?;
     let node = state.node(id);
+    // `mine` is the term that the follower reports for its own entry at prevLogIndex, if any.
     let is_accurate = mine.is_none() || term_at(&node.log, prev.index) == mine;
     require(
         !contains(&node.log, prev) && is_accurate,

@@ -1,6 +1,6 @@
 //! Snapshots (paper 7, paper figure 13; thesis 5.1).
 
-use super::state::{Log, State, contains, last, match_index_of, term_at};
+use super::state::{Log, State, contains, last, last_matching_index, term_at};
 use super::{Rule, RuleResult, require};
 use raftwerk_core::trace::{InstallReason, Kind, Role, SnapshotUseless};
 use raftwerk_core::{Index, LogId, NodeId};
@@ -46,6 +46,7 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
     match *kind {
         Kind::SnapshotTaken { last, .. } => taken(state, id, last),
         Kind::Trimmed { base, .. } => trimmed(state, id, base),
+        // The core asks its host for a snapshot that reaches index `at_least`.
         Kind::SnapshotDue { at_least, .. } => {
             state.node_mut(id).snapshot_requested = true;
             let applied = state.node(id).applied;
@@ -56,7 +57,8 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
         Kind::SnapshotIgnored { last, why: reason } => {
             ignored(state, id, last, reason)?;
             if matches!(reason, SnapshotUseless::Older { .. }) {
-                // The ignored snapshot is on disk, and the newer snapshot may not be yet.
+                // The host has stored this snapshot, and the core ignores it in favor of a newer one.
+                // The newer one may not be on disk yet, so a restart could still load the older one.
                 state.node_mut(id).add_possible_snapshot(last.index);
             }
             Ok(())
@@ -107,6 +109,8 @@ fn ignored(state: &State, id: NodeId, end: LogId, reason: SnapshotUseless) -> Ru
         SnapshotUseless::InLog => contains(&node.log, end),
         SnapshotUseless::Leading => node.role == Role::Leader,
     };
+    // After a restart, the node may hold a snapshot that the trace has not revealed yet. Its reason
+    // cannot be checked then, so it is accepted.
     require(
         is_valid || node.is_startup_snapshot_unknown,
         REDUNDANT,
@@ -117,7 +121,8 @@ fn ignored(state: &State, id: NodeId, end: LogId, reason: SnapshotUseless) -> Ru
 /// Thesis 5.1: a leader sends its snapshot to a peer that needs compacted entries.
 fn sent(state: &State, id: NodeId, end: LogId) -> RuleResult {
     let node = state.node(id);
-    // The trace may not have revealed the node's startup snapshot yet.
+    // The node may have restarted from a snapshot that it finished just before the crash, and never
+    // reported. `unreported_snapshot` is the highest index at which such a snapshot could end.
     let may_be_startup_snapshot =
         node.is_startup_snapshot_unknown && end.index <= node.unreported_snapshot;
     let has_snapshot = (node.snapshots.contains(&end.index) || may_be_startup_snapshot)
@@ -135,25 +140,33 @@ fn installing(state: &mut State, id: NodeId, end: LogId, reason: InstallReason) 
         format!("{end}, committed up to {}", last(&state.committed))
     })?;
     let node = state.node(id);
-    let is_valid = match reason {
-        InstallReason::Ahead { end: mine } => mine == node.last() && mine.index < end.index,
-        InstallReason::Conflict { mine } => {
-            term_at(&node.log, end.index) == Some(mine) && mine != end.term
+    // The snapshot ends with the entry `end`. The node reports why its own log is not enough.
+    let is_reason_true = match reason {
+        InstallReason::Ahead { end: log_end } => {
+            log_end == node.last() && log_end.index < end.index
+        }
+        InstallReason::Conflict { mine: local_term } => {
+            term_at(&node.log, end.index) == Some(local_term) && local_term != end.term
         }
     };
     let is_follower = node.role == Role::Follower;
-    let is_ahead = end.index > node.commit || node.is_startup_snapshot_unknown;
-    require(is_valid && is_follower && is_ahead, NEEDED, || {
-        format!("{end} in place of a log that ends at {}", node.last())
-    })?;
+    // Just after a restart from a snapshot, the commit index is not known, so it cannot be compared.
+    let is_beyond_commit = end.index > node.commit || node.is_startup_snapshot_unknown;
+    require(
+        is_reason_true && is_follower && is_beyond_commit,
+        NEEDED,
+        || format!("{end} in place of a log that ends at {}", node.last()),
+    )?;
+    // Acknowledgments of the old log may still be in flight, so remember how far they could reach.
     state.record_ack_bound(id);
+    // The validator keeps whole logs, so a snapshot stands for the committed entries that it covers.
     let log: Log = state.committed[..end.index.0 as usize].to_vec();
     let node = state.node_mut(id);
-    // Only the committed part of the old log is known to match the snapshot.
+    // The disk still holds the old log, of which only the committed part is sure to match the new log.
     node.durable = node.durable.min(node.highest_commit());
-    let agreed = match_index_of(&node.log, &log);
+    let unchanged_up_to = last_matching_index(&node.log, &log);
     node.log.clone_from(&log);
-    node.disk.replace(log, agreed);
+    node.disk.replace(log, unchanged_up_to);
     node.add_possible_snapshot(end.index);
     node.installing = Some(end);
     Ok(())

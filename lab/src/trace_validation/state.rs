@@ -23,21 +23,23 @@ pub(super) struct Node {
     pub commit: Index,
     /// The last index passed to the state machine.
     pub applied: Index,
-    /// Whether `commit` and `applied` depend on a startup snapshot that the trace has not revealed yet.
+    /// True from a restart until the trace reveals which snapshot the node has loaded. Until then,
+    /// `commit` and `applied` may be too low, because both really start at the end of that snapshot.
     pub is_startup_snapshot_unknown: bool,
     /// The last index that the disk has reported as durable.
     pub durable: Index,
     pub disk: Disk,
     /// The vote responses in the node's current campaign.
     pub votes: BTreeMap<NodeId, bool>,
-    /// The membership under which this node, as a learner, has blocked a candidate by having a newer log.
+    /// Set when this node, as a learner, rejects a candidate for an outdated log. Holds the ID of the
+    /// node's membership entry at that time. While that entry is active, the learner may campaign once.
     pub blocked_under: Option<LogId>,
-    /// Whether it has campaigned since then.
+    /// Whether the learner has used that one campaign.
     pub has_campaigned: bool,
     /// For a leader: how much each peer is known to have on disk (matchIndex).
     pub matched: BTreeMap<NodeId, Index>,
-    /// The last indexes of the snapshots that may be active on disk; 0 if there may be none. The node cannot
-    /// restart from a snapshot older than the first.
+    /// The snapshots from which the node could restart, each given by its last index. There are several
+    /// while a newer snapshot may not be on disk yet. Index 0 stands for a disk without a snapshot.
     pub snapshots: BTreeSet<Index>,
     /// Whether the host was asked for a snapshot in this incarnation.
     pub snapshot_requested: bool,
@@ -48,7 +50,7 @@ pub(super) struct Node {
     pub installing: Option<LogId>,
     /// The highest term that the node ever had. In-flight messages may still carry it.
     pub highest_term: Term,
-    /// The range lost to log corruption. Until it is repaired, the node is *suspect* and must abstain.
+    /// The index range lost to log corruption. Until it is repaired, the node must not vote or campaign.
     pub suspect: Option<Suspicion>,
     /// Corruption that was detected, and takes effect at the next `Booted`.
     pub corruption: Option<Suspicion>,
@@ -173,13 +175,15 @@ impl State {
         in_log.nth(1).map(|(_, members)| members)
     }
 
-    /// Records how far a node's disk matches the log of its term's leader, because the node may
-    /// have acknowledged that much. This index only grows within a term, unless a snapshot replaces
-    /// the log. So it must be recorded before such a replacement, and at the end of a term.
+    /// Records the highest index that a node could have acknowledged to its current leader: the index up
+    /// to which its disk matches the leader's log.
+    ///
+    /// An acknowledgment can reach the leader after its sender has changed terms, restarted or
+    /// installed a snapshot. So call this before each of those, while the old state is still known.
     pub fn record_ack_bound(&mut self, id: NodeId) {
         let node = self.node(id);
         if let Some(leader_state) = self.leader_states.get(&node.term) {
-            let agreed = match_index_of(&node.log, &leader_state.log).min(node.durable);
+            let agreed = last_matching_index(&node.log, &leader_state.log).min(node.durable);
             let key = (node.term, id);
             let ack_bound = Arc::make_mut(&mut self.ack_bounds).entry(key).or_default();
             *ack_bound = agreed.max(*ack_bound);
@@ -194,6 +198,9 @@ impl Node {
     }
 
     /// An upper bound on the node's commit index.
+    ///
+    /// After a restart, the commit index starts at the end of the loaded snapshot. Until the trace
+    /// reveals which snapshot that was, this assumes the newest that the disk could have held.
     pub fn highest_commit(&self) -> Index {
         if !self.is_startup_snapshot_unknown {
             return self.commit;
@@ -211,7 +218,8 @@ impl Node {
         }
     }
 
-    /// Records a snapshot that may or may not be active on disk yet.
+    /// Records a snapshot that ends at `end`, and whose write may still be pending. After a crash, the
+    /// node could start from this snapshot or from the previous state of its disk.
     pub fn add_possible_snapshot(&mut self, end: Index) {
         // Index 0 stands for the possibility that the disk has no snapshot at all.
         if self.snapshots.is_empty() {
@@ -256,7 +264,7 @@ pub(super) fn contains(log: &Log, id: LogId) -> bool {
 
 /// The last index at which two logs match. Equal terms at an index imply equal prefixes (paper
 /// 5.3).
-pub(super) fn match_index_of(a: &Log, b: &Log) -> Index {
+pub(super) fn last_matching_index(a: &Log, b: &Log) -> Index {
     let mut index = a.len().min(b.len());
     while index > 0 && a[index - 1] != b[index - 1] {
         index -= 1;

@@ -1,7 +1,7 @@
 //! Log corruption (protocol-aware recovery, FAST 2018). A node that has lost entries is *suspect*,
 //! and must abstain from elections and quorum reads until it is repaired.
 
-use super::state::{State, match_index_of, term_at};
+use super::state::{State, last_matching_index, term_at};
 use super::{Rule, RuleResult, require};
 use raftwerk_core::trace::{Kind, ReadProof, TrustReason};
 use raftwerk_core::{Index, NodeId, Suspicion};
@@ -75,6 +75,7 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
             let suspect = state.node(id).suspect.is_some();
             require(suspect, ABSTAINS, || "the node is not suspect".to_string())
         }
+        // A leader learns that a peer has lost entries to corruption, so its matchIndex is void.
         Kind::PeerSuspect { peer, .. } => {
             let is_leader = state.leader_state_of(id).is_some();
             let corrupted = state.corrupted.contains(&peer);
@@ -88,21 +89,24 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
     }
 }
 
-/// Checks that a suspect node has recovered everything that it may have acknowledged.
+/// A node that lost entries to corruption claims that it may vote again, with its disk holding the log
+/// up to `durable`. Checks that it cannot still lack a committed entry that it once acknowledged.
 fn trusted(state: &mut State, id: NodeId, reason: TrustReason, durable: Index) -> RuleResult {
     let node = state.node(id);
     let is_repaired = |suspicion: Suspicion| match reason {
-        // The disk has an entry from a later term than the one in which the corruption was found.
+        // The corruption was found in term `since`, and the disk now has an entry of a later term. The
+        // log up to that entry matches a later leader's, so it has every entry committed until then.
         TrustReason::NewerTerm { since } => {
             since == suspicion.since && term_at(&node.log, durable) > Some(since)
         }
-        // The disk again has every index that the node may have acknowledged.
+        // The node may have acknowledged entries up to `suspicion.to`. Its disk reaches that far again,
+        // with entries from a leader of the corruption's term or a later one.
         TrustReason::Covered { to } => {
             let leaders = state.leader_states.range(suspicion.since..=node.term);
             let mut logs = leaders.map(|(_, leader_state)| &leader_state.log);
-            let matches_leader = logs.any(|log| match_index_of(log, &node.log) >= to);
+            let matches_leader = logs.any(|log| last_matching_index(log, &node.log) >= to);
             // The log may also come from a snapshot, which holds only committed entries.
-            let committed = match_index_of(&state.committed, &node.log) >= to;
+            let committed = last_matching_index(&state.committed, &node.log) >= to;
             suspicion.to.is_some_and(|acknowledged| acknowledged <= to)
                 && durable >= to
                 && (matches_leader || committed)

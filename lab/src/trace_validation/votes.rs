@@ -120,7 +120,7 @@ fn granted(state: &mut State, id: NodeId, to: NodeId, proposed: Term, theirs: Lo
     require(was_requested, WAS_REQUESTED, || format!("{campaign:?}"))?;
     let node = state.node_mut(id);
     node.vote = Some(to);
-    node.disk.hard_state(HardState {
+    node.disk.set_hard_state(HardState {
         term: proposed,
         vote: Some(to),
     });
@@ -183,18 +183,20 @@ fn rejected(
         VoteRefusal::LogBehind { theirs, mine } => mine == node.last() && theirs < mine,
         VoteRefusal::Leading => node.role == Role::Leader && proposed <= node.term,
         VoteRefusal::NoMembership => state.membership(id).is_none(),
+        // The voter has lost log entries to corruption.
         VoteRefusal::Suspect => node.suspect.is_some(),
-        // `quiet_period` checks the quiet period.
+        // The voter has promised not to vote yet, to protect a lease. `quiet_period` checks this.
         VoteRefusal::Silent { .. } => true,
     };
-    // A learner's log may be ahead of a candidate whose last entry is newer than the learner's
-    // membership entry. That candidate may need the learner's vote, so the learner may campaign
-    // once.
+    // A learner has rejected a candidate whose log is behind. If the candidate's last entry is newer
+    // than the learner's membership entry, the candidate may hold the learner's promotion and need its
+    // vote. Then possibly no voter can win, so the learner is allowed one campaign of its own.
     if let VoteRefusal::LogBehind { theirs, .. } = reason
         && let Some((entry, members)) = state.membership(id)
         && members.learners.contains(&id)
         && theirs > entry
     {
+        // Allow this learner one campaign, as long as `entry` remains its active membership.
         let node = state.node_mut(id);
         node.blocked_under = Some(entry);
         node.has_campaigned = false;
@@ -206,6 +208,9 @@ fn rejected(
 }
 
 /// Paper 5.2: a response counts only in the campaign that requested it, and only once per voter.
+///
+/// `pre` is true for a pre-vote. `reported` holds the number of granted votes and the quorum size, as
+/// the candidate has computed them.
 fn counted(
     state: &mut State,
     id: NodeId,
@@ -228,6 +233,8 @@ fn counted(
     }
     let members = state.membership(id).map(|(_, members)| members.clone());
     let members = members.unwrap_or_default();
+    // A candidate that is not a voter, such as one being removed, still reports its own vote. That
+    // vote is left out of the count below.
     require(members.is_voter(from) || from == id, VOTE_COUNT, || {
         format!("{from} is not a voter")
     })?;

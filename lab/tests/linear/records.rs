@@ -88,14 +88,17 @@ fn versions_and_revisions_in_responses_are_checked() {
             ),
         ]
     };
+    // The arguments are the version, create revision and mod revision that the read reports.
     assert!(is_linearizable(&history(2, 2, 5)));
-    let too_many = violation_in(&history(3, 2, 5));
-    assert_eq!(too_many.operation, 2);
-    let wrong_version = violation_in(&history(1, 2, 5));
-    assert_eq!(wrong_version.operation, 2);
-    assert_eq!(violating_index(&history(2, 3, 5)), 2);
+    let read_position = 2;
+    let version_too_high = history(3, 2, 5);
+    assert_eq!(violating_index(&version_too_high), read_position);
+    let version_too_low = history(1, 2, 5);
+    assert_eq!(violating_index(&version_too_low), read_position);
+    let wrong_create_revision = history(2, 3, 5);
+    assert_eq!(violating_index(&wrong_create_revision), read_position);
     let stale = violation_in(&history(2, 2, 4));
-    assert_eq!(stale.operation, 2);
+    assert_eq!(stale.operation, read_position);
     assert!(stale.report.contains("changed at revision 5"), "{stale}");
 }
 
@@ -135,7 +138,9 @@ fn unreported_revision_is_between_its_neighbors() {
     for modified in 5..9 {
         assert!(is_linearizable(&history(modified)));
     }
+    // Revision 4 belongs to the first put, so the read (operation 2) is impossible.
     assert_eq!(violating_index(&history(4)), 2);
+    // After a read at revision 9, the last put (operation 3) cannot have revision 9 too.
     assert_eq!(violating_index(&history(9)), 3);
 }
 

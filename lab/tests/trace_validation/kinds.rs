@@ -192,6 +192,7 @@ pub fn backtracked(peer: u64, next: Index) -> Kind {
     }
 }
 
+/// A follower installs a snapshot that ends with entry `last`, because its own log ends at `end`.
 pub fn installing(last: LogId, end: LogId) -> Kind {
     Kind::InstallingSnapshot {
         last,

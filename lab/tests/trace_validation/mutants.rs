@@ -17,7 +17,8 @@ struct Mutation {
     name: &'static str,
     /// Returns the events that replace an event, or `None` if the mutation does not apply to it.
     apply: fn(&Event) -> Option<Vec<Event>>,
-    /// The minimum percentage of mutated traces that must be rejected.
+    /// The minimum percentage of mutated traces that must be rejected. It is below 100, because a
+    /// mutation does not always break a rule.
     min_rejected_percent: u64,
 }
 
@@ -134,7 +135,7 @@ fn twice(event: &Event) -> Option<Vec<Event>> {
     // `missing` returns `None` for the events that change no state.
     let dropped = missing(event)?;
     debug_assert!(dropped.is_empty());
-    // Accepting the same entries again is correct.
+    // A follower may well accept the same entries twice, so repeating that event is not an error.
     let is_invalid = !matches!(event.kind, Kind::AcceptedAppend { .. });
     is_invalid.then(|| vec![event.clone(), event.clone()])
 }
@@ -193,7 +194,8 @@ fn most_mutants_are_rejected() {
     for seed in 1..=SEEDS {
         let setup = Setup::random(seed);
         let trace = trace(&mut World::traced(&setup), EVENTS);
-        // No later event could contradict a change near the end.
+        // Do not mutate the last fifth of the trace. A mutation is often detected only through a later
+        // event that contradicts it.
         let checked = &trace[..trace.len() - trace.len() / 5];
         for (number, mutation) in MUTATIONS.iter().enumerate() {
             let replacement = |(position, event)| {

@@ -46,7 +46,8 @@ fn forgets_vote() -> Scope {
     scope.with_fault(HostFault::ForgetsVote)
 }
 
-/// A disk that reorders writes ends up with a gap in its log.
+/// A disk that reorders writes can lose a new term and keep an entry of that term. The node then
+/// cannot start.
 fn keeps_later_writes() -> Scope {
     let scope = Scope {
         terms: 2,
@@ -65,7 +66,8 @@ fn keeps_later_writes() -> Scope {
     scope.with_fault(HostFault::KeepsLaterWrites)
 }
 
-/// A read response for an earlier incarnation is mistaken for a current one.
+/// A node that restarts with the same random seed reuses its read request IDs. It then mistakes the
+/// response to a read from before the crash for the response to a new read.
 fn same_seed() -> Scope {
     let scope = Scope {
         prelude: LEADER_ELECTED,

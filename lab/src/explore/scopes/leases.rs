@@ -13,7 +13,8 @@ use crate::explore::scope::{Clocks, Order, Scope, Validation};
 use crate::explore::world::Budgets;
 use raftwerk_core::{Config, ReadPath, Span};
 
-/// A clock may be one step ahead of the slowest. Going from one behind to one ahead is a drift of two steps.
+/// Clocks for which the 150 ms election timeout is five steps. A clock may be at most one step ahead
+/// of the slowest. So S1 can go from one step behind S2 to one step ahead, a drift of two steps.
 const CLOCKS: Clocks = Clocks {
     step: Span::millis(30),
     max_skew: 1,
@@ -45,7 +46,9 @@ const LEADER_WITH_LEASE_LONG_STEPS: &[PreludeStep] = &[
     PreludeStep::DeliverAmong(ALL),
 ];
 
-/// The configuration in which a lease lasts for less than three steps of `CLOCKS`.
+/// The configuration for `CLOCKS`. Two clocks can drift apart by two steps in five, which is 20% each.
+/// A lease lasts for the election timeout, less twice that drift and a safety margin:
+/// 150 - 60 - 5 = 85 ms, just under three steps.
 fn leases(config: &mut Config) {
     config.switches.lease_reads = true;
     config.timing.election_min = Span::millis(150);
@@ -54,8 +57,8 @@ fn leases(config: &mut Config) {
     config.timing.lease_safety = Span::millis(5);
 }
 
-/// The configuration for `LONG_STEPS`. Clocks can drift further apart there than with `CLOCKS`, so
-/// the drift bound is higher. That shortens the lease to less than one step.
+/// The configuration for `LONG_STEPS`. Two clocks can drift apart by two steps in three, so the drift
+/// bound is higher. A lease lasts for 150 - 96 - 5 = 49 ms, just under one step.
 fn long_steps(config: &mut Config) {
     leases(config);
     config.timing.drift_ppm = 320_000;
@@ -121,7 +124,7 @@ fn lease_late() -> Scope {
     }
 }
 
-/// A smaller `lease`, with pre-vote and stickiness.
+/// A smaller `lease` with the settings that the server ships with: pre-vote and leader stickiness.
 fn lease_shipped() -> Scope {
     Scope {
         budgets: Budgets {
@@ -139,7 +142,7 @@ fn lease_shipped() -> Scope {
     }
 }
 
-/// A smaller `lease-late`, with pre-vote and stickiness.
+/// A smaller `lease_late` with the settings that the server ships with: pre-vote and leader stickiness.
 fn lease_late_shipped() -> Scope {
     Scope {
         budgets: Budgets {
@@ -236,7 +239,8 @@ fn lease_pre_vote() -> Scope {
     }
 }
 
-/// Two terms, lease reads, and a clock drift of two steps in five.
+/// Two terms and lease reads. Clocks advance in steps, and two clocks may drift apart by two steps
+/// during an election timeout of five.
 fn drifting_clocks(name: &'static str, about: &'static str) -> Scope {
     Scope {
         terms: 2,
@@ -249,7 +253,7 @@ fn drifting_clocks(name: &'static str, about: &'static str) -> Scope {
     }
 }
 
-/// Like `drifting_clocks`, with a drift of two long steps in three.
+/// Like `drifting_clocks`, but the election timeout is only three steps, so the drift is greater.
 fn drifting_long_steps(name: &'static str, about: &'static str) -> Scope {
     Scope {
         prelude: LEADER_WITH_LEASE_LONG_STEPS,
@@ -259,7 +263,8 @@ fn drifting_long_steps(name: &'static str, about: &'static str) -> Scope {
     }
 }
 
-/// Clocks that stand still after the initial quiet period, and nodes with default settings.
+/// Nodes with the server's default settings, whose clocks stop after five steps. That is one election
+/// timeout, which a starting node must wait out before it may vote.
 fn frozen_clocks(name: &'static str, about: &'static str) -> Scope {
     Scope {
         clocks: Some(Clocks {

@@ -97,8 +97,11 @@ fn bug_of_2015() -> Scope {
     }
 }
 
-/// Only S1 has the entry that promotes S4. S3 leads term 2 and has replicated its first entry only to S4. S4
-/// has just rejected S1 as a candidate.
+/// S1 to S3 start as voters, and S4 as a learner.
+///
+/// 1. S1 leads term 1 and appends S4's promotion, which reaches no other node.
+/// 2. S3 wins term 2, and replicates its first entry only to S4.
+/// 3. S1 campaigns and, by its own log, counts S4 as a voter. S4 rejects S1, because S4's log is newer.
 const BLOCKING_LEARNER: &[PreludeStep] = &[
     PreludeStep::Timeout(1),
     PreludeStep::DeliverAmong(ALL),
@@ -117,7 +120,8 @@ const BLOCKING_LEARNER: &[PreludeStep] = &[
     PreludeStep::DeliverVotesAmong(&[1, 4]),
 ];
 
-/// A learner competes with the voters of both memberships, and with the previous leader.
+/// A learner that has rejected a candidate in this way may campaign itself, because it may be the only
+/// node whose log can win. That must be safe while the other nodes campaign or lead too.
 fn lost_promotion() -> Scope {
     Scope {
         nodes: 4,
@@ -192,7 +196,8 @@ fn joint_change() -> Scope {
     }
 }
 
-/// S1, S4 and S5 have the joint membership. S2 leads term 2 with S3's vote, and neither of them has it.
+/// Only S1, S4 and S5 have the joint membership entry. S2 and S3 still use the old membership, under
+/// which S2 has won term 2 with S3's vote.
 const PARTLY_JOINT: &[PreludeStep] = &[
     PreludeStep::Timeout(1),
     PreludeStep::DeliverAmong(ALL),

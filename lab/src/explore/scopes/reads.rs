@@ -66,7 +66,8 @@ fn read_index_far() -> Scope {
     }
 }
 
-/// The highest last log index in a majority covers everything that any leader has committed.
+/// A quorum read bypasses the leader. It asks a majority for their last log indexes, and uses the
+/// highest as its read index. That index must cover everything that any leader has committed.
 fn quorum_read() -> Scope {
     Scope {
         terms: 2,
@@ -106,10 +107,15 @@ fn two_quorum_reads() -> Scope {
     }
 }
 
-/// The state before a quorum read that shows why it must not use an uncommitted membership. Only S1 and S5
-/// have the entry that promotes S5. S3 leads term 2, promotes S6 without S2 and commits a write. A majority
-/// of the five voters in S1's membership has seen none of this, and one append from S3 is still in flight to
-/// S1.
+/// Shows why a quorum read must not use an uncommitted membership. S1 to S4 start as voters, and S5
+/// and S6 as learners.
+///
+/// 1. S1 leads term 1 and promotes S5, but only S1 and S5 get that entry.
+/// 2. S3 wins term 2, promotes S6 instead, and commits a write on S3, S4 and S6.
+/// 3. All messages are lost, except those on their way to S1 and S3.
+///
+/// S1, S2 and S5 are a majority of S1's uncommitted membership, and none of them has the write. So a
+/// read that asked only these three would be stale.
 const COMPETING_PROMOTIONS: &[PreludeStep] = &[
     PreludeStep::Timeout(1),
     PreludeStep::DeliverAmong(ALL),

@@ -11,7 +11,7 @@ fn env() -> Environment {
 /// An empty step result for the first node.
 fn empty_result(env: &Environment) -> StepResult {
     StepResult {
-        host: Host::first(NodeId(1), env).expect("the node boots"),
+        host: Host::first_boot(NodeId(1), env).expect("the node boots"),
         sends: Vec::new(),
         outputs: Vec::new(),
         events: Vec::new(),

@@ -98,6 +98,7 @@ pub fn corruption() -> BTreeSet<&'static str> {
         suspicion: suspicion(to),
         alone: false,
     };
+    // The leader learns that a peer's log was corrupt, and restarts replication with it.
     let peer_suspect = |peer| Kind::PeerSuspect {
         peer: NodeId(peer),
         promised: Index(2),
@@ -109,6 +110,7 @@ pub fn corruption() -> BTreeSet<&'static str> {
         corruption_found(2),
         "corruption is detected at startup, by a node that has a disk",
     );
+    // S2 finds entry 2 corrupt, and restarts with only the initial entry.
     trace.accept(S2, Term(1), corruption_found(2));
     trace.accept(S2, Term(1), booted(Term(1), Some(S1), INITIAL_ENTRY));
     trace.assert_rejects(
@@ -134,6 +136,8 @@ pub fn corruption() -> BTreeSet<&'static str> {
     );
     trace.assert_rejects(S2, Term(1), covered(2, 2), trust_rule);
     trace.accept(S2, Term(1), persisted(Index(2)));
+    // S2 has entry 2 on disk again. It claims to have recovered because that entry is from a term after
+    // the corruption. But the corruption was found in term 1, not 0, and the entry is from term 1 too.
     trace.assert_rejects(
         S2,
         Term(1),
@@ -146,6 +150,7 @@ pub fn corruption() -> BTreeSet<&'static str> {
         trusted(TrustReason::NewerTerm { since: Term(1) }, 2),
         trust_rule,
     );
+    // S2 may campaign only after it has reported the true reason: it has regained the lost entry.
     let abstain_rule = "a node that lost part of its log";
     trace.assert_rejects(
         S2,
@@ -158,7 +163,8 @@ pub fn corruption() -> BTreeSet<&'static str> {
     trace.tested
 }
 
-/// Leases are enabled, with a quiet period of 100 microseconds.
+/// Leases are enabled. So for 100 microseconds after a start, a vote or contact with a leader (the
+/// quiet period), a node must not campaign or vote for another candidate.
 pub fn quiet_period() -> BTreeSet<&'static str> {
     let quiet_rule = "for an election timeout after leader contact";
     let last = INITIAL_ENTRY;
@@ -182,16 +188,19 @@ pub fn quiet_period() -> BTreeSet<&'static str> {
         trace.assert_rejects(S2, Term(0), reject_as_quiet(left), duration_rule);
     }
     trace.accept(S2, Term(0), reject_as_quiet(50));
+    // The quiet period is over, so S2 can no longer cite it, and S1 may campaign.
     trace.now = Time(100);
     trace.assert_rejects(S2, Term(0), reject_as_quiet(0), duration_rule);
     trace.campaign(S1, Term(1), S2, last, last);
-    // S2 has voted for S1; S3, which has not, campaigns.
+    // S2's vote for S1 has started a new quiet period. S3 has not voted, and campaigns up to term 2.
     trace.now = Time(150);
     trace.accept(S3, Term(1), started_election(last));
     trace.accept(S3, Term(2), started_election(last));
     trace.accept(S3, Term(2), released(Held::OwnVote));
     let mut later = trace.clone();
     for trace in [&mut trace, &mut later] {
+        // S2 may repeat its vote, which makes it quiet until time 250. It must not campaign or vote
+        // for S3 before then.
         trace.accept(S2, Term(1), granted(S1, Term(1), last, last));
         trace.assert_rejects(S2, Term(1), pre_vote(Term(2)), quiet_rule);
         trace.accept(
@@ -201,10 +210,10 @@ pub fn quiet_period() -> BTreeSet<&'static str> {
         );
         trace.assert_rejects(S2, Term(2), granted(S3, Term(2), last, last), quiet_rule);
     }
+    // Once S2's quiet period is over, the same vote is allowed.
     later.now = Time(250);
     later.accept(S2, Term(2), granted(S3, Term(2), last, last));
-    // S1 leads, then transfers leadership to S2. Both followers are in their quiet period, but S2 may
-    // campaign and S3 may vote for it.
+    // Start over with a new cluster, in which S1 becomes the leader.
     let mut trace = TraceBuilder {
         tested: trace.tested,
         ..TraceBuilder::of(Machine::new(&voters(&[1, 2, 3])).with_quiet_period(Some(Span(100))))
@@ -220,6 +229,7 @@ pub fn quiet_period() -> BTreeSet<&'static str> {
         },
     );
     trace.accept(S1, Term(1), persisted(Index(2)));
+    // Both followers hear from the leader, so they must not campaign before time 280.
     trace.now = Time(180);
     trace.accept(S2, Term(1), accepted(S1, last, Index(2), NewEntries(1)));
     trace.accept(S2, Term(1), persisted(Index(2)));
@@ -244,6 +254,7 @@ pub fn quiet_period() -> BTreeSet<&'static str> {
         Term(1),
         committed_by_quorum(Index(0), Index(2), &[(S1, 2), (S2, 2), (S3, 0)]),
     );
+    // A leadership transfer is the exception: S2 may campaign at once, and S3 may vote for it.
     trace.accept(S1, Term(1), transfer_started(S2));
     trace.accept(S1, Term(1), sent_timeout_now(S2, log_id(Term(1), Index(2))));
     trace.accept(

@@ -127,14 +127,16 @@ pub fn replication() -> BTreeSet<&'static str> {
     trace.accept(S2, Term(1), persisted(Index(2)));
     trace.accept(S2, Term(1), ack(2));
     // S1 commits up to index 2, and reports each voter as a pair of node ID and matchIndex.
-    let commit_with =
+    let commit_with_s3_at =
         |s3_match| committed_by_quorum(Index(0), Index(2), &[(S1, 2), (S2, 2), (S3, s3_match)]);
+    // S1 has not received S2's acknowledgment yet, so it must not count S2.
     trace.assert_rejects(
         S1,
         Term(1),
-        commit_with(0),
+        commit_with_s3_at(0),
         "the replicas that are counted are the voters, each up to its matchIndex",
     );
+    // S1 now knows that S2 has index 2. S3 has acknowledged nothing, so it still must not be counted.
     trace.accept(S1, Term(1), matched(S2, Index(2)));
     trace.assert_rejects(
         S1,
@@ -145,7 +147,7 @@ pub fn replication() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S1,
         Term(1),
-        commit_with(2),
+        commit_with_s3_at(2),
         "the replicas that are counted are the voters, each up to its matchIndex",
     );
     let too_few = committed_by_quorum(Index(0), Index(2), &[(S1, 2), (S2, 1), (S3, 0)]);
@@ -158,9 +160,10 @@ pub fn replication() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         S2,
         Term(1),
-        commit_with(0),
+        commit_with_s3_at(0),
         "only a leader commits by counting replicas",
     );
+    // Entry 1 is from term 0, so S1 cannot commit it by counting replicas.
     let older = committed_by_quorum(Index(0), Index(1), &[(S1, 2), (S2, 2), (S3, 0)]);
     trace.assert_rejects(
         S1,
@@ -181,7 +184,7 @@ pub fn replication() -> BTreeSet<&'static str> {
         "committed entries are applied in order",
     );
     // S1 commits the entry.
-    trace.accept(S1, Term(1), commit_with(0));
+    trace.accept(S1, Term(1), commit_with_s3_at(0));
     trace.assert_rejects(
         S1,
         Term(1),
@@ -214,6 +217,7 @@ pub fn replication() -> BTreeSet<&'static str> {
         confirmed(1),
         "a read index covers the term's no-op entry",
     );
+    // A quorum read bypasses the leader. Each of its `marks` is a voter and that voter's last log index.
     let quorum_read = |marks: &[(u64, u64)], index| Kind::ReadConfirmed {
         proof: ReadProof::Marks {
             membership: INITIAL_ENTRY,
@@ -234,6 +238,7 @@ pub fn replication() -> BTreeSet<&'static str> {
         quorum_read(&[(S1, 2), (S2, 1)], 1),
         quorum_read_rule,
     );
+    // S1 confirms a read at index 2, and may serve it only after applying that far.
     let ticket = Ticket(7);
     let path = ReadPath::Leader;
     trace.accept(S1, Term(1), Kind::ReadQueued { ticket, path });
