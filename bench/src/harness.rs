@@ -86,6 +86,7 @@ impl Case {
         let mut buffers = vec![vec![0x5A; self.payload]; self.batch_size];
         for first in (0..entries as u64).step_by(self.batch_size) {
             for (serial, command) in (first..).zip(&mut buffers) {
+                // Make both ends of each command unique, because the digest hashes only those.
                 let first = serial.to_le_bytes();
                 let last = (!serial).to_be_bytes();
                 command[..8].copy_from_slice(&first);

@@ -51,6 +51,7 @@ fn version(candidate: &str) -> &'static str {
     };
     let mut lines = include_str!("../Cargo.lock").lines();
     let head = format!("name = \"{name}\"");
+    // Skip past the package's name. Its version is on the next line.
     lines.find(|line| *line == head);
     let version = lines
         .next()
@@ -61,7 +62,9 @@ fn version(candidate: &str) -> &'static str {
 struct Options {
     quick: bool,
     rounds: usize,
+    /// The only library to run.
     only: Option<String>,
+    /// The only case to run, as command bytes and batch size, such as `16x256`.
     cell: Option<String>,
 }
 
@@ -136,7 +139,8 @@ fn options(args: impl Iterator<Item = String>) -> Result<Options, String> {
     Ok(options)
 }
 
-/// Runs one case for all libraries, prints the results and returns them as JSON.
+/// Runs one case (one cell of the result table) for all libraries, prints the results and returns
+/// them as JSON. The output calls the batch size "per drain".
 fn cell(options: &Options, candidates: &[&Candidate], case: Case) -> Value {
     let Case {
         payload,
@@ -144,6 +148,7 @@ fn cell(options: &Options, candidates: &[&Candidate], case: Case) -> Value {
     } = case;
     let entries = case.entries(options.quick);
     let mut rounds: Vec<Vec<Round>> = vec![Vec::new(); candidates.len()];
+    // Interleave the libraries, so that a change in the machine's load affects them all.
     for _ in 0..options.rounds {
         for (candidate, rounds) in candidates.iter().zip(&mut rounds) {
             rounds.push((candidate.round)(case, entries));

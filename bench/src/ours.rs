@@ -18,6 +18,7 @@ impl Disk {
         if !write.append.is_empty() {
             self.0.push(write.append);
         }
+        // Compaction: drop the batches that end at or before this index.
         if let Some(to) = write.trim_to {
             let is_trimmed = |run: &Entries| run.last().is_some_and(|last| last.id.index <= to);
             let trimmed = self.0.partition_point(is_trimmed);
@@ -45,6 +46,7 @@ pub struct Ours {
     settled: u64,
 }
 
+/// The clock never advances, so no timer fires during a run.
 const NOW: Time = Time(1_000_000);
 
 impl RaftCluster for Ours {
@@ -52,7 +54,7 @@ impl RaftCluster for Ours {
         let members = Members::of_voters((1..=3).map(NodeId));
         let boot = |id: u64| {
             let mut config = Config::server(NodeId(id), ClusterId(7), id);
-            // The same limits as for the other crates: 1 MiB per append, 256 appends in flight per
+            // The same limits as for TiKV's `raft`: 1 MiB per append, 256 appends in flight per
             // peer.
             config.limits.append_bytes = 1 << 20;
             config.limits.window_messages = 256;
@@ -74,6 +76,7 @@ impl RaftCluster for Ours {
             proposed: 0,
             settled: 0,
         };
+        // Handle the startup outputs, and then make the first replica win an election.
         (0..3).for_each(|position| cluster.drain(position));
         cluster.replicas[0].raft.fire(NOW, Timer::Election);
         cluster.drain(0);
@@ -127,6 +130,8 @@ impl Ours {
     fn drain(&mut self, position: usize) {
         let Replica { raft, disk, digest } = &mut self.replicas[position];
         loop {
+            // Collect the last write, applied index and snapshot request. Their completion is
+            // reported afterwards, which may produce further outputs.
             let mut written = None;
             let mut applied = None;
             let mut snapshot = None;

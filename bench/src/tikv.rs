@@ -90,7 +90,8 @@ impl Tikv {
         }
     }
 
-    /// The synchronous path of the crate's own guide: ready, persist, send, apply, advance.
+    /// Handles a replica's pending work as in the synchronous example of the `raft` crate's guide:
+    /// ready, persist, send, apply, advance. `wl()` takes the storage's write lock.
     fn drain(&mut self, index: usize) {
         let before = self.network.len();
         while self.replicas[index].node.has_ready() {

@@ -38,11 +38,11 @@ impl Advisory {
     #[must_use]
     pub fn rule(self) -> Rule {
         match self {
-            Advisory::IgnoresOldLeader => Rule::AppendEntries1,
-            Advisory::AcknowledgesCommitIndex => Rule::AppendEntries4,
-            Advisory::CommitsEntryOnAllNodes => Rule::Leaders4,
+            Advisory::IgnoresOldLeader => Rule::RejectOldLeader,
+            Advisory::AcknowledgesCommitIndex => Rule::AppendNewEntries,
+            Advisory::CommitsEntryOnAllNodes => Rule::LeaderCommit,
             Advisory::SendsBeforeSave => Rule::PersistentState,
-            Advisory::SendsWholeLog => Rule::Leaders3,
+            Advisory::SendsWholeLog => Rule::ReplicateEntries,
         }
     }
 

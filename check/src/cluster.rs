@@ -38,8 +38,9 @@ pub struct Run {
 pub struct Sent {
     pub message: Rc<Message>,
     /// The sender's state when it sent the message.
-    pub state: Rc<State>,
-    /// The ID of the action that sent it, and its position in that step's output.
+    pub sender_state: Rc<State>,
+    /// The ID of the action that sent it, and its position in that step's output. A replay uses the
+    /// pair to find the same message again.
     origin: (usize, usize),
     /// The number of the step that sent it.
     pub step: usize,
@@ -48,7 +49,8 @@ pub struct Sent {
 }
 
 impl Sent {
-    /// The protocol promises that custom messages are never duplicated.
+    /// Whether the network may deliver this message now. The checker duplicates standard Raft
+    /// messages, but delivers a type that the program has defined itself at most once.
     pub fn is_deliverable(&self) -> bool {
         !self.message.body.is_custom() || self.first_delivery.get().is_none()
     }
@@ -66,7 +68,7 @@ pub enum Trigger {
     Request(Request),
 }
 
-/// A replayable step. Its ID stays the same when other actions are removed.
+/// A step that can be replayed. Its ID stays the same when shrinking removes other actions.
 #[derive(Clone)]
 pub struct Action {
     id: usize,
@@ -140,7 +142,8 @@ impl Step {
             .max()
     }
 
-    /// If the node stepped down, its last state as leader, in which it may still have sent requests.
+    /// If the node stepped down in this step, returns its last state as leader. It may have sent
+    /// AppendEntries before stepping down, and those are checked against this state.
     fn state_before_stepping_down(&self) -> Option<Rc<State>> {
         if !self.before.is_leader() || self.after.is_leader() {
             return None;
@@ -148,7 +151,8 @@ impl Step {
         if self.before.term != self.after.term {
             return Some(self.before.clone());
         }
-        // A leader that loses its quorum may have appended entries earlier in the step.
+        // The term is unchanged, so the leader stepped down by itself, as on losing its quorum. It
+        // may have appended entries earlier in the step, so use the new log.
         Some(Rc::new(State {
             role: Role::Leader,
             ..State::clone(&self.after)
@@ -201,9 +205,11 @@ pub struct Cluster<'a> {
     program: &'a mut dyn Program,
     pub checker: Checker,
     pub trace: Trace,
+    /// Each node's last `save` line, which it gets back on a restart.
     disks: [Option<Rc<str>>; MAX_NODES],
     /// An estimate of the trace's memory.
     bytes: usize,
+    /// The number of client requests so far.
     requests: i64,
 }
 
@@ -277,6 +283,7 @@ impl<'a> Cluster<'a> {
             before,
             completed: reported.is_ok(),
         };
+        // Restore the compacted entries in the reported log, so that the rules see the whole log.
         let result = reported
             .map_err(Failure::from)
             .and_then(|state| self.checker.expand_snapshot(&step, state))
@@ -302,7 +309,7 @@ impl<'a> Cluster<'a> {
             Trigger::ElectionTimeout => Input::ElectionTimeout,
             Trigger::HeartbeatTimeout => Input::HeartbeatTimeout,
             Trigger::Compact => Input::Compact {
-                index: state.index(state.commit),
+                index: state.program_index(state.commit),
             },
             Trigger::Deliver(sent) => Input::Message(sent.message.clone()),
             Trigger::Request(request) => Input::Request(*request),
@@ -323,7 +330,9 @@ impl<'a> Cluster<'a> {
             Trigger::Request(_) => self.requests += 1,
             _ => {}
         }
-        // Attach the sender's state to each message, so that the rules can check its fields.
+        // Attach the sender's state to each message, so that the rules can check the message's
+        // fields. If a leader sent requests and then stepped down, they get its last state as
+        // leader.
         let leader_state = step.state_before_stepping_down();
         for (position, message) in step.output.messages.iter().enumerate() {
             self.bytes += message.line.len() + MESSAGE_OVERHEAD;
@@ -332,13 +341,13 @@ impl<'a> Cluster<'a> {
                 .filter(|_| message.body.is_leader_request());
             step.sent.push(Rc::new(Sent {
                 message: message.clone(),
-                state: as_leader.unwrap_or(&step.after).clone(),
+                sender_state: as_leader.unwrap_or(&step.after).clone(),
                 origin: (step.action.id, position),
                 step: step.number,
                 first_delivery: OnceCell::new(),
             }));
         }
-        // Count the step's memory toward the flood limit. An unchanged state is shared.
+        // Count the step's memory toward the run's limit. An unchanged state takes no new memory.
         if !Rc::ptr_eq(&step.before, &step.after) {
             self.bytes += size_of_val(&step.after.log[..]);
         }
@@ -367,6 +376,7 @@ impl<'a> Cluster<'a> {
         } else {
             return Ok(());
         };
+        // Prefer to report the broken rule behind the flood, if there is one.
         self.checker.check_endless_retries()?;
         let detail = format!(
             "The nodes flooded the network: this run exceeded {limit}.\nLook for messages that \

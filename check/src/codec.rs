@@ -65,7 +65,7 @@ pub enum Line {
     State(Rc<State>),
     ResetTimer,
     Save,
-    /// Maelstrom's response to `init`.
+    /// A response to `init`, as programs written for Jepsen's Maelstrom send it.
     InitOk,
     Message(Message),
     Response(i64, Response),
@@ -91,7 +91,8 @@ pub fn encode(node: Node, input: &Input) -> String {
             } else {
                 ""
             };
-            // Maelstrom libraries need a `msg_id` to build their `init_ok`.
+            // `msg_id` is there only for programs built on a library for Jepsen's Maelstrom, which
+            // echoes it in `init_ok`.
             let fields =
                 format!(r#""msg_id":1,"node_id":"{node}","node_ids":{ids},"saved":{data}"#);
             ("check", format!(r#""init",{fields}{extension}"#))
@@ -142,7 +143,9 @@ fn raw_field<'a>(mut rest: &'a str, name: &str) -> Option<&'a str> {
     }
 }
 
-/// Decodes a line that the node `src` printed.
+/// Decodes a line that the node `src` printed. Its `dest` is a node, "C1" for the client, or
+/// "check" for the checker itself. Programs written for Maelstrom, Jepsen's workbench with the same
+/// message format, are accepted too.
 pub fn decode(line: &Rc<str>, src: Node, setup: Setup) -> Result<Line> {
     let Ok(envelope @ Value::Object(_)) = serde_json::from_str(line) else {
         return Ok(Line::Text);
@@ -153,7 +156,8 @@ pub fn decode(line: &Rc<str>, src: Node, setup: Setup) -> Result<Line> {
     })?;
     let kind = field(body, "type", "a string", Value::as_str)?;
     let dest = &envelope["dest"];
-    // Maelstrom nodes forward a request, and relay its response, by changing only `dest`.
+    // `src` is not checked for responses and forwarded requests, because Maelstrom programs pass
+    // both on with only `dest` changed.
     if dest == "C1" {
         return client_response(kind, body);
     }
@@ -221,7 +225,8 @@ pub fn syntax_error(line: &str) -> Option<serde_json::Error> {
 
 /// Decodes the body of a message between nodes.
 fn message(kind: &str, body: &Value, setup: Setup) -> Result<Body> {
-    // Maelstrom names responses `X_ok`. One without the required fields is the program's own type.
+    // Programs written for Jepsen's Maelstrom name their responses `X_ok`, so accept that for
+    // `X_res`. If the fields of `X_res` are missing, it is a type that the program has defined.
     if let Some(request) = kind.strip_suffix("_ok") {
         let standard = message(&format!("{request}_res"), body, setup)
             .ok()
@@ -290,9 +295,9 @@ fn state(body: &Value, setup: Setup) -> Result<State> {
         },
         ..State::default()
     };
-    state.commit = state.position(number_or_none(body, "commit_index")?);
+    state.commit = state.position_of(number_or_none(body, "commit_index")?);
     if setup.snapshots && !body["snapshot_index"].is_null() {
-        state.snapshot = state.position(number(body, "snapshot_index")?);
+        state.snapshot = state.position_of(number(body, "snapshot_index")?);
     }
     if state.snapshot > 0 {
         state.snapshot_term = number(body, "snapshot_term")?;
@@ -329,11 +334,12 @@ fn number(object: &Value, name: &'static str) -> Result<i64> {
     field(object, name, "an integer", integer)
 }
 
-/// Reads an index or term for which null means "no entry".
+/// Reads an index or term. Null means "no entry", and becomes -1.
 fn number_or_none(object: &Value, name: &'static str) -> Result<i64> {
     Ok(field(object, name, "an integer", nullable)?.unwrap_or(-1))
 }
 
+/// Reads a list. Null counts as empty, because Go encodes a nil slice that way.
 fn list<'a>(object: &'a Value, name: &'static str) -> Result<&'a [Value]> {
     field(object, name, "a list", |value| match value {
         Value::Null => Some(&[][..]),

@@ -110,7 +110,7 @@ impl Failure {
     }
 
     /// Whether both break the same rule or are the same kind of program error.
-    pub(crate) fn is_like(&self, other: &Failure) -> bool {
+    pub(crate) fn is_same_kind(&self, other: &Failure) -> bool {
         (self.rule(), self.error_kind()) == (other.rule(), other.error_kind())
     }
 }

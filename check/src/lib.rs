@@ -81,14 +81,16 @@ impl Default for Options {
 }
 
 impl Options {
+    /// The number of seeds to run for a case. A `--seed` without `--runs` means one run.
     fn runs_of(&self, case: Case) -> u64 {
         let requested = self.runs.or(self.seed.map(|_| 1));
         let only_scenarios = self.cases.iter().all(|case| case.is_scenario());
         match (case, requested) {
             (Case::Stage(stage), None) => stage.runs(),
-            (Case::Scenario(_), None) => scenario::VARIANTS,
-            // A large `--runs` is meant for the random stages, unless none is selected.
-            (Case::Scenario(_), Some(runs)) if !only_scenarios => runs.min(scenario::VARIANTS),
+            (Case::Scenario(_), None) => scenario::VARIATIONS,
+            // A large `--runs` is meant for the random stages. A scenario has only a few
+            // variations, so it gets more runs than that only if no stage is selected.
+            (Case::Scenario(_), Some(runs)) if !only_scenarios => runs.min(scenario::VARIATIONS),
             (_, Some(runs)) => runs,
         }
     }
@@ -111,7 +113,8 @@ pub enum Status {
     Passed {
         /// The number of runs.
         runs: u64,
-        /// How many of them reached the scenario's situation. For a stage, all do.
+        /// How many runs got the cluster into the state that the scenario tests. A correct program
+        /// can avoid that state. For a stage, all runs count.
         reached: u64,
     },
     /// No run failed, but none reached the scenario's situation, for the given reason.
@@ -162,7 +165,8 @@ impl FailedRun {
         self.trace.steps().len()
     }
 
-    /// Whether the other cases would be pointless, because the program does not get past `init`.
+    /// Whether to stop even with `--keep-going`: the user has interrupted the check, or the program
+    /// does not get past `init`.
     fn is_fatal(&self) -> bool {
         let error = self.failure.error_kind();
         error == Some(ErrorKind::Interrupted) || error.is_some() && self.original_steps == 0
@@ -172,14 +176,17 @@ impl FailedRun {
     fn lesson(&self) -> Option<&'static str> {
         let rule = self.failure.rule()?;
         let step = self.trace.all.last()?;
-        // RequestVote 2 has two conditions. If the logs still differ after shrinking, they matter.
+        // A vote has two conditions, each with its own lesson: one vote per term, and an up-to-date
+        // log. Shrinking removes whatever is irrelevant, so if the candidate's and the voter's logs
+        // still differ, the failure is probably about the logs.
         let logs_differ = step
             .received()
-            .is_some_and(|sent| sent.state.log != step.before.log);
+            .is_some_and(|sent| sent.sender_state.log != step.before.log);
         Some(match rule {
-            Rule::RequestVote2 if logs_differ => "lesson=long-log-high-term",
-            // The default lesson for Leaders 4 is about committing an entry of an older term.
-            Rule::Leaders4
+            Rule::VoteOnceIfUpToDate if logs_differ => "lesson=long-log-high-term",
+            // This rule's usual lesson is about committing an entry of an older term. It does not
+            // fit a leader that failed to commit, or that committed an entry of its own term.
+            Rule::LeaderCommit
                 if self.failure.is_liveness()
                     || step.after.contains(step.after.commit, step.after.term) =>
             {
@@ -231,9 +238,9 @@ fn run_case(
     for number in 0..runs {
         notify(case, Event::Running(number + 1, runs));
         let seed = options.seed.unwrap_or(0).wrapping_add(number);
-        // Reusing processes is faster, but a variable that survives `init` can hide a missing
-        // `save`. The last of every `stage.runs()` seeds therefore starts a new process for each
-        // restart.
+        // A restart usually sends `init` to the running process, which is fast. But a variable that
+        // survives `init` can then hide a missing `save`. So a few seeds start a new process for
+        // each restart: in a stage with 100 runs by default, seeds 99, 199 and so on.
         program.respawn_on_init(match case {
             Case::Stage(stage) => stage.has_restarts() && seed % stage.runs() == stage.runs() - 1,
             Case::Scenario(_) => false,
@@ -280,11 +287,13 @@ fn shrink_and_confirm(program: &mut dyn Program, options: &Options, failed: &mut
         return;
     }
     if failed.failure.is_shrinkable() {
-        // Output after `state` would look like a missing message.
+        // If the program printed a message after the `state` line that ends its step, the checker
+        // took that message as missing. Report the late output instead.
         if let Err(error) = program.expect_silence() {
             failed.failure = error.into();
             return;
         }
+        // Shrink with reused processes for speed, and confirm the result in new ones.
         program.respawn_on_init(false);
         let actions = shrink::shrink(program, options, &failed.trace, &failed.failure);
         program.respawn_on_init(true);
@@ -292,7 +301,7 @@ fn shrink_and_confirm(program: &mut dyn Program, options: &Options, failed: &mut
         if let Some(failure) = replayed
             .result
             .err()
-            .filter(|new| new.is_like(&failed.failure))
+            .filter(|new| new.is_same_kind(&failed.failure))
         {
             failed.trace = replayed.trace;
             failed.failure = failure;
@@ -302,5 +311,7 @@ fn shrink_and_confirm(program: &mut dyn Program, options: &Options, failed: &mut
     program.respawn_on_init(true);
     // The failure was not shrunk, so rerun its seed to see whether it is deterministic.
     let rerun = run_seed(program, options, failed.case, failed.seed);
-    failed.flaky = !rerun.result.is_err_and(|new| new.is_like(&failed.failure));
+    failed.flaky = !rerun
+        .result
+        .is_err_and(|new| new.is_same_kind(&failed.failure));
 }

@@ -33,7 +33,7 @@ pub fn describe(step: &Step) -> String {
         Trigger::Deliver(sent) => delivery(step, sent) + &origin(step, sent),
         Trigger::Compact => format!(
             "compacts its log up to entry {}",
-            before.index(before.commit)
+            before.program_index(before.commit)
         ),
         Trigger::Request(request @ Request { id, key, value, .. }) => match value {
             Some(value) => format!(
@@ -43,11 +43,13 @@ pub fn describe(step: &Step) -> String {
             None => format!("receives request {id} (read key {key})"),
         },
     }];
-    // Mention a new role, or a new term unless accepting the request already implies it.
+    // Mention a new role. Mention a new term too, unless the node accepted a request: the phrase
+    // above then already describes it as following that request.
     if before.role != after.role || before.term != after.term && step.accepted() != Some(true) {
         let article = if after.is_leader() { "the" } else { "a" };
         parts.push(format!("is {article} {}", role_and_term(after)));
     }
+    // Mention entries that the node appended by itself. Received entries are described above.
     let received_snapshot = matches!(step.received_body(), Some(Body::InstallSnapshot { .. }));
     if after.log.len() > before.log.len() && step.accepted().is_none() && !received_snapshot {
         parts.push(format!(
@@ -82,7 +84,8 @@ pub fn describe(step: &Step) -> String {
     })
 }
 
-/// Says where a message comes from, unless that is the previous step.
+/// Says in which step a message was sent, unless that is the previous step. For a duplicate, says
+/// in which step it was first delivered.
 fn origin(step: &Step, sent: &Sent) -> String {
     match (sent.first_delivery.get(), &sent.message.body) {
         (Some(first), _) if *first < step.number => format!(" (duplicate of step {first})"),
@@ -112,8 +115,8 @@ fn delivery(step: &Step, sent: &Sent) -> String {
         Body::RequestVoteRes { .. } => "refusal to vote".into(),
         Body::AppendEntries(request) if request.entries == 0 => "heartbeat".into(),
         Body::AppendEntries(request) => {
-            let prev = sent.state.position(request.prev_log_index);
-            entry_range(&sent.state, prev, prev + request.entries)
+            let prev = sent.sender_state.position_of(request.prev_log_index);
+            entry_range(&sent.sender_state, prev, prev + request.entries)
         }
         Body::AppendEntriesRes { success: true, .. } => "acknowledgment".into(),
         Body::AppendEntriesRes { .. } => "rejection".into(),
@@ -132,7 +135,7 @@ fn delivery(step: &Step, sent: &Sent) -> String {
 
 /// The entries after position `prev`, up to position `last`.
 fn entry_range(state: &State, prev: usize, last: usize) -> String {
-    match (state.index(prev + 1), state.index(last)) {
+    match (state.program_index(prev + 1), state.program_index(last)) {
         (first, last) if first == last => format!("entry {first}"),
         (first, last) => format!("entries {first}-{last}"),
     }
@@ -154,7 +157,7 @@ pub fn summary(state: &State) -> String {
         "{}, voted_for {}, commit_index {}, log terms {}",
         role_and_term(state),
         or_null(state.voted_for),
-        state.index(state.commit),
+        state.program_index(state.commit),
         terms(&state.log)
     )
 }
@@ -180,7 +183,7 @@ pub fn entry(Entry { term, write }: Entry) -> String {
 }
 
 /// Compares the log after a step with the expected log.
-pub fn log_change(step: &Step, expected: &[Entry]) -> String {
+pub fn describe_log_mismatch(step: &Step, expected: &[Entry]) -> String {
     let (node, before, after) = step.parts();
     let mut text = format!(
         "Terms in {node}'s log: before {}, expected {}, yours {}.",
@@ -194,7 +197,7 @@ pub fn log_change(step: &Step, expected: &[Entry]) -> String {
     {
         text += &format!(
             "\nEntry {}: expected {}, yours {}.",
-            after.index(same + 1),
+            after.program_index(same + 1),
             entry(wanted),
             entry(actual)
         );
@@ -203,15 +206,15 @@ pub fn log_change(step: &Step, expected: &[Entry]) -> String {
 }
 
 /// Compares the commit index after a step with the expected position.
-pub fn commit_change(step: &Step, expected: usize) -> String {
+pub fn describe_commit_mismatch(step: &Step, expected: usize) -> String {
     let (node, before, after) = step.parts();
     let [before, expected, actual] =
-        [before.commit, expected, after.commit].map(|position| after.index(position));
+        [before.commit, expected, after.commit].map(|position| after.program_index(position));
     format!("{node}'s commit_index: before {before}, expected {expected}, yours {actual}.")
 }
 
 /// Compares the response to a request with the expected one.
-pub fn response(step: &Step, name: &str, field: &str, expected: bool) -> String {
+pub fn describe_response_mismatch(step: &Step, name: &str, field: &str, expected: bool) -> String {
     let node = step.action.node;
     match step.accepted() {
         Some(actual) => {
@@ -252,7 +255,7 @@ pub fn join(items: impl IntoIterator<Item = impl Display>, separator: &str) -> S
 
 /// Shortens a line of program output, and escapes the characters that a terminal would interpret.
 pub fn excerpt(line: &str) -> String {
-    // Keep the start and the end. The range is empty for a short line.
+    // Omit the middle of a long line. For a short line, this range is empty.
     let omitted = MAX_CHARS / 2..line.chars().count().saturating_sub(MAX_CHARS / 2);
     let mut text = String::new();
     for (index, c) in line.chars().enumerate() {

@@ -22,7 +22,9 @@ const EXIT_GRACE: Duration = Duration::from_secs(2);
 /// How long to wait for output that wrongly follows `state`.
 const LATE_OUTPUT: Duration = Duration::from_millis(100);
 
-const MAELSTROM: &str = "It sent `init_ok`, like a Maelstrom node. To port it, end every step with \
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
+const MAELSTROM_ADVICE: &str = "It sent `init_ok`, like a Maelstrom node. To port it, end every step with \
     `state`, and replace threads and timers with `election_timeout` and `heartbeat_timeout`. \
     `raftwerk check --starter` shows the loop.";
 
@@ -32,6 +34,7 @@ pub struct Processes<'a> {
     pub(crate) step_timeout: Option<Duration>,
     interrupted: &'a AtomicBool,
     nodes: [Option<Process<'a>>; MAX_NODES],
+    /// Whether each `init` gets a new process.
     respawn: bool,
     /// An example of standard output that was not a JSON object.
     pub(crate) stray_line: Option<Rc<str>>,
@@ -114,7 +117,8 @@ impl Program for Processes<'_> {
     }
 }
 
-/// Keeps the first stray line, unless a later one looks like a malformed message.
+/// Chooses which line of non-JSON output the report quotes: the first, unless a later one looks
+/// like a malformed message.
 fn keep_example(example: &mut Option<Rc<str>>, line: Rc<str>) {
     if example.is_none() || codec::syntax_error(&line).is_some() {
         *example = Some(line);
@@ -128,7 +132,8 @@ struct Process<'a> {
     /// From the last `init`.
     setup: Setup,
     interrupted: &'a AtomicBool,
-    /// Most steps repeat the previous `state` line, which is expensive to parse.
+    /// The previous `state` line and its parsed form. Most steps repeat it, and parsing is
+    /// expensive.
     last_state: Option<(Rc<str>, Rc<State>)>,
     last_save: Option<Rc<str>>,
     stray_line: Option<Rc<str>>,
@@ -150,6 +155,7 @@ impl Process<'_> {
         output: &mut Output,
         timeout: Option<Duration>,
     ) -> Result<Rc<State>, ProgramError> {
+        // Unless this is the first step, check that nothing has followed the previous `state` line.
         if self.last_state.is_some() {
             self.expect_silence()?;
         }
@@ -171,8 +177,10 @@ impl Process<'_> {
             }
             ReadOutcome::Timeout | ReadOutcome::Closed => self.diagnose_exit(),
         };
+        // A program that sends `init_ok` but never `state` was probably written for Jepsen's
+        // Maelstrom, so explain how to port it.
         if self.sent_init_ok && self.last_state.is_none() {
-            error.detail = format!("{}\n{MAELSTROM}", error.detail);
+            error.detail = format!("{}\n{MAELSTROM_ADVICE}", error.detail);
         }
         Err(error)
     }
@@ -209,7 +217,7 @@ impl Process<'_> {
             }
             match read {
                 Read::Line(line) => {
-                    if let Some(state) = self.accept(&line, output)? {
+                    if let Some(state) = self.handle_line(&line, output)? {
                         return Ok(ReadOutcome::State(state));
                     }
                 }
@@ -224,12 +232,12 @@ impl Process<'_> {
     }
 
     /// Adds a line to the output, and returns the state if the line ends the step.
-    fn accept(
+    fn handle_line(
         &mut self,
         raw: &str,
         output: &mut Output,
     ) -> Result<Option<Rc<State>>, ProgramError> {
-        let text = raw.trim_start_matches('\u{feff}').trim();
+        let text = raw.trim_start_matches(BYTE_ORDER_MARK).trim();
         // Fast path: the same `state` line as in the previous step.
         if let Some((line, state)) = &self.last_state
             && **line == *text
@@ -265,7 +273,9 @@ impl Process<'_> {
         Ok(None)
     }
 
-    /// Closes the input. A program that is merely waiting for it then exits and flushes its buffers.
+    /// Finds out why a step timed out, by closing the program's input. A program that was only
+    /// waiting for input then exits and flushes its buffers, and a program that hangs does not.
+    /// Returns `Ok` with the diagnosis, or `Err` if reading the rest fails for another reason.
     fn diagnose_timeout(
         &mut self,
         output: &mut Output,

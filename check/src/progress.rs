@@ -22,6 +22,7 @@ pub enum Next {
 /// Checks that the cluster elects a leader and serves requests after the network has healed.
 pub struct Progress {
     healed_at: u64,
+    /// Whether the stage has clients. If not, electing a leader is enough.
     sends_requests: bool,
     probe: Option<Probe>,
 }
@@ -32,9 +33,11 @@ struct Probe {
     term: i64,
     current: Request,
     remaining: VecDeque<Request>,
-    /// The IDs under which the current read or append has been sent.
+    /// The IDs under which the current read or append has been sent. A response to any of them
+    /// counts.
     ids: Vec<i64>,
-    /// The responses to the current append before the probe retried it.
+    /// How many responses the current append had before the probe retried it. Only a new one
+    /// counts.
     earlier_responses: usize,
     sent_at: u64,
     deadline: u64,
@@ -49,8 +52,8 @@ impl Progress {
         }
     }
 
-    /// Decides how the healed run continues. `write` is a fresh request that may be sent to test
-    /// the leader, and `appends` are the requests that clients may still retry.
+    /// Decides what to do next, once the network has healed. `write` is an unused request that may
+    /// be sent to test the leader. `appends` holds each client's latest `append`, which is retried.
     pub fn poll(
         &mut self,
         now: u64,
@@ -70,7 +73,7 @@ impl Progress {
         }
         if now > self.healed_at + TIMEOUT {
             let detail = "Ten seconds after the network healed, there is no stable leader that all running nodes follow.";
-            return stalled(cluster, Rule::Progress, detail.into());
+            return fail_as_stalled(cluster, Rule::Progress, detail.into());
         }
         let Some((leader, term)) = leader else {
             return Ok(Next::Wait);
@@ -103,9 +106,9 @@ impl Probe {
     ) -> Result<Next, Failure> {
         let leader = self.leader;
         let Some((rule, problem)) = pending_write_requirement(cluster, leader, self.current) else {
-            // The write is complete, so queue a read behind the appends that remain to be retried.
-            // The read must be for a key that exists, because Maelstrom programs report a missing
-            // key as an error: the list that the appends extend, or else the key just written.
+            // The write is complete. Next come the retried appends, if any, and then one read. Some
+            // programs respond to a missing key with an error, so read a key that exists: the list
+            // that the appends extend, or else the key just written.
             let key = if self.remaining.is_empty() {
                 self.current.key
             } else {
@@ -120,7 +123,7 @@ impl Probe {
             let detail = format!(
                 "The leader {leader} received a write on a healthy network. Ten seconds later, {problem}"
             );
-            return stalled(cluster, rule, detail);
+            return fail_as_stalled(cluster, rule, detail);
         }
         // Another write is needed in two cases. If the leader has dropped the current write, the
         // fresh one replaces it.
@@ -128,8 +131,8 @@ impl Probe {
             .current
             .position_in(&cluster.state(leader).log)
             .is_none();
-        // If only the announcement of the commit index is missing, the fresh write prompts it,
-        // because some leaders announce a commit only together with the next entry.
+        // If the write is committed but no `leader_commit` has told the followers (reported under
+        // `Arguments`), send another: some leaders announce a commit only with their next entry.
         let awaits_announcement = rule == Rule::Arguments;
         let needs_new_write = is_dropped || awaits_announcement;
         if now < self.sent_at + RETRY_INTERVAL || !needs_new_write {
@@ -147,7 +150,7 @@ impl Probe {
         let responses: usize = self
             .ids
             .iter()
-            .map(|id| cluster.checker.responses(*id))
+            .map(|id| cluster.checker.response_count(*id))
             .sum();
         if responses > self.earlier_responses {
             return Ok(self.advance(now, cluster));
@@ -169,7 +172,7 @@ impl Probe {
                  `{name}_ok`.\n{advice}",
                 self.leader
             );
-            return stalled(cluster, rule, detail);
+            return fail_as_stalled(cluster, rule, detail);
         }
         if now < self.sent_at + RETRY_INTERVAL {
             return Ok(Next::Wait);
@@ -184,7 +187,7 @@ impl Probe {
         };
         self.current = request;
         self.ids.clear();
-        self.earlier_responses = cluster.checker.responses(request.id);
+        self.earlier_responses = cluster.checker.response_count(request.id);
         self.deadline = now + TIMEOUT;
         self.send(now, cluster)
     }
@@ -202,9 +205,13 @@ impl Probe {
     }
 }
 
-/// Fails the run, or ends it if the rule is allowed.
-fn stalled(cluster: &Cluster, rule: Rule, detail: String) -> Result<Next, Failure> {
-    cluster.checker.stalled(rule, detail).map(|()| Next::Done)
+/// Fails the run because something did not happen in time. If `--allow` skips the rule, the run
+/// ends successfully instead.
+fn fail_as_stalled(cluster: &Cluster, rule: Rule, detail: String) -> Result<Next, Failure> {
+    cluster
+        .checker
+        .fail_as_stalled(rule, detail)
+        .map(|()| Next::Done)
 }
 
 /// The leader and its term, if all other running nodes are followers in that term.
@@ -216,8 +223,8 @@ fn sole_leader(trace: &Trace) -> Option<(Node, i64)> {
     agreed.then_some((leader, term))
 }
 
-/// The first requirement that a write has not met yet: appended, replicated, committed,
-/// acknowledged, announced. Returns its rule and a description.
+/// A write must be appended, replicated, committed, acknowledged to the client, and announced to
+/// the followers as committed. Returns the rule and a description for the first missing stage.
 fn pending_write_requirement(
     cluster: &Cluster,
     leader: Node,
@@ -226,14 +233,14 @@ fn pending_write_requirement(
     let state = cluster.state(leader);
     let Some(position) = write.position_in(&state.log) else {
         return Some((
-            Rule::Leaders2,
+            Rule::AppendAndRespond,
             format!(
                 "the write is not in its log.\nHandle `write` by appending an entry. {COMMAND_FORMAT}"
             ),
         ));
     };
-    let index = state.index(position);
-    let commit = state.index(state.commit);
+    let index = state.program_index(position);
+    let commit = state.program_index(state.commit);
     let lagging = cluster
         .trace
         .running()
@@ -245,7 +252,7 @@ fn pending_write_requirement(
             )
         });
         (
-            Rule::Leaders3,
+            Rule::ReplicateEntries,
             format!(
                 "entry {index} has not been replicated to {node}.{}",
                 reason.unwrap_or_default()
@@ -253,7 +260,7 @@ fn pending_write_requirement(
         )
     } else if state.commit < position {
         (
-            Rule::Leaders4,
+            Rule::LeaderCommit,
             format!(
                 "a majority has the entry, but it is not committed.\n\
                  {leader}'s commit_index: expected {index}, yours {commit}."
@@ -261,7 +268,7 @@ fn pending_write_requirement(
         )
     } else if !cluster.checker.is_acknowledged(write) {
         (
-            Rule::Leaders2,
+            Rule::AppendAndRespond,
             format!(
                 "entry {index} is committed, but C1 has no `write_ok` with in_reply_to {}.",
                 write.id

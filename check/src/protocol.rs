@@ -108,11 +108,14 @@ pub struct Output {
 
 impl Output {
     /// Records a `save` line. `previous` is the node's last `save` line, which is what its disk
-    /// holds. At the step's first real change, notes whether a message was sent too early.
+    /// holds. If this is the step's first save that changes the disk, any message before it may
+    /// have been sent too early, which `sent_before_save` records.
     pub fn record_save(&mut self, line: Rc<str>, previous: Option<&str>) {
         if !self.changed_disk && previous != Some(&line) {
             self.changed_disk = true;
-            // A leader may replicate entries while it writes them (section 10.2.1 of the thesis).
+            // Two kinds are exempt: types that the program has defined itself, and a leader's
+            // requests, which it may send while it writes the entries (section 10.2.1 of Ongaro's
+            // thesis).
             let mut bodies = self.messages.iter().map(|message| &message.body);
             let early_message = bodies.find(|body| !body.is_custom() && !body.is_leader_request());
             let acknowledged = self
@@ -314,13 +317,13 @@ impl State {
     /// Converts one of the program's indexes to a position. Positions count log entries from 1,
     /// whatever the program's first index is, and 0 means "before the first entry".
     #[must_use]
-    pub fn position(&self, index: i64) -> usize {
+    pub fn position_of(&self, index: i64) -> usize {
         usize::try_from(index - self.first_index + 1).unwrap_or(0)
     }
 
     /// Converts a position to the program's index.
     #[must_use]
-    pub fn index(&self, position: usize) -> i64 {
+    pub fn program_index(&self, position: usize) -> i64 {
         position as i64 + self.first_index - 1
     }
 

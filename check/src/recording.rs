@@ -15,13 +15,13 @@ use std::rc::Rc;
 use std::time::UNIX_EPOCH;
 
 /// The time between steps. All times are in microseconds.
-const INTERVAL: u64 = 3_000_000;
-/// How long the player shows a message. It delays responses by the same time.
+const STEP_INTERVAL: u64 = 3_000_000;
+/// How long the web UI shows a message in flight. It also delays responses by this time.
 const FLIGHT_TIME: u64 = 360_000;
-/// The player spreads out simultaneous items, so states precede their caption by this margin.
-const MARGIN: u64 = 1_000;
+/// The web UI spreads out simultaneous items, so states precede their caption by this margin.
+const ORDERING_MARGIN: u64 = 1_000;
 /// The nodes' clock at the end of the recording.
-const END: u64 = (DETAILED_STEPS as u64 + 1) * INTERVAL;
+const END_CLOCK: u64 = (DETAILED_STEPS as u64 + 1) * STEP_INTERVAL;
 
 /// Builds a recording of the last steps. Items are timed by their age, so time counts down to 0.
 pub fn record(run: &FailedRun) -> ClusterRecording {
@@ -34,17 +34,18 @@ pub fn record(run: &FailedRun) -> ClusterRecording {
     }
     // The first frame shows the cluster before the recorded steps. Each step then adds its
     // message, the new node states and a caption.
-    let mut age = shown as u64 * INTERVAL;
+    let mut age = shown as u64 * STEP_INTERVAL;
     let skipped = trace.steps().len() - shown;
     let mut items = cluster_views(trace, &states, skipped, age);
     let text = match skipped {
         0 => format!("{} nodes start", trace.setup.size),
         _ => format!("The cluster after step {skipped}"),
     };
+    // The first caption quotes the input and output of the last step that is not shown.
     let first = earlier.last().map(narrate::caption).unwrap_or_default();
     let mut captions = vec![Caption { age, text, ..first }];
     for step in steps {
-        age -= INTERVAL;
+        age -= STEP_INTERVAL;
         states[step.action.node.0] = step.after.clone();
         if let Some(sent) = step.received() {
             items.extend(message_events(step, &sent.message, age));
@@ -77,16 +78,16 @@ pub fn record(run: &FailedRun) -> ClusterRecording {
     }
 }
 
-/// All nodes after the step with this number.
+/// The recording's items that show every node after the step with this number. `age` is the time of
+/// that step's caption, in microseconds before the end of the recording.
 fn cluster_views(
     trace: &Trace,
     states: &[Rc<State>],
     number: usize,
     age: u64,
 ) -> Vec<RecordingItem> {
-    // `age` counts back from the end of the recording, so the states appear just before the
-    // caption.
-    let age = age + MARGIN;
+    // A greater age is earlier, so the states appear just before the caption.
+    let age = age + ORDERING_MARGIN;
     let process = |node: Node| ProcessView {
         node: id(node),
         condition: match trace.stopped[node.0] {
@@ -129,12 +130,13 @@ fn message_events(step: &Step, message: &Message, age: u64) -> [RecordingItem; 2
         entries,
         ..MessageView::default()
     };
-    // An age counts back from the end of the recording, so adding to it moves an event earlier. The
-    // message arrives just before the new states appear. The web UI delays a response by one flight
-    // time, so a response must depart that much earlier.
-    let arrival = age + 2 * MARGIN;
+    // A greater age is earlier. The message arrives just before the new states appear, and departs
+    // one `FLIGHT_TIME` before that. The web UI plays every response another `FLIGHT_TIME` late, so
+    // a response departs earlier to compensate.
+    let arrival = age + 2 * ORDERING_MARGIN;
     let playback_delay = if content.reply { FLIGHT_TIME } else { 0 };
     let departure = arrival + FLIGHT_TIME + playback_delay;
+    // The web UI pairs the two events by sender, `serial` and `boot` (a process ID, always 0 here).
     let serial = step.number as u64;
     let from = id(message.src);
     let to = id(message.dest);
@@ -180,7 +182,7 @@ fn view(node: Node, state: &State, size: usize) -> NodeView {
         },
         first: 1,
         commit: last.min(state.commit as u64),
-        // Saved data is opaque, so no entry is marked as missing from the disk.
+        // The checker cannot tell what a program has saved, so show everything as durable.
         disk: DiskView {
             term,
             vote,
@@ -208,22 +210,25 @@ fn entry_view((index, entry): (u64, &Entry)) -> EntryView {
     }
 }
 
+/// A recording item in which `node` reports `kind`, `age` microseconds before the end.
 fn report(node: Node, age: u64, kind: ReportKind) -> RecordingItem {
     let report = Report {
         node: id(node),
         boot: 0,
         number: 0,
-        clock: END - age,
+        clock: END_CLOCK - age,
         kind,
     };
     let item = SupervisorEvent::Node(Box::new(report));
     RecordingItem { age, item }
 }
 
+/// The node's ID in the web UI, which counts from 1.
 fn id(node: Node) -> u64 {
     node.0 as u64 + 1
 }
 
+/// A program may use negative terms, which the web UI shows as 0.
 fn unsigned(term: i64) -> u64 {
     term.try_into().unwrap_or(0)
 }

@@ -19,20 +19,21 @@ const PLAYGROUND: &str = "http://127.0.0.1:7878/";
 /// The number of steps listed for a failure that is not shrunk.
 const CONTEXT_STEPS: usize = 10;
 
-/// An outcome ready to print. Its `Display` form continues after the [scorecard lines](Report::line).
+/// An outcome ready to print. Its `Display` form follows the [result line](Report::line) of each
+/// stage and scenario.
 pub struct Report {
     outcome: Outcome,
     options: Options,
     /// The program's command line, quoted for a shell.
     command: String,
     step_timeout: Option<Duration>,
-    /// Where the files are, once they have been written.
+    /// Where the debug files are, once they have been written.
     directory: Option<PathBuf>,
     notes: Vec<String>,
 }
 
 impl Report {
-    /// Also kills the processes.
+    /// Builds the report with its notes. It takes `processes` by value, which kills them on return.
     #[must_use]
     pub fn new(outcome: Outcome, options: &Options, processes: Processes) -> Report {
         let mut notes = Vec::new();
@@ -90,7 +91,7 @@ impl Report {
         self.notes.push(note);
     }
 
-    /// The scorecard line for a finished case.
+    /// The line that is printed when a stage or scenario has finished.
     #[must_use]
     pub fn line(case: Case, status: &Status) -> String {
         let result = match status {
@@ -243,7 +244,8 @@ impl Report {
         })
     }
 
-    /// The command that replays the input of the node that is most likely at fault.
+    /// The command that replays the input of the node that is most likely at fault: the node of the
+    /// step that caused the failure, or else the leader, or else S1.
     fn debug_command(&self, run: &FailedRun) -> Option<String> {
         let leader = run.trace.running().find(|(_, state)| state.is_leader());
         let suspect = blamed_step(run).map(|step| step.action.node);
@@ -267,7 +269,8 @@ impl Report {
                 run.seed
             );
         } else if !Case::defaults().contains(&run.case) {
-            // A flaky failure may depend on the runs before it, so they are repeated too.
+            // A flaky failure may depend on the runs before it, so the command repeats the whole
+            // default check. An optional stage is not part of that, and must be added.
             flags += &format!(" --with {}", run.case.name());
         }
         for rule in &self.options.allowed {
@@ -282,7 +285,7 @@ impl Report {
         format!("raftwerk check{flags} --open -- {}", self.command)
     }
 
-    /// Ends the scorecard of `--keep-going` with the cases that did not run, and the totals.
+    /// With `--keep-going`, lists the cases that did not run, and then the totals.
     fn write_totals(&self, f: &mut Formatter<'_>) -> fmt::Result {
         for case in self.not_run() {
             writeln!(f, "{} not run", case.label())?;
@@ -391,6 +394,7 @@ impl Display for Report {
     }
 }
 
+/// Whether the program could be started. If not, there are no steps to report.
 fn has_started(run: &FailedRun) -> bool {
     run.failure.error_kind() != Some(ErrorKind::Start)
 }

@@ -43,41 +43,43 @@ macro_rules! rules {
     };
 }
 
+// Each row has the variant, the name in reports, the URL query of a lesson in the web UI, and the
+// statement. "Leaders 4" is the fourth item under "Leaders" in Figure 2 of the Raft paper.
 rules! {
     "Figure 2" {
-        AllServers2 "All Servers 2" "lesson=two-leaders"
+        AdoptHigherTerm "All Servers 2" "lesson=two-leaders"
             "on a higher term in any request or response, adopt it and become a follower.",
-        RequestVote1 "RequestVote 1" "lesson=cold-start"
+        RefuseOldCandidate "RequestVote 1" "lesson=cold-start"
             "refuse a candidate from an earlier term.",
-        RequestVote2 "RequestVote 2" "lesson=vote-once"
+        VoteOnceIfUpToDate "RequestVote 2" "lesson=vote-once"
             "vote for one candidate per term, if its log is at least as up-to-date.",
-        AppendEntries1 "AppendEntries 1" "lesson=two-leaders"
+        RejectOldLeader "AppendEntries 1" "lesson=two-leaders"
             "reject a leader from an earlier term.",
-        AppendEntries2 "AppendEntries 2" "lesson=figure-7"
+        ConsistencyCheck "AppendEntries 2" "lesson=figure-7"
             "reply false if the log lacks the previous entry, and true otherwise.",
-        AppendEntries3 "AppendEntries 3" "break=r1-cut-all"
+        DeleteOnlyConflicts "AppendEntries 3" "break=r1-cut-all"
             "delete entries only if they conflict.",
-        AppendEntries4 "AppendEntries 4" "lesson=old-letter"
+        AppendNewEntries "AppendEntries 4" "lesson=old-letter"
             "append the entries that are not already in the log.",
-        AppendEntries5 "AppendEntries 5" "lesson=lagging-commit"
+        FollowerCommit "AppendEntries 5" "lesson=lagging-commit"
             "advance commitIndex to min(leaderCommit, index of the last new entry).",
-        Followers2 "Followers 2" "lesson=leader-crash"
+        ElectionTimer "Followers 2" "lesson=leader-crash"
             "start an election after a timeout without hearing the current leader or granting a vote.",
-        Candidates1 "Candidates 1" "lesson=cold-start"
+        StartElection "Candidates 1" "lesson=cold-start"
             "increment the term, vote for yourself and send RequestVote to all other nodes.",
-        Candidates2 "Candidates 2" "lesson=cold-start"
+        WinWithMajority "Candidates 2" "lesson=cold-start"
             "become leader when a majority has voted for you in this term.",
-        Candidates3 "Candidates 3" "lesson=split-vote"
+        YieldToLeader "Candidates 3" "lesson=split-vote"
             "become a follower on AppendEntries from the new leader.",
-        Candidates4 "Candidates 4" "lesson=split-vote"
+        RetryElection "Candidates 4" "lesson=split-vote"
             "start a new election when the timer fires again.",
-        Leaders1 "Leaders 1" "lesson=leader-crash"
+        SendHeartbeats "Leaders 1" "lesson=leader-crash"
             "send heartbeats to every other node, upon election and then periodically.",
-        Leaders2 "Leaders 2" "lesson=one-write"
+        AppendAndRespond "Leaders 2" "lesson=one-write"
             "append a client's command, and respond once it is committed and applied.",
-        Leaders3 "Leaders 3" "lesson=probe-and-replicate"
+        ReplicateEntries "Leaders 3" "lesson=probe-and-replicate"
             "send entries from nextIndex on; after a rejection, lower nextIndex and retry.",
-        Leaders4 "Leaders 4" "break=r13-old-term"
+        LeaderCommit "Leaders 4" "break=r13-old-term"
             "commit an entry when a majority has it and it is from the current term.",
         Arguments "Arguments" "lesson=one-write"
             "the fields of a message describe the sender's state.",
@@ -136,7 +138,8 @@ impl fmt::Display for UnknownRule {
 impl std::error::Error for UnknownRule {}
 
 impl Rule {
-    /// Finds a rule, a box such as `AppendEntries`, or a figure. Case and punctuation do not matter.
+    /// Finds the rules with this name: one rule, all rules of a box in Figure 2 such as
+    /// `AppendEntries`, or all rules of a figure. Case and punctuation do not matter.
     pub fn matching(name: &str) -> Result<Vec<Rule>, UnknownRule> {
         let simplify = |text: &str| {
             text.to_lowercase()

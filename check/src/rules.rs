@@ -8,7 +8,7 @@ macro_rules! require {
     ($checker:expr, $rule:expr, $holds:expr, $($detail:tt)+) => {
         let holds: bool = $holds;
         if !holds {
-            $checker.violated($rule, format!($($detail)+))?;
+            $checker.fail_unless_allowed($rule, format!($($detail)+))?;
         }
     };
 }
@@ -37,15 +37,20 @@ type Verdict = Result<(), Failure>;
 /// The history of a run, as far as the rules need it.
 #[derive(Default)]
 pub struct Checker {
+    /// The number of nodes.
     size: usize,
+    /// The rules that `--allow` skips.
     allowed: Vec<Rule>,
+    /// Whether `--strict` turns advisories into violations.
     strict: bool,
+    /// The warnings and safe deviations from Figure 2 so far.
     advisories: Advisories,
     nodes: [NodeHistory; MAX_NODES],
+    /// The leader of each term.
     leaders: BTreeMap<i64, Node>,
     /// The longest log prefix that any node has reported as committed.
     committed: Vec<Entry>,
-    /// The term in which each of those entries was first reported.
+    /// For each entry of `committed`, the term of the node that first reported it as committed.
     commit_terms: Vec<i64>,
     /// The highest `leader_commit` that has been sent, as a position.
     announced_commit: usize,
@@ -72,17 +77,20 @@ struct NodeHistory {
     restorable: Vec<Rc<State>>,
     /// Whether the term, vote or log has changed since the last `save`.
     unsaved: bool,
-    term: TermHistory,
+    this_term: TermHistory,
 }
 
 /// What has happened to a node in its current term.
 #[derive(Default)]
 struct TermHistory {
+    /// The nodes whose votes it has received, and the node itself.
     votes: BTreeSet<Node>,
-    /// For each peer, how much of this node's log it held when it last responded.
+    /// For each peer, how many of this leader's entries the peer is known to hold.
     replicated: [usize; MAX_NODES],
+    /// For each peer, how many heartbeat timeouts in a row have sent it nothing.
     missed_heartbeats: [u32; MAX_NODES],
-    /// Rejections by `prev_log_index`, since the last accepted AppendEntries.
+    /// How often the node has rejected each `prev_log_index` since it last accepted an
+    /// AppendEntries.
     rejections: BTreeMap<i64, usize>,
 }
 
@@ -96,11 +104,11 @@ impl Checker {
         }
     }
 
-    /// `states` holds every node's state after the step.
+    /// Checks one step against all rules. `states` holds every node's state after the step.
     pub fn check(&mut self, step: &Step, states: &[Rc<State>]) -> Verdict {
         let (node, before, after) = step.parts();
         if before.term != after.term {
-            self.nodes[node.0].term = TermHistory::default();
+            self.nodes[node.0].this_term = TermHistory::default();
         }
         match step.action.trigger {
             Trigger::Start => self.check_start(step)?,
@@ -159,16 +167,18 @@ impl Checker {
         self.announced_commit
     }
 
-    /// Reports a liveness failure, unless the rule or `Progress` as a whole is allowed.
-    pub fn stalled(&self, rule: Rule, detail: String) -> Verdict {
+    /// Returns a liveness violation of `rule`, unless `--allow` skips that rule or `Progress`,
+    /// which stands for all liveness checks.
+    pub fn fail_as_stalled(&self, rule: Rule, detail: String) -> Verdict {
         if self.allowed.contains(&Rule::Progress) {
             return Ok(());
         }
-        self.violated(rule, detail).map_err(without_single_cause)
+        self.fail_unless_allowed(rule, detail)
+            .map_err(mark_as_liveness)
     }
 
     /// Returns a violation of `rule`, unless `--allow` skips it.
-    fn violated(&self, rule: Rule, detail: String) -> Verdict {
+    fn fail_unless_allowed(&self, rule: Rule, detail: String) -> Verdict {
         if self.allowed.contains(&rule) {
             return Ok(());
         }
@@ -187,7 +197,7 @@ impl Checker {
                 "{example}\n{}\nThis fails only with --strict.",
                 advisory.explanation()
             );
-            return self.violated(advisory.rule(), detail);
+            return self.fail_unless_allowed(advisory.rule(), detail);
         }
         if !self.allowed.contains(&advisory.rule()) {
             self.advisories.entry(advisory).or_insert(example);
@@ -205,7 +215,7 @@ impl Checker {
 }
 
 /// Marks a violation as the result of a whole run, so that it is not shrunk to a single step.
-fn without_single_cause(mut failure: Failure) -> Failure {
+fn mark_as_liveness(mut failure: Failure) -> Failure {
     if let Failure::Rule(violation) = &mut failure {
         violation.liveness = true;
     }

@@ -14,10 +14,10 @@ mod restarts;
 use crate::Options;
 use crate::cluster::{Cluster, Run, Setup};
 use crate::protocol::Program;
-use driver::{Driver, Scripted};
+use driver::{Driver, ScriptResult};
 
 /// The number of variations of each script. Consecutive seeds cycle through them.
-pub const VARIANTS: u64 = 4;
+pub const VARIATIONS: u64 = 4;
 
 /// A named script.
 #[derive(Clone, Copy, Debug)]
@@ -25,7 +25,7 @@ pub struct Scenario {
     /// The name on the command line.
     pub name: &'static str,
     size: usize,
-    script: fn(&mut Driver) -> Scripted,
+    script: fn(&mut Driver) -> ScriptResult,
 }
 
 impl PartialEq for Scenario {
@@ -66,7 +66,11 @@ impl Scenario {
         Scenario::new("full-restart", 3, restarts::full_restart),
     ];
 
-    const fn new(name: &'static str, size: usize, script: fn(&mut Driver) -> Scripted) -> Scenario {
+    const fn new(
+        name: &'static str,
+        size: usize,
+        script: fn(&mut Driver) -> ScriptResult,
+    ) -> Scenario {
         Scenario { name, size, script }
     }
 

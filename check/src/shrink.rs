@@ -58,6 +58,7 @@ pub fn shrink(
             chunk = chunk.div_ceil(2);
             shrinker.remove_chunks(chunk, chunk);
         }
+        // Aligned chunks no longer help, so try short chunks at every offset.
         if shrinker.best.len() == length {
             (2..=SLIDING_CHUNK).for_each(|chunk| shrinker.remove_chunks(chunk, 1));
         }
@@ -78,8 +79,11 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Removes the selected actions if the failure still occurs without them.
+    /// Replays the run without the selected actions, and drops them for good if it still fails in
+    /// the same way. Returns whether it did. Does nothing once the budget of replayed steps is used
+    /// up.
     fn try_without(&mut self, remove: impl Fn(usize, &Action) -> bool) -> bool {
+        // A replay takes one `init` step per node, and at most one step per action.
         if self.spent + self.setup.size + self.best.len() > BUDGET {
             return false;
         }
@@ -103,7 +107,7 @@ impl Shrinker<'_> {
             Some(ErrorKind::Exit) => EXIT_COST,
             Some(_) => ERROR_COST,
         };
-        let reproduced = failure.is_like(self.failure);
+        let reproduced = failure.is_same_kind(self.failure);
         if reproduced {
             self.best = run.trace.actions();
         }

@@ -30,6 +30,7 @@ enum Event {
     Fault,
     /// The node's election timer fires before it is due.
     EarlyTimeout(Node),
+    /// The node is cut off from the majority.
     Isolate(Node),
     Restart(Node),
     Compact(Node),
@@ -38,7 +39,7 @@ enum Event {
 }
 
 /// The due time of an event, and a sequence number that breaks ties.
-type Slot = (u64, u64);
+type QueueKey = (u64, u64);
 
 /// Fault probabilities in percent.
 #[derive(Default)]
@@ -46,9 +47,11 @@ struct Rates {
     loss: u64,
     duplicate: u64,
     long_delay: u64,
-    /// Partitioning a leader soon after its election.
+    /// Partitioning a leader soon after its election. Also the rate of early timeouts after
+    /// installing a snapshot.
     isolate_leader: u64,
-    /// Redelivering responses from an earlier term.
+    /// Redelivering responses from an earlier term. Also the rate of early timeouts after a log
+    /// truncation.
     repeat_responses: u64,
     /// Restarting a node along with another fault, or after it has failed to save a change.
     restart: u64,
@@ -63,13 +66,14 @@ struct Simulation<'a> {
     rng: Rng,
     rates: Rates,
     now: u64,
-    /// The number of events scheduled so far, which is the newest `Slot`'s sequence number.
+    /// The number of events scheduled so far, which is the newest `QueueKey`'s sequence number.
     scheduled: u64,
-    queue: BTreeMap<Slot, Event>,
-    timers: [Slot; MAX_NODES],
+    queue: BTreeMap<QueueKey, Event>,
+    /// Where each node's timer is in `queue`, so that it can be canceled.
+    timers: [QueueKey; MAX_NODES],
     /// Blocked links, by sender and recipient.
     blocked_links: [[bool; MAX_NODES]; MAX_NODES],
-    /// The positive responses sent to each node.
+    /// The votes and acknowledgments sent to each node, for redelivery in a later term.
     positive_responses: [Vec<Rc<Sent>>; MAX_NODES],
     sessions: Sessions,
 }
@@ -82,9 +86,8 @@ pub fn run(program: &mut dyn Program, options: &Options, stage: Stage, seed: u64
         // Three nodes come first and most often, because their failures are the easiest to read.
         _ => [3, 3, 4, 5][(seed % 4) as usize],
     };
-    // Each run picks a low, medium or high rate for each fault.
+    // Each run picks a low, medium or high rate for each fault, in percent.
     let mut rate = |choices: [u64; 3]| choices[rng.below(3) as usize];
-    // The rates are percentages.
     let rates = match stage {
         Stage::Replication => Rates::default(),
         _ => Rates {
@@ -117,16 +120,18 @@ pub fn run(program: &mut dyn Program, options: &Options, stage: Stage, seed: u64
     simulation.cluster.finish(result)
 }
 
-/// Ends a scenario: delivers its leftover messages on a healthy network, and checks progress.
-pub fn recover(cluster: Cluster, rng: Rng, leftovers: Vec<Rc<Sent>>) -> Run {
+/// Ends a scripted scenario: delivers its leftover messages on a healthy network, and checks that
+/// the cluster makes progress.
+pub fn heal_and_check_progress(cluster: Cluster, rng: Rng, leftovers: Vec<Rc<Sent>>) -> Run {
+    // `Replication` is the stage that has client requests but no faults.
     let mut simulation = Simulation::new(cluster, Stage::Replication, rng, Rates::default());
     for node in Node::all(simulation.size) {
         simulation.restart_timer(node);
     }
     for sent in leftovers {
-        simulation.schedule(1..=2 * HEARTBEAT, Event::Deliver(sent));
+        simulation.schedule_in_ms(1..=2 * HEARTBEAT, Event::Deliver(sent));
     }
-    simulation.schedule(0..=0, Event::Heal);
+    simulation.schedule_in_ms(0..=0, Event::Heal);
     let heal_at = 0;
     let result = simulation.run(heal_at);
     simulation.cluster.finish(result)
@@ -153,12 +158,12 @@ impl<'a> Simulation<'a> {
     /// Schedules the stage's first events and starts the nodes.
     fn start(&mut self) -> Result<(), Failure> {
         let heal_at = self.stage.duration();
-        self.schedule(heal_at..=heal_at, Event::Heal);
+        self.schedule_in_ms(heal_at..=heal_at, Event::Heal);
         if self.stage.has_faults() {
-            self.schedule(100..=400, Event::Fault);
+            self.schedule_in_ms(100..=400, Event::Fault);
         }
         if self.stage.has_requests() {
-            self.schedule(150..=350, Event::Requests);
+            self.schedule_in_ms(150..=350, Event::Requests);
         }
         Node::all(self.size).try_for_each(|node| self.step(node, Trigger::Start))
     }
@@ -190,7 +195,7 @@ impl<'a> Simulation<'a> {
                         }
                         Next::Wait => {}
                     }
-                    self.schedule(HEARTBEAT..=HEARTBEAT, Event::CheckProgress);
+                    self.schedule_in_ms(HEARTBEAT..=HEARTBEAT, Event::CheckProgress);
                 }
                 // The remaining events are faults and load, which end when the network heals.
                 _ if now >= heal_at => {}
@@ -241,10 +246,10 @@ impl<'a> Simulation<'a> {
             self.restart_timer(node);
         }
 
-        // The faults below aim at moments that random faults rarely hit. The first argument of
-        // `schedule` is the range of the random delay, in milliseconds.
-        if elected && self.chance(self.rates.isolate_leader) {
-            self.schedule(0..=100, Event::Isolate(node));
+        // The faults below aim at moments that random faults rarely hit: a new leader is isolated,
+        // and a node gets old responses just when it could mistake them for new ones.
+        if elected && self.percent_chance(self.rates.isolate_leader) {
+            self.schedule_in_ms(0..=100, Event::Isolate(node));
         }
         if after.role == Role::Candidate && after.term > before.term {
             self.repeat_responses(node, "request_vote_res", after.term);
@@ -252,25 +257,25 @@ impl<'a> Simulation<'a> {
         if after.is_leader() && after.log.len() > before.log.len() {
             self.repeat_responses(node, "append_entries_res", after.term);
         }
-        // The node's log was truncated. Make it campaign: if it wins, any matchIndex that it kept
-        // from an earlier term refers to entries that no longer exist.
-        if !after.log.starts_with(&before.log) && self.chance(self.rates.repeat_responses) {
-            self.schedule(0..=5, Event::EarlyTimeout(node));
+        // If the node's log was truncated, make it campaign. Should it win, any matchIndex that it
+        // wrongly kept from an earlier term refers to entries that no longer exist.
+        if !after.log.starts_with(&before.log) && self.percent_chance(self.rates.repeat_responses) {
+            self.schedule_in_ms(0..=5, Event::EarlyTimeout(node));
         }
-        if unsaved && self.chance(self.rates.restart) {
-            self.schedule(0..=0, Event::Restart(node));
+        if unsaved && self.percent_chance(self.rates.restart) {
+            self.schedule_in_ms(0..=0, Event::Restart(node));
         }
         if self.stage.has_snapshots()
             && after.commit > before.commit
-            && self.chance(self.rates.compact)
+            && self.percent_chance(self.rates.compact)
         {
-            self.schedule(0..=30, Event::Compact(node));
+            self.schedule_in_ms(0..=30, Event::Compact(node));
         }
         // Only a leader serves the reads that reveal what it restored from a snapshot, so a node
         // that has just installed one is made to campaign.
         let installed_snapshot = after.snapshot > before.log.len();
-        if installed_snapshot && self.chance(self.rates.isolate_leader) {
-            self.schedule(0..=HEARTBEAT, Event::EarlyTimeout(node));
+        if installed_snapshot && self.percent_chance(self.rates.isolate_leader) {
+            self.schedule_in_ms(0..=HEARTBEAT, Event::EarlyTimeout(node));
         }
         Ok(())
     }
@@ -283,7 +288,7 @@ impl<'a> Simulation<'a> {
         } else {
             ELECTION_TIMEOUT
         };
-        self.timers[node.0] = self.schedule(timeout, Event::Timer(node));
+        self.timers[node.0] = self.schedule_in_ms(timeout, Event::Timer(node));
     }
 
     /// Puts a message on the network, which may lose, duplicate or delay it.
@@ -294,41 +299,42 @@ impl<'a> Simulation<'a> {
         }
         let duplicate = !message.body.is_custom()
             && self.queue.len() < BUSY_QUEUE
-            && self.chance(self.rates.duplicate);
+            && self.percent_chance(self.rates.duplicate);
         // Each copy is lost or delayed independently.
         let copies = if duplicate { 2 } else { 1 };
         for _ in 0..copies {
-            if !self.chance(self.rates.loss) {
-                let delay = if self.chance(self.rates.long_delay) {
+            if !self.percent_chance(self.rates.loss) {
+                let delay = if self.percent_chance(self.rates.long_delay) {
                     LONG_DELAY
                 } else {
                     DELAY
                 };
-                self.schedule(delay, Event::Deliver(sent.clone()));
+                self.schedule_in_ms(delay, Event::Deliver(sent.clone()));
             }
         }
     }
 
-    /// Sometimes redelivers each peer's last positive response from before `term`.
+    /// Sometimes redelivers to `node` each peer's last positive response of the type `name` from
+    /// before `term`. A correct node ignores them.
     fn repeat_responses(&mut self, node: Node, name: &str, term: i64) {
-        if !self.chance(self.rates.repeat_responses) {
+        if !self.percent_chance(self.rates.repeat_responses) {
             return;
         }
         for peer in node.peers(self.size) {
             let stale = self.positive_responses[node.0].iter().rfind(|sent| {
-                sent.state.term < term
+                sent.sender_state.term < term
                     && sent.message.src == peer
                     && sent.message.body.name() == name
             });
             if let Some(sent) = stale.cloned() {
-                self.schedule(0..=1, Event::Deliver(sent));
+                self.schedule_in_ms(0..=1, Event::Deliver(sent));
             }
         }
     }
 
     /// Sends one client request or a burst of them, mostly to leaders.
     fn send_requests(&mut self) -> Result<(), Failure> {
-        let burst = if self.chance(25) {
+        let burst = if self.percent_chance(25) {
             self.rng.between(2, 5)
         } else {
             1
@@ -337,25 +343,30 @@ impl<'a> Simulation<'a> {
             // Deposed leaders count too: they are the nodes that serve stale reads.
             let mut targets =
                 Vec::from_iter(Node::all(self.size).filter(|node| self.is_leader(*node)));
-            if targets.is_empty() || self.chance(10) {
+            if targets.is_empty() || self.percent_chance(10) {
                 targets = vec![self.random_node()];
             }
             let node = targets[self.rng.below(targets.len() as u64) as usize];
             let request = self.next_request();
             self.step(node, Trigger::Request(request))?;
         }
-        self.schedule(5..=200, Event::Requests);
+        self.schedule_in_ms(5..=200, Event::Requests);
         Ok(())
     }
 
     fn next_request(&mut self) -> Request {
         let id = self.cluster.next_request_id();
-        let is_write = self.chance(65);
-        match (is_write, self.stage.has_retries()) {
-            (true, true) => self.sessions.next_append(&mut self.rng, &self.cluster),
-            (false, true) => Request::read(id, LIST_KEY),
-            (true, false) => Request::write(id, self.random_key()),
-            (false, false) => Request::read(id, self.random_key()),
+        let is_write = self.percent_chance(65);
+        // With retries, every write appends to one list, which reveals a command applied twice.
+        let uses_list = self.stage.has_retries();
+        if is_write && uses_list {
+            self.sessions.next_append(&mut self.rng, &self.cluster)
+        } else if uses_list {
+            Request::read(id, LIST_KEY)
+        } else if is_write {
+            Request::write(id, self.random_key())
+        } else {
+            Request::read(id, self.random_key())
         }
     }
 
@@ -373,16 +384,16 @@ impl<'a> Simulation<'a> {
             4 => self.blocked_links[node.0][other.0] = true,
             // Two timeouts at once make candidates compete in one term.
             _ => {
-                self.schedule(0..=0, Event::EarlyTimeout(node));
-                if self.chance(50) {
-                    self.schedule(0..=0, Event::EarlyTimeout(other));
+                self.schedule_in_ms(0..=0, Event::EarlyTimeout(node));
+                if self.percent_chance(50) {
+                    self.schedule_in_ms(0..=0, Event::EarlyTimeout(other));
                 }
             }
         }
-        if self.chance(self.rates.restart) {
-            self.schedule(0..=100, Event::Restart(other));
+        if self.percent_chance(self.rates.restart) {
+            self.schedule_in_ms(0..=100, Event::Restart(other));
         }
-        self.schedule(20..=400, Event::Fault);
+        self.schedule_in_ms(20..=400, Event::Fault);
     }
 
     /// Separates the nodes whose bit is set in `side` from the others.
@@ -393,22 +404,23 @@ impl<'a> Simulation<'a> {
         });
     }
 
-    /// Ends all faults. Half of the runs with faults continue with only a bare majority.
+    /// Ends all faults. In half of the runs with faults, it also stops nodes until only a bare
+    /// majority is left, because progress must not depend on more.
     fn heal(&mut self) {
         self.blocked_links = Default::default();
         self.rates = Rates::default();
-        if self.stage.has_faults() && self.chance(50) {
+        if self.stage.has_faults() && self.percent_chance(50) {
             while self.cluster.trace.running().count() > self.size / 2 + 1 {
                 let node = self.random_node();
                 // Stop the node permanently, and record after how many steps that happened.
                 self.cluster.trace.stopped[node.0] = Some(self.cluster.trace.steps().len());
             }
         }
-        self.schedule(HEARTBEAT..=HEARTBEAT, Event::CheckProgress);
+        self.schedule_in_ms(HEARTBEAT..=HEARTBEAT, Event::CheckProgress);
     }
 
     /// Queues an event after a random delay from this range, in milliseconds.
-    fn schedule(&mut self, delay: RangeInclusive<u64>, event: Event) -> Slot {
+    fn schedule_in_ms(&mut self, delay: RangeInclusive<u64>, event: Event) -> QueueKey {
         self.scheduled += 1;
         let due = self.now + self.rng.between(*delay.start(), delay.end() + 1);
         self.queue.insert((due, self.scheduled), event);
@@ -419,13 +431,13 @@ impl<'a> Simulation<'a> {
         self.cluster.state(node).is_leader()
     }
 
-    fn chance(&mut self, percent: u64) -> bool {
+    fn percent_chance(&mut self, percent: u64) -> bool {
         self.rng.below(100) < percent
     }
 
     /// Key 0 or key 1, with equal probability.
     fn random_key(&mut self) -> i64 {
-        i64::from(self.chance(50))
+        i64::from(self.percent_chance(50))
     }
 
     fn random_node(&mut self) -> Node {

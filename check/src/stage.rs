@@ -56,6 +56,7 @@ impl Stage {
         }
     }
 
+    /// The default number of seeds.
     pub(crate) fn runs(self) -> u64 {
         match self {
             Stage::Election => 20,
@@ -94,12 +95,12 @@ impl Stage {
     }
 }
 
-/// One line of the scorecard.
+/// A stage or a scenario: a group of runs that gets one result in the report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Case {
-    /// Random runs.
+    /// Runs with random timing and faults.
     Stage(Stage),
-    /// Directed runs.
+    /// Runs that follow a script.
     Scenario(Scenario),
 }
 
@@ -143,7 +144,7 @@ impl Case {
         matches!(self, Case::Scenario(_))
     }
 
-    /// The first column of the scorecard, padded to its width.
+    /// The first column of the case's result line, padded to its width.
     #[must_use]
     pub fn label(self) -> String {
         match self {

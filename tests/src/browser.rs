@@ -107,6 +107,7 @@ impl Browser {
             height,
             mobile,
         } = viewport;
+        // Chromium's window is at least 500 pixels wide.
         self.client.set_window_size(width.max(500), height).await?;
         self.devtools(
             "Emulation.setDeviceMetricsOverride",

@@ -24,8 +24,8 @@ pub(crate) struct Driver {
 }
 
 impl Driver {
-    /// Starts chromedriver, with retries. It exits if the port that it picks for IPv6 is in use for
-    /// IPv4.
+    /// Starts chromedriver, with retries: it picks a port that is free for IPv6, and exits if that
+    /// port happens to be in use for IPv4.
     pub(crate) async fn start() -> Result<Self> {
         for _ in 1..ATTEMPTS {
             if let Ok(driver) = Driver::launch().await {

@@ -56,12 +56,13 @@ pub async fn update(mut clients: Vec<Client>, time: Duration) -> Result<Value> {
 
     let count = clients.len();
     let callers = clients.into_iter().zip(0..).map(|(mut client, first)| {
+        // Caller number `first` gets every `count`-th object, with the revision that it expects.
         let assigned = objects.iter().skip(first).step_by(count);
         let mut assigned = Vec::from_iter(
             assigned
                 .map(|stored_object| (stored_object.key().to_vec(), stored_object.mod_revision())),
         );
-        // Start the callers at different kinds.
+        // Start each caller at a different point of its list, so that they update different kinds.
         let mut index = first * assigned.len() / count;
         async move || {
             index = (index + 1) % assigned.len();
@@ -145,6 +146,7 @@ pub async fn list(clients: Vec<Client>, time: Duration) -> Result<Value> {
 /// Lists all objects page by page, at the revision of the first page.
 async fn list_once(client: &mut Client) -> Result<()> {
     let mut from = FIRST.as_bytes().to_vec();
+    // 0 requests the latest revision.
     let mut revision = 0;
     let mut count = 0;
     while count < OBJECTS {

@@ -86,8 +86,8 @@ pub async fn run(
             .ok()
             .context("an abusive client has panicked")??;
     }
-    // These field names are released. `beside` is the result under load, and `rude` counts the
-    // abusive clients' requests.
+    // These field names are released and cannot change. `alone` and `beside` are the well-behaved
+    // client's results without and with the load. `rude` counts the abusive clients' requests.
     Ok(json!({"alone": alone, "beside": under_load, "rude": counts.report()}))
 }
 
@@ -97,6 +97,7 @@ async fn run_well_behaved(clients: &[Client], time: Duration) -> Result<Value> {
     let count = time.div_duration_f64(WELL_BEHAVED_PERIOD) as usize;
     let requests = (0..count).map(async |number| {
         sleep_until((started_at + WELL_BEHAVED_PERIOD * number as u32).into()).await;
+        // Requests go to the clients in turn: one pass of writes, and then one pass of reads.
         let operation = match number / clients.len() % 2 {
             0 => Operation::Put("normal", 256),
             _ => Operation::List("normal"),

@@ -254,6 +254,7 @@ impl Connection {
     pub fn new(network: &Router) -> Connection {
         Connection {
             network: network.clone(),
+            // The factory itself connects to no node.
             target: 0,
         }
     }

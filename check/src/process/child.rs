@@ -19,8 +19,9 @@ const TICK: Duration = Duration::from_millis(50);
 /// The result of [`Child::read`].
 pub enum Read {
     Line(String),
-    /// More output may be available immediately.
+    /// Part of a line. More output may be available immediately.
     Partial,
+    /// No output is available yet.
     Empty,
     Closed,
 }
@@ -97,7 +98,8 @@ impl Child {
         self.stdin = None;
     }
 
-    /// Writes input and drains standard error. If there is nothing to do, sleeps for up to one tick.
+    /// Writes the queued input and drains standard error. If standard error was empty, then waits
+    /// until a pipe is ready, for at most one `TICK`.
     pub fn wait(&mut self) {
         while !self.unsent.is_empty()
             && let Some(stdin) = &mut self.stdin

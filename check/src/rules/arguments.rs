@@ -9,11 +9,16 @@ use crate::{ErrorKind, Failure, Rule, Violation};
 impl Checker {
     /// Checks one message that was sent in `step`.
     pub(super) fn check_arguments(&mut self, step: &Step, sent: &Sent) -> Verdict {
-        let Sent { message, state, .. } = sent;
+        let Sent {
+            message,
+            sender_state: state,
+            ..
+        } = sent;
         let Some(term) = message.body.term() else {
             return Ok(());
         };
-        // A rejection that was built before adopting the request's term is harmless.
+        // A message must carry its sender's term. One exception is harmless: a rejection with the
+        // term that the sender had before this step.
         if !(message.body.accepted() == Some(false) && term == step.before.term) {
             self.check_field(sent, "term", state.term, term)?;
         }
@@ -24,8 +29,8 @@ impl Checker {
                 ..
             } => {
                 self.check_role(sent, Role::Candidate)?;
-                if state.position(last_log_index) != state.log.len() {
-                    let expected = state.index(state.log.len());
+                if state.position_of(last_log_index) != state.log.len() {
+                    let expected = state.program_index(state.log.len());
                     self.check_field(sent, "last_log_index", expected, last_log_index)?;
                 }
                 if let Some(last) = state.log.last() {
@@ -39,16 +44,17 @@ impl Checker {
                 ..
             } => {
                 self.check_role(sent, Role::Leader)?;
-                let position = state.position(last_included_index);
+                let position = state.position_of(last_included_index);
                 if position > state.commit {
-                    let expected = state.index(state.snapshot);
+                    let expected = state.program_index(state.snapshot);
                     self.check_field(sent, "last_included_index", expected, last_included_index)?;
                 }
                 if let Some(expected) = state.term_at(position) {
                     self.check_field(sent, "last_included_term", expected, last_included_term)?;
                 }
             }
-            // The RequestVote rules cover a vote that responds to this step's request.
+            // A vote that responds to this step's request is checked by `check_vote`. Any other
+            // vote, such as a repeated one, must agree with votedFor.
             Body::RequestVoteRes {
                 vote_granted: true, ..
             } if step.accepted() != Some(true) => {
@@ -67,17 +73,20 @@ impl Checker {
         Ok(())
     }
 
-    /// Checks a sent AppendEntries against the leader's log and commit index. `require!` reports a
-    /// violation of the rule unless its condition holds.
+    /// Checks a sent AppendEntries against the leader's log and commit index.
     fn check_append_arguments(
         &mut self,
         step: &Step,
         sent: &Sent,
         request: AppendEntries,
     ) -> Verdict {
-        let Sent { message, state, .. } = sent;
+        let Sent {
+            message,
+            sender_state: state,
+            ..
+        } = sent;
         self.check_role(sent, Role::Leader)?;
-        let prev = state.position(request.prev_log_index);
+        let prev = state.position_of(request.prev_log_index);
         require!(
             self,
             Rule::Arguments,
@@ -88,22 +97,23 @@ impl Checker {
             message.dest,
             request.prev_log_index,
             request.entries,
-            state.index(state.log.len()),
+            state.program_index(state.log.len()),
             terms(&state.log)
         );
         if let Some(expected) = state.term_at(prev) {
             self.check_field(sent, "prev_log_term", expected, request.prev_log_term)?;
         }
-        // A lower value is safe: etcd caps it at the follower's matchIndex.
-        let commit = state.position(request.leader_commit);
+        // `leader_commit` must not exceed the leader's commit index. A lower value is safe: etcd,
+        // for example, caps it at the follower's matchIndex.
+        let commit = state.position_of(request.leader_commit);
         if commit > state.commit.max(step.after.commit) {
-            let expected = state.index(state.commit);
+            let expected = state.program_index(state.commit);
             self.check_field(sent, "leader_commit", expected, request.leader_commit)?;
         }
         self.announced_commit = self.announced_commit.max(commit);
-        // `index(0)` is the index before the first entry. `blame_sender` needs to know whether this
-        // program uses that index to say that there is no previous entry.
-        self.has_sent_index_before_first |= request.prev_log_index == state.index(0);
+        // Position 0 is just before the first entry. Programs say "no previous entry" either with
+        // its index or with a lower one, and `blame_sender` needs to know which this program does.
+        self.has_sent_index_before_first |= request.prev_log_index == state.program_index(0);
         self.track_resends(sent, request);
         Ok(())
     }
@@ -117,7 +127,7 @@ impl Checker {
             "`{field}` in {node}'s `{}` to {}: expected {expected}, yours {actual}.\n{node}: {}.",
             sent.message.body.name(),
             sent.message.dest,
-            summary(&sent.state)
+            summary(&sent.sender_state)
         );
         Ok(())
     }
@@ -126,11 +136,11 @@ impl Checker {
         require!(
             self,
             Rule::Arguments,
-            sent.state.role == expected,
+            sent.sender_state.role == expected,
             "{} must not send `{}` as a {}.",
             sent.message.src,
             sent.message.body.name(),
-            role_and_term(&sent.state)
+            role_and_term(&sent.sender_state)
         );
         Ok(())
     }
@@ -142,12 +152,14 @@ impl Checker {
     /// lowers nextIndex too far sends less, and its follower may then crash or break a rule. The low
     /// index alone is not a violation, because the protocol lets it mean "no previous entry".
     pub fn blame_sender(&self, step: &Step, failure: Failure) -> Failure {
-        use Rule::{AppendEntries2, AppendEntries3, AppendEntries4, AppendEntries5, MatchIndex};
+        use Rule::{
+            AppendNewEntries, ConsistencyCheck, DeleteOnlyConflicts, FollowerCommit, MatchIndex,
+        };
         let Some(delivered) = step.received() else {
             return failure;
         };
         // Positions count from 1, so position 0 is just before the first entry.
-        let lowest = delivered.state.index(0);
+        let lowest = delivered.sender_state.program_index(0);
         let index = match delivered.message.body {
             Body::AppendEntries(request) if request.prev_log_index < lowest => {
                 request.prev_log_index
@@ -158,12 +170,16 @@ impl Checker {
             || matches!(
                 failure.rule(),
                 Some(
-                    AppendEntries2 | AppendEntries3 | AppendEntries4 | AppendEntries5 | MatchIndex
+                    ConsistencyCheck
+                        | DeleteOnlyConflicts
+                        | AppendNewEntries
+                        | FollowerCommit
+                        | MatchIndex
                 )
             );
-        // Some programs always send -1 or null for "no previous entry". Their leaders never send
-        // `lowest`, and their followers have handled a lower index before. The low index is then
-        // intended, so the follower is to blame.
+        // Some programs always send -1 or null for "no previous entry". We recognize them because
+        // no leader has ever sent `lowest`, while a follower has handled a lower index correctly.
+        // The low index is then intended, so the follower is to blame.
         let is_low_index_intended =
             self.has_handled_too_low_prev_index && !self.has_sent_index_before_first;
         // A follower that ends its step without a response probably has no handler for

@@ -15,32 +15,36 @@ const STALE_READ: &str = "The client had already seen newer data when the read b
 #[derive(Default)]
 pub struct History {
     requests: BTreeMap<i64, Invocation>,
-    /// The highest log position that responses have revealed to the client.
-    revealed_position: usize,
+    /// How many committed entries the client has evidence of. For example, once the write in entry
+    /// 5 is acknowledged, or a read has returned its value, this is at least 5.
+    observed_log_len: usize,
 }
 
+/// A request that the client has sent.
 #[derive(Clone, Copy)]
 struct Invocation {
     request: Request,
-    /// The value of `revealed_position` when the request was first sent. A read must be at least this fresh.
-    revealed_position: usize,
-    responses: usize,
+    /// The client's `observed_log_len` when it first sent the request. A read must reflect at least
+    /// this many committed entries, or it is stale.
+    observed_log_len: usize,
+    response_count: usize,
 }
 
 impl Checker {
     /// The number of successful responses to the request with this ID.
-    pub fn responses(&self, id: i64) -> usize {
+    pub fn response_count(&self, id: i64) -> usize {
         self.clients
             .requests
             .get(&id)
-            .map_or(0, |invocation| invocation.responses)
+            .map_or(0, |invocation| invocation.response_count)
     }
 
     pub fn is_acknowledged(&self, request: Request) -> bool {
-        self.responses(request.id) > 0
+        self.response_count(request.id) > 0
     }
 
-    /// A client starts an `append` only after its previous one has been acknowledged.
+    /// Whether a client could send this request now. A client starts an `append` only after its
+    /// previous one has been acknowledged.
     pub fn may_send(&self, request: Request) -> bool {
         let Some(session) = request.session.filter(|session| session.seq > 1) else {
             return true;
@@ -50,8 +54,9 @@ impl Checker {
             ..session
         });
         let mut invocations = self.clients.requests.values();
-        invocations
-            .any(|invocation| invocation.request.session == previous && invocation.responses > 0)
+        invocations.any(|invocation| {
+            invocation.request.session == previous && invocation.response_count > 0
+        })
     }
 
     /// Records the step's request, if any, and checks each response to the client.
@@ -62,42 +67,47 @@ impl Checker {
                 .entry(request.id)
                 .or_insert(Invocation {
                     request,
-                    revealed_position: self.clients.revealed_position,
-                    responses: 0,
+                    observed_log_len: self.clients.observed_log_len,
+                    response_count: 0,
                 });
         }
         for (id, response) in &step.output.responses {
             let name = response.request_name();
-            let mismatch = || {
+            let wrong_id_message = || {
                 format!(
                     "{} sent `{name}_ok` with in_reply_to {id}; expected the `msg_id` of a `{name}` in this run.\n\
                      Drop pending requests on `init`, and when their entries are overwritten.",
                     step.action.node
                 )
             };
+            // An ID that no request of this run has is a protocol error, not a Raft bug.
             let Some(invocation) = self.clients.requests.get_mut(id) else {
-                return Err(ErrorKind::Protocol.error(mismatch()).into());
+                return Err(ErrorKind::Protocol.error(wrong_id_message()).into());
             };
-            invocation.responses += 1;
+            invocation.response_count += 1;
             let Invocation {
                 request,
-                revealed_position,
+                observed_log_len,
                 ..
             } = *invocation;
-            match (response, request.key == LIST_KEY) {
-                // The wrong type for a real request means that another entry took its index.
-                _ if name != request.name() => self.violated(Rule::Leaders2, mismatch())?,
-                (Response::Written | Response::Appended, _) => self.check_write(step, request)?,
-                (Response::Read(value), false) => {
-                    self.check_read(step, request.key, revealed_position, *value)?
+            // `append` requests build a list under one key. All other keys hold an integer.
+            let is_list = request.key == LIST_KEY;
+            match response {
+                // The ID belongs to a request of another type. The node has probably applied a
+                // different entry at the index that this request was waiting for.
+                _ if name != request.name() => {
+                    self.fail_unless_allowed(Rule::AppendAndRespond, wrong_id_message())?
                 }
-                (Response::Read(None), true) => {
-                    self.check_list_read(step, revealed_position, &[])?
+                Response::Written | Response::Appended => self.check_write(step, request)?,
+                Response::Read(value) if !is_list => {
+                    self.check_read(step, request.key, observed_log_len, *value)?
                 }
-                (Response::ReadList(values), true) => {
-                    self.check_list_read(step, revealed_position, values)?
+                // For the list, null means that nothing has been appended yet.
+                Response::Read(None) => self.check_list_read(step, observed_log_len, &[])?,
+                Response::ReadList(values) if is_list => {
+                    self.check_list_read(step, observed_log_len, values)?
                 }
-                (_, is_list) => {
+                _ => {
                     let expected = if is_list {
                         "a list of the appended values"
                     } else {
@@ -114,18 +124,18 @@ impl Checker {
         Ok(())
     }
 
-    /// Leaders 2: an acknowledged `write` or `append` is committed.
+    /// Figure 2, Leaders 2: an acknowledged `write` or `append` is committed.
     fn check_write(&mut self, step: &Step, write: Request) -> Verdict {
         let (node, _, after) = step.parts();
         if let Some(position) = write.position_in(&self.committed) {
-            self.clients.revealed_position = self.clients.revealed_position.max(position);
+            self.clients.observed_log_len = self.clients.observed_log_len.max(position);
             return Ok(());
         }
         let reason = match write.position_in(&after.log) {
             Some(position) => format!(
                 "It is entry {}, and {node}'s commit_index is {}.",
-                after.index(position),
-                after.index(after.commit)
+                after.program_index(position),
+                after.program_index(after.commit)
             ),
             None => format!(
                 "It is not in {node}'s log: the entry is missing, overwritten or malformed. {COMMAND_FORMAT}"
@@ -137,32 +147,37 @@ impl Checker {
             or_null(write.value),
             write.key
         );
-        self.violated(Rule::Leaders2, detail)
+        self.fail_unless_allowed(Rule::AppendAndRespond, detail)
     }
 
-    /// Accepts a read if `matches` holds for a committed prefix of at least `min_position` entries. Later
-    /// reads must then be at least as fresh as the shortest such prefix.
-    fn accept_read(&mut self, min_position: usize, matches: impl Fn(&[Entry]) -> bool) -> bool {
-        let found = (min_position..=self.committed.len())
-            .find(|&length| matches(&self.committed[..length]));
-        self.clients.revealed_position = self.clients.revealed_position.max(found.unwrap_or(0));
+    /// Whether a read's result is linearizable. It is if `gives_result` holds for some committed
+    /// prefix of at least `min_log_len` entries. The client has then observed the shortest such
+    /// prefix, so later reads must reflect it.
+    fn observe_read(
+        &mut self,
+        min_log_len: usize,
+        gives_result: impl Fn(&[Entry]) -> bool,
+    ) -> bool {
+        let found = (min_log_len..=self.committed.len())
+            .find(|&length| gives_result(&self.committed[..length]));
+        self.clients.observed_log_len = self.clients.observed_log_len.max(found.unwrap_or(0));
         found.is_some()
     }
 
-    /// Fresh reads: the value comes from a committed prefix of at least `min_position` entries.
+    /// Fresh reads: the value comes from a committed prefix of at least `min_log_len` entries.
     fn check_read(
         &mut self,
         step: &Step,
         key: i64,
-        min_position: usize,
+        min_log_len: usize,
         value: Option<i64>,
     ) -> Verdict {
         let value_after = |log: &[Entry]| values_written(log, key).next_back();
-        if self.accept_read(min_position, |log| value_after(log) == value) {
+        if self.observe_read(min_log_len, |log| value_after(log) == value) {
             return Ok(());
         }
         let is_stale =
-            (0..min_position).any(|length| value_after(&self.committed[..length]) == value);
+            (0..min_log_len).any(|length| value_after(&self.committed[..length]) == value);
         let reason = if is_stale {
             STALE_READ
         } else {
@@ -174,13 +189,14 @@ impl Checker {
             or_null(value_after(&self.committed)),
             or_null(value)
         );
-        self.violated(Rule::FreshReads, detail)
+        self.fail_unless_allowed(Rule::FreshReads, detail)
     }
 
-    /// Like `check_read`, for the list key. A list that is not a committed prefix breaks Exactly
-    /// once.
-    fn check_list_read(&mut self, step: &Step, min_position: usize, values: &[i64]) -> Verdict {
-        if self.accept_read(min_position, |log| list_after(log) == values) {
+    /// Like `check_read`, for the key whose value is the list of all appended values. A list that
+    /// only lacks the latest values is stale. Any other wrong list means that an append was lost,
+    /// repeated or reordered.
+    fn check_list_read(&mut self, step: &Step, min_log_len: usize, values: &[i64]) -> Verdict {
+        if self.observe_read(min_log_len, |log| list_after(log) == values) {
             return Ok(());
         }
         let expected = list_after(&self.committed);
@@ -200,7 +216,7 @@ impl Checker {
             list(&expected),
             list(values)
         );
-        self.violated(rule, detail)
+        self.fail_unless_allowed(rule, detail)
     }
 }
 

@@ -3,11 +3,12 @@
 use super::{Checker, Verdict};
 use crate::Rule;
 use crate::cluster::{Sent, Step, Trigger};
-use crate::narrate::{join, or_null, response, role_and_term, unknown_type_hint};
+use crate::narrate::{describe_response_mismatch, join, or_null, role_and_term, unknown_type_hint};
 use crate::protocol::{Body, Node, Role};
 
 impl Checker {
-    /// All Servers 2: a message with a higher term makes the node a follower in that term.
+    /// Figure 2, All Servers 2: a message with a higher term makes the node a follower in that
+    /// term.
     pub(super) fn check_higher_term(&self, step: &Step, sent: &Sent) -> Verdict {
         let (node, before, after) = step.parts();
         let body = &sent.message.body;
@@ -21,7 +22,7 @@ impl Checker {
             && step.accepted() != Some(true);
         require!(
             self,
-            Rule::AllServers2,
+            Rule::AdoptHigherTerm,
             disregarded || (after.term, after.role) == (term, Role::Follower),
             "{node} received `{}` with term {term}.\n\
              {node}'s state: before {}, expected follower in term {term}, yours {}.",
@@ -44,20 +45,24 @@ impl Checker {
         let granted = step.accepted() == Some(true);
         let earlier_vote = before.voted_for.filter(|_| term == before.term);
         // Ordering (last term, length) pairs is the "up-to-date" comparison of section 5.4.1.
-        let length = before.position(last_index);
+        let length = before.position_of(last_index);
         let candidate_log = ((length > 0).then_some(last_term), length);
         let voter_log = (before.term_at(before.log.len()), before.log.len());
         let describe = |(term, position): (Option<i64>, usize)| match term {
-            Some(term) => format!("ends with term {term} at index {}", before.index(position)),
+            Some(term) => format!(
+                "ends with term {term} at index {}",
+                before.program_index(position)
+            ),
             None => "is empty".into(),
         };
-        let describe_mismatch = |grant| response(step, "request_vote_res", "vote_granted", grant);
+        let describe_mismatch =
+            |grant| describe_response_mismatch(step, "request_vote_res", "vote_granted", grant);
         // The vote must be refused for an old term, an earlier vote or a log that is behind.
         // Otherwise it must be granted, unless the node knows a leader (section 6).
         if term < before.term {
             require!(
                 self,
-                Rule::RequestVote1,
+                Rule::RefuseOldCandidate,
                 !granted,
                 "{}\nThe request is from term {term}, and {node} is in term {}.",
                 describe_mismatch(false),
@@ -66,7 +71,7 @@ impl Checker {
         } else if let Some(other) = earlier_vote.filter(|vote| *vote != candidate) {
             require!(
                 self,
-                Rule::RequestVote2,
+                Rule::VoteOnceIfUpToDate,
                 !granted,
                 "{}\n{node} had already voted for {other} in term {term}.",
                 describe_mismatch(false)
@@ -74,7 +79,7 @@ impl Checker {
         } else if candidate_log < voter_log {
             require!(
                 self,
-                Rule::RequestVote2,
+                Rule::VoteOnceIfUpToDate,
                 !granted,
                 "{}\n{candidate}'s log {}, and {node}'s log {}.\n\
                  Compare the last terms first, and the lengths only if those are equal.",
@@ -85,7 +90,7 @@ impl Checker {
         } else {
             require!(
                 self,
-                Rule::RequestVote2,
+                Rule::VoteOnceIfUpToDate,
                 granted || self.nodes[node.0].knows_leader,
                 "{}\n{node} has not voted for another node in term {term}, and votes from earlier \
                  terms do not count.\n{candidate}'s log {}, and {node}'s log {}.",
@@ -94,9 +99,11 @@ impl Checker {
                 describe(voter_log)
             );
         }
+        // A granted vote must be recorded. A vote for an old term is exempt, because it has already
+        // broken the first rule above.
         require!(
             self,
-            Rule::RequestVote2,
+            Rule::VoteOnceIfUpToDate,
             !granted || term < before.term || after.voted_for == Some(candidate),
             "{node}'s voted_for: expected {candidate}, yours {}.\n{node} granted a vote without recording it.",
             or_null(after.voted_for)
@@ -106,15 +113,18 @@ impl Checker {
             return Ok(());
         }
         let reset = step.output.reset_timer;
+        // Granting a vote must reset the timer. Repeating an earlier vote need not.
         require!(
             self,
-            Rule::Followers2,
+            Rule::ElectionTimer,
             reset || !granted || earlier_vote.is_some(),
             "{node} granted its vote to {candidate}, but did not send `reset_timer`."
         );
+        // Refusing a vote must not reset the timer, unless the node has entered a new term. Some
+        // correct designs reset the timer for every new term.
         require!(
             self,
-            Rule::Followers2,
+            Rule::ElectionTimer,
             !reset || granted || after.term > before.term,
             "{node} refused to vote for {candidate}, but sent `reset_timer`.\n\
              A candidate that cannot win could then keep the others from starting an election."
@@ -128,13 +138,15 @@ impl Checker {
         let Some(vote) = after.voted_for.filter(|_| after.term > before.term) else {
             return Ok(());
         };
-        // Recording the term's leader as the vote is harmless.
+        // A vote for this step's sender is not left over from the old term: either the node has
+        // just granted it, or it records the new leader as its vote, which is harmless.
         let for_sender = step.received().is_some_and(|sent| {
-            sent.message.src == vote && (step.accepted() == Some(true) || sent.state.is_leader())
+            sent.message.src == vote
+                && (step.accepted() == Some(true) || sent.sender_state.is_leader())
         });
         require!(
             self,
-            Rule::RequestVote2,
+            Rule::VoteOnceIfUpToDate,
             for_sender || after.role != Role::Follower,
             "{node}'s voted_for: before {}, expected null, yours {vote}.\n\
              {node} moved from term {} to term {}, and a new term clears the vote.",
@@ -145,7 +157,8 @@ impl Checker {
         Ok(())
     }
 
-    /// An election timeout starts an election. Any custom message counts as a pre-vote.
+    /// An election timeout must start an election or a pre-vote. Programs define their own pre-vote
+    /// messages, so any message of a nonstandard type counts as one.
     pub(super) fn check_timeout(&mut self, step: &Step) -> Verdict {
         let (node, before, after) = step.parts();
         if !matches!(step.action.trigger, Trigger::ElectionTimeout) {
@@ -158,9 +171,9 @@ impl Checker {
             .iter()
             .any(|message| message.body.is_custom());
         let (rule, started) = match before.role {
-            Role::Follower => (Rule::Followers2, after.role != Role::Follower),
+            Role::Follower => (Rule::ElectionTimer, after.role != Role::Follower),
             _ => (
-                Rule::Candidates4,
+                Rule::RetryElection,
                 after.role != Role::Follower && after.term > before.term,
             ),
         };
@@ -178,7 +191,7 @@ impl Checker {
         Ok(())
     }
 
-    /// Candidates 1: the first step of a new candidate.
+    /// Figure 2, Candidates 1: the first step of a new candidate.
     pub(super) fn check_candidacy(&self, step: &Step) -> Verdict {
         let (node, before, after) = step.parts();
         if after.role != Role::Candidate || (before.role, before.term) == (after.role, after.term) {
@@ -186,7 +199,7 @@ impl Checker {
         }
         require!(
             self,
-            Rule::Candidates1,
+            Rule::StartElection,
             after.term > before.term,
             "{node}'s term as a new candidate: before {}, expected {}, yours {}.",
             before.term,
@@ -195,7 +208,7 @@ impl Checker {
         );
         require!(
             self,
-            Rule::Candidates1,
+            Rule::StartElection,
             after.voted_for == Some(node),
             "{node}'s voted_for as a new candidate: expected {node}, yours {}.",
             or_null(after.voted_for)
@@ -210,7 +223,7 @@ impl Checker {
                 messages.any(|message| matches!(message.body, Body::RequestVote { .. }));
             require!(
                 self,
-                Rule::Candidates1,
+                Rule::StartElection,
                 requested,
                 "{node} became a candidate, but sent no `request_vote` to {peer}.{}",
                 unknown_type_hint(step, peer)
@@ -219,12 +232,14 @@ impl Checker {
         Ok(())
     }
 
-    /// Candidates 2: tallies the delivered votes, and requires leadership exactly at a majority.
+    /// Figure 2, Candidates 2: tallies the delivered votes, and requires leadership exactly at a
+    /// majority.
     pub(super) fn check_vote_count(&mut self, step: &Step) -> Verdict {
         let (node, before, after) = step.parts();
         let history = &mut self.nodes[node.0];
         history.knows_leader |= after.is_leader();
-        history.term.votes.insert(node);
+        // A candidate always has its own vote.
+        history.this_term.votes.insert(node);
         // In a one-node cluster, the candidate's own vote decides the election.
         let mut just_counted_vote = self.size == 1 && after.role == Role::Candidate;
         if let Some(sent) = step.received()
@@ -232,10 +247,10 @@ impl Checker {
             && vote_granted
             && term == after.term
         {
-            history.term.votes.insert(sent.message.src);
+            history.this_term.votes.insert(sent.message.src);
             just_counted_vote = (before.role, before.term) == (Role::Candidate, term);
         }
-        let votes = &self.nodes[node.0].term.votes;
+        let votes = &self.nodes[node.0].this_term.votes;
         let won = votes.len() >= self.majority();
         let describe_votes = || {
             format!(
@@ -249,14 +264,14 @@ impl Checker {
         };
         require!(
             self,
-            Rule::Candidates2,
+            Rule::WinWithMajority,
             won || !step.became_leader(),
             "{node} became leader too early. {}\nCount each voter once, and only votes granted in this term.",
             describe_votes()
         );
         require!(
             self,
-            Rule::Candidates2,
+            Rule::WinWithMajority,
             !(won && just_counted_vote) || after.is_leader(),
             "{node}'s state: expected leader, yours {}.\n{}",
             role_and_term(after),

@@ -1,8 +1,8 @@
 //! The rules for a leader's heartbeats, log and commit index.
 
-use super::{Checker, Verdict, without_single_cause};
+use super::{Checker, Verdict, mark_as_liveness};
 use crate::cluster::{Sent, Step, Trigger};
-use crate::narrate::{commit_change, join, terms};
+use crate::narrate::{describe_commit_mismatch, join, terms};
 use crate::protocol::{AppendEntries, Node, common_prefix};
 use crate::{Advisory, Rule};
 
@@ -14,7 +14,7 @@ const WHOLE_LOG_RESENDS: usize = 10;
 const WHOLE_LOG_ENTRIES: usize = 5;
 
 impl Checker {
-    /// Leaders 1. Any request counts as a heartbeat, including one of a custom type.
+    /// Figure 2, Leaders 1. Any request counts as a heartbeat, including one of a custom type.
     pub(super) fn check_heartbeats(&mut self, step: &Step) -> Verdict {
         let node = step.action.node;
         if !step.after.is_leader() {
@@ -22,17 +22,17 @@ impl Checker {
         }
         for peer in node.peers(self.size) {
             let mut messages = step.output.messages.iter();
-            // Responses to the peer's own requests (those with an `accepted` value) do not count.
+            // Only responses have an `accepted` value. They do not count as heartbeats.
             let contacted =
                 messages.any(|message| message.dest == peer && message.body.accepted().is_none());
             require!(
                 self,
-                Rule::Leaders1,
+                Rule::SendHeartbeats,
                 contacted || !step.became_leader(),
                 "{node} became leader, but sent nothing to {peer}.\n\
                  Send `append_entries` to every other node in the same step. Until then, they can time out."
             );
-            let missed = &mut self.nodes[node.0].term.missed_heartbeats[peer.0];
+            let missed = &mut self.nodes[node.0].this_term.missed_heartbeats[peer.0];
             if contacted {
                 *missed = 0;
             } else if matches!(step.action.trigger, Trigger::HeartbeatTimeout) {
@@ -40,7 +40,7 @@ impl Checker {
             }
             require!(
                 self,
-                Rule::Leaders1,
+                Rule::SendHeartbeats,
                 *missed < MISSED_HEARTBEATS,
                 "{node} sent nothing to {peer} for {MISSED_HEARTBEATS} heartbeats in a row.\n\
                  On `heartbeat_timeout`, send `append_entries` to every other node, even without new entries."
@@ -59,18 +59,22 @@ impl Checker {
         for entry in after.log.iter().skip(before.log.len()) {
             require!(
                 self,
-                Rule::Leaders2,
+                Rule::AppendAndRespond,
                 entry.term == term,
                 "The term of {node}'s new entry: expected {term}, yours {}.",
                 entry.term
             );
         }
-        // Record how much of the leader's log the sender really had when it sent this message. The
-        // leader cannot rightly assume more, whatever the message claims.
-        let replicated = &mut self.nodes[node.0].term.replicated;
-        if let Some(sent) = step.received().filter(|sent| sent.state.term == term) {
+        // For a message from a peer in this term, record how much of the leader's log the peer
+        // really had when it sent the message. That is the highest matchIndex that the leader can
+        // justify for this peer, whatever the message claims.
+        let replicated = &mut self.nodes[node.0].this_term.replicated;
+        if let Some(sent) = step
+            .received()
+            .filter(|sent| sent.sender_state.term == term)
+        {
             let peer_length = &mut replicated[sent.message.src.0];
-            *peer_length = common_prefix(&sent.state.log, &after.log).max(*peer_length);
+            *peer_length = common_prefix(&sent.sender_state.log, &after.log).max(*peer_length);
         }
         replicated[node.0] = after.log.len();
         if after.commit > before.commit {
@@ -79,12 +83,12 @@ impl Checker {
         Ok(())
     }
 
-    /// Leaders 4: a newly committed entry is on a majority and from the current term.
+    /// Figure 2, Leaders 4: a newly committed entry is on a majority and from the current term.
     fn check_leader_commit(&mut self, step: &Step) -> Verdict {
         let (node, before, after) = step.parts();
         let term = after.term;
-        let index = after.index(after.commit);
-        let replicated = self.nodes[node.0].term.replicated;
+        let index = after.program_index(after.commit);
+        let replicated = self.nodes[node.0].this_term.replicated;
         let nodes_with_entry =
             |position| Node::all(self.size).filter(move |node| replicated[node.0] >= position);
         let has_majority = |position| nodes_with_entry(position).count() >= self.majority();
@@ -93,11 +97,11 @@ impl Checker {
             let mut uncommitted = before.commit + 1..=after.log.len();
             let highest = uncommitted
                 .rfind(|&position| after.contains(position, term) && has_majority(position));
-            commit_change(step, highest.unwrap_or(before.commit))
+            describe_commit_mismatch(step, highest.unwrap_or(before.commit))
         };
         require!(
             self,
-            Rule::Leaders4,
+            Rule::LeaderCommit,
             has_majority(after.commit),
             "{}\nNodes known in term {term} to have entry {index}: [{}]. A majority of {} nodes is {}.\n\
              matchIndex is prev_log_index plus the number of entries in the acknowledged request.\n\
@@ -110,9 +114,11 @@ impl Checker {
         if after.contains(after.commit, term) {
             return Ok(());
         }
+        // The entry is from an earlier term. Committing it is safe only if every node has it
+        // (section 5.4.2), and even then the report mentions the deviation from Figure 2.
         require!(
             self,
-            Rule::Leaders4,
+            Rule::LeaderCommit,
             nodes_with_entry(after.commit).count() == self.size,
             "{}\n{node} is the leader in term {term}, but entry {index} is older. Terms in its log: {}.\n\
              Even if this run is harmless, Figure 8 shows how such an entry can be lost.",
@@ -125,11 +131,12 @@ impl Checker {
         self.record_advisory(Advisory::CommitsEntryOnAllNodes, example)
     }
 
-    /// Collects the evidence for [`Checker::check_resends`].
+    /// Notes whether a request carries part of the log, or needlessly repeats it from the start. At
+    /// the end of the run, [`Checker::check_resends`] warns about leaders that only do the latter.
     pub(super) fn track_resends(&mut self, sent: &Sent, request: AppendEntries) {
         let leader = &self.nodes[sent.message.src.0];
-        let peer_has_entries = leader.term.replicated[sent.message.dest.0] > 0;
-        if sent.state.position(request.prev_log_index) > 0 {
+        let peer_has_entries = leader.this_term.replicated[sent.message.dest.0] > 0;
+        if sent.sender_state.position_of(request.prev_log_index) > 0 {
             self.sent_log_suffix |= request.entries > 0;
         } else if peer_has_entries && request.entries >= WHOLE_LOG_ENTRIES {
             self.whole_log_resends += 1;
@@ -144,6 +151,6 @@ impl Checker {
         let example =
             "The leader always sends its whole log, even to followers that have acknowledged it.";
         self.record_advisory(Advisory::SendsWholeLog, example.into())
-            .map_err(without_single_cause)
+            .map_err(mark_as_liveness)
     }
 }

@@ -3,7 +3,7 @@
 use super::{Checker, Verdict};
 use crate::Rule;
 use crate::cluster::Step;
-use crate::narrate::{entry, log_change, terms};
+use crate::narrate::{describe_log_mismatch, entry, terms};
 use crate::protocol::{Node, State, common_prefix};
 use std::rc::Rc;
 
@@ -16,8 +16,8 @@ impl Checker {
         }
         let term = after.term;
         // The length of the prefix that this node shares with the committed log.
-        let shared = common_prefix(&after.log, &self.committed);
-        let index = after.index(shared + 1);
+        let committed_prefix_len = common_prefix(&after.log, &self.committed);
+        let index = after.program_index(committed_prefix_len + 1);
         if after.is_leader() {
             let first = *self.leaders.entry(term).or_insert(node);
             require!(
@@ -31,11 +31,11 @@ impl Checker {
                 Rule::LeaderAppendOnly,
                 after.log.starts_with(&before.log),
                 "{}",
-                log_change(step, &before.log)
+                describe_log_mismatch(step, &before.log)
             );
-            // A leader may lack a committed entry only if it was committed in the leader's term or
-            // later. The first entry that this node lacks follows the `shared` common ones.
-            if let Some(&committed_in) = self.commit_terms.get(shared) {
+            // If this leader lacks committed entries, look at the first one. It must have been
+            // committed in the leader's term or later, as happens when the leader has been deposed.
+            if let Some(&committed_in) = self.commit_terms.get(committed_prefix_len) {
                 require!(
                     self,
                     Rule::LeaderCompleteness,
@@ -59,30 +59,37 @@ impl Checker {
                 "Terms in {node}'s log: {}. In {peer}'s log: {}.\nAt index {}, {node} has {}, and {peer} has {}.",
                 terms(&after.log),
                 terms(other),
-                after.index(same + 1),
+                after.program_index(same + 1),
                 entry(after.log[same]),
                 entry(other[same])
             );
         }
-        self.check_committed(node, after, shared)
+        self.check_committed(node, after, committed_prefix_len)
     }
 
-    /// `shared` is the length of the prefix that the node shares with the committed log.
-    fn check_committed(&mut self, node: Node, state: &State, shared: usize) -> Verdict {
+    /// Checks the entries that a node reports as committed against the committed log, and extends
+    /// that log with them.
+    fn check_committed(
+        &mut self,
+        node: Node,
+        state: &State,
+        committed_prefix_len: usize,
+    ) -> Verdict {
         let commit = state.commit.min(state.log.len());
-        if commit <= shared {
+        if commit <= committed_prefix_len {
             return Ok(());
         }
-        if let Some(&earlier) = self.committed.get(shared) {
+        if let Some(&earlier) = self.committed.get(committed_prefix_len) {
             let detail = format!(
                 "{node} has committed {} at index {}, where {} was committed before.",
-                entry(state.log[shared]),
-                state.index(shared + 1),
+                entry(state.log[committed_prefix_len]),
+                state.program_index(committed_prefix_len + 1),
                 entry(earlier)
             );
-            return self.violated(Rule::StateMachineSafety, detail);
+            return self.fail_unless_allowed(Rule::StateMachineSafety, detail);
         }
-        self.committed.extend(&state.log[shared..commit]);
+        self.committed
+            .extend(&state.log[committed_prefix_len..commit]);
         self.commit_terms.resize(commit, state.term);
         Ok(())
     }

@@ -5,7 +5,7 @@
 
 use super::{Checker, Verdict};
 use crate::cluster::{Sent, Step, Trigger};
-use crate::narrate::log_change;
+use crate::narrate::describe_log_mismatch;
 use crate::protocol::{Entry, State, common_prefix};
 use crate::{Failure, Rule};
 use std::rc::Rc;
@@ -21,20 +21,26 @@ impl Checker {
         // Find the `length` entries that the snapshot replaces: in the committed log, in the node's
         // previous log, or in the sender's log, because a node may receive, commit and compact an
         // entry within one step.
-        let sender_log = step.received().map_or(&[][..], |sent| &sent.state.log);
+        let sender_log = step
+            .received()
+            .map_or(&[][..], |sent| &sent.sender_state.log);
         let prefix = [&self.committed[..], &step.before.log, sender_log]
             .into_iter()
             .filter_map(|log| log.get(..length))
             .find(|prefix: &&[Entry]| prefix[length - 1].term == reported.snapshot_term);
-        let index = reported.index(length);
+        let index = reported.program_index(length);
         let Some(prefix) = prefix else {
             let detail = format!(
                 "{node} reports snapshot_index {index} and snapshot_term {}, but there is no such entry.\n\
                  They are the index and term of the last entry that the snapshot replaces.",
                 reported.snapshot_term
             );
-            return self.violated(Rule::Snapshots, detail).map(|()| reported);
+            return self
+                .fail_unless_allowed(Rule::Snapshots, detail)
+                .map(|()| reported);
         };
+        // The snapshot may hold only entries that this node, or any other, has reported as
+        // committed.
         require!(
             self,
             Rule::Snapshots,
@@ -57,8 +63,8 @@ impl Checker {
             Rule::Snapshots,
             after.snapshot >= before.snapshot,
             "{node}'s snapshot_index fell from {} to {}. Ignore a snapshot that is older than yours.",
-            before.index(before.snapshot),
-            after.index(after.snapshot)
+            before.program_index(before.snapshot),
+            after.program_index(after.snapshot)
         );
         if !matches!(step.action.trigger, Trigger::Compact) {
             return Ok(());
@@ -70,15 +76,15 @@ impl Checker {
             "{node}'s snapshot_index: expected {}, yours {}.\n\
              On `compact`, replace the entries up to `index` with a snapshot, and report \
              `snapshot_index` and `snapshot_term` in `state`.",
-            before.index(before.commit),
-            after.index(after.snapshot)
+            before.program_index(before.commit),
+            after.program_index(after.snapshot)
         );
         require!(
             self,
             Rule::Snapshots,
             after.log == before.log,
             "{}\nThese lists include the snapshot. `log` must hold exactly the entries after snapshot_index.",
-            log_change(step, &before.log)
+            describe_log_mismatch(step, &before.log)
         );
         Ok(())
     }
@@ -97,10 +103,11 @@ impl Checker {
             return self.check_unaffected(step, Rule::InstallSnapshot, term);
         }
         self.check_follows(step, sent.message.src)?;
+        // The snapshot stands for the first `length` entries of the sender's log.
         let length = before
-            .position(last_included_index)
-            .min(sent.state.log.len());
-        let included = &sent.state.log[..length];
+            .position_of(last_included_index)
+            .min(sent.sender_state.log.len());
+        let included = &sent.sender_state.log[..length];
         if before.log.starts_with(included) {
             require!(
                 self,
@@ -108,7 +115,7 @@ impl Checker {
                 after.log == before.log,
                 "{}\n{node} already had entry {last_included_index}, the snapshot's last. It may have \
                  acknowledged the entries after it, so it must keep them.",
-                log_change(step, &before.log)
+                describe_log_mismatch(step, &before.log)
             );
         } else {
             require!(
@@ -117,7 +124,7 @@ impl Checker {
                 after.log == included || after.log == before.log,
                 "{}\n{node}'s log does not match the snapshot at index {last_included_index}, so all of it \
                  must be discarded.",
-                log_change(step, included)
+                describe_log_mismatch(step, included)
             );
         }
         require!(
@@ -125,7 +132,7 @@ impl Checker {
             Rule::InstallSnapshot,
             after.commit <= common_prefix(&after.log, &self.committed).max(before.commit),
             "{node}'s commit_index is {}, but its log is not committed that far.",
-            after.index(after.commit)
+            after.program_index(after.commit)
         );
         Ok(())
     }

@@ -2,7 +2,9 @@
 
 use super::{Checker, TermHistory, Verdict};
 use crate::cluster::{Step, Trigger};
-use crate::narrate::{commit_change, log_change, or_null, role_and_term, summary};
+use crate::narrate::{
+    describe_commit_mismatch, describe_log_mismatch, or_null, role_and_term, summary,
+};
 use crate::protocol::{Body, Role, State, common_prefix};
 use crate::{Advisory, ErrorKind, Rule};
 
@@ -18,8 +20,8 @@ impl Checker {
             return Err(ErrorKind::Protocol.error(detail).into());
         }
         let expected = State {
-            // The initial term may be 0, or 1 or a negative number by the program's own convention.
-            // For any other term, the report names 0 as the expected one.
+            // Programs usually start in term 0, but term 1 and negative terms are accepted too. For
+            // a higher term, this expression gives 0, so the comparison below fails.
             term: if after.term == 1 {
                 1
             } else {
@@ -39,11 +41,12 @@ impl Checker {
         Ok(())
     }
 
-    /// A restarted node must have kept everything that its messages have promised.
+    /// After a restart, a node must have the term, vote and log that it had when it last sent a
+    /// message, or later ones. `restorable` lists those states.
     pub(super) fn check_restart(&mut self, step: &Step) -> Verdict {
         let (node, before, after) = step.parts();
         let restorable = std::mem::take(&mut self.nodes[node.0].restorable);
-        self.nodes[node.0].term = TermHistory::default();
+        self.nodes[node.0].this_term = TermHistory::default();
         let advice = "Send `save` in every step that changes the term, vote or log, and \
             restore all three from `saved` in `init`.";
         let has_vote = restorable
@@ -64,7 +67,7 @@ impl Checker {
             Rule::PersistentState,
             restorable.iter().any(|state| state.log == after.log),
             "{}\n{advice}",
-            log_change(step, &before.log)
+            describe_log_mismatch(step, &before.log)
         );
         require!(
             self,
@@ -78,12 +81,14 @@ impl Checker {
             Rule::PersistentState,
             after.commit <= common_prefix(&after.log, &self.committed),
             "{}\nA saved entry is not necessarily committed.",
-            commit_change(step, 0)
+            describe_commit_mismatch(step, 0)
         );
         Ok(())
     }
 
-    /// Sending anything commits a node to its current state, so earlier states stop being restorable.
+    /// Tracks the states that the node may come back with after a restart. Once it sends a message
+    /// or responds to a client, others rely on its current state, so earlier states no longer
+    /// count.
     pub(super) fn track_restorable(&mut self, step: &Step) {
         let restorable = &mut self.nodes[step.action.node.0].restorable;
         if !step.sent.is_empty() || !step.output.responses.is_empty() {
@@ -92,7 +97,8 @@ impl Checker {
         restorable.push(step.after.clone());
     }
 
-    /// Steps are atomic here, but a real node could crash between sending and saving.
+    /// Warns if a node sent a message before it saved the change that the message depends on. The
+    /// checker never crashes a node within a step, but a real node could crash in between.
     pub(super) fn check_save_order(&mut self, step: &Step) -> Verdict {
         let (node, before, after) = step.parts();
         let is_init = matches!(step.action.trigger, Trigger::Start | Trigger::Restart);
@@ -101,7 +107,8 @@ impl Checker {
             !is_init && (history.unsaved || before.persistent() != after.persistent());
         history.unsaved = needed_save && step.output.save.is_none();
         match &step.output.sent_before_save {
-            // With peers, an acknowledged write was saved in an earlier step.
+            // In a cluster with peers, a write commits in a later step than the one that appended
+            // and saved it, so `write_ok` does not depend on this step's save.
             Some(name) if name == "write_ok" && self.size > 1 => Ok(()),
             Some(name) if needed_save => self.record_advisory(
                 Advisory::SendsBeforeSave,
@@ -122,8 +129,8 @@ impl Checker {
             before.term,
             after.term
         );
-        // The RequestVote and AppendEntries rules cover their own effects. Repeating them here would
-        // defeat `--allow`.
+        // Steps that accept a RequestVote or AppendEntries are exempt from some checks below. They
+        // have their own rules, and if `--allow` skips one, the same mistake must not fail here.
         let accepted = step.accepted() == Some(true);
         let voted = accepted && matches!(step.received_body(), Some(Body::RequestVote { .. }));
         let accepted_append = accepted && !voted;
@@ -146,7 +153,7 @@ impl Checker {
             Rule::State,
             accepted_append || after.commit >= before.commit,
             "{}\nA committed entry stays committed.",
-            commit_change(step, before.commit)
+            describe_commit_mismatch(step, before.commit)
         );
         // Unless the node leads or has heard from the leader, its log must not change.
         let was_leader = after.is_leader() || before.is_leader() && before.term == after.term;
@@ -160,7 +167,7 @@ impl Checker {
             Rule::State,
             after.log == before.log,
             "{}\n{node} is not the leader, so only `append_entries` may change its log.",
-            log_change(step, &before.log)
+            describe_log_mismatch(step, &before.log)
         );
         require!(
             self,
@@ -168,7 +175,7 @@ impl Checker {
             after.commit <= before.commit
                 || after.commit <= common_prefix(&after.log, &self.committed),
             "{}\n{node} is not the leader, and no leader has committed that entry.",
-            commit_change(step, before.commit)
+            describe_commit_mismatch(step, before.commit)
         );
         Ok(())
     }

@@ -4,7 +4,7 @@
 //! fires only on request. Operations such as [`Driver::elect`] state a goal and react to the program's
 //! responses, so they work with pre-vote, batching, no-op entries and other variants.
 
-use super::VARIANTS;
+use super::VARIATIONS;
 use crate::cluster::{Cluster, Run, Sent, Trigger};
 use crate::protocol::{Body, Message, Node, Request, Role, State};
 use crate::{Failure, simulation};
@@ -33,11 +33,12 @@ pub enum Stop {
     Unreached(String),
 }
 
-pub type Scripted<T = ()> = Result<T, Stop>;
+pub type ScriptResult<T = ()> = Result<T, Stop>;
 pub type Messages = Vec<Rc<Sent>>;
 
-/// Ends the script as not reached unless the condition holds.
-pub fn ensure(condition: bool, reason: impl Into<String>) -> Scripted {
+/// Ends the script without a failure unless the condition holds. A correct program may avoid the
+/// situation that a script wants to test. The run is then reported as not reached.
+pub fn skip_unless(condition: bool, reason: impl Into<String>) -> ScriptResult {
     condition
         .then_some(())
         .ok_or_else(|| Stop::Unreached(reason.into()))
@@ -64,15 +65,16 @@ impl<'a> Driver<'a> {
         }
     }
 
-    pub fn start(&mut self) -> Scripted {
+    pub fn start(&mut self) -> ScriptResult {
         self.cluster
             .trace
             .nodes()
             .try_for_each(|node| self.step(node, Trigger::Start))
     }
 
-    /// Unless the script has found a failure, heals the network and checks progress.
-    pub fn finish(mut self, result: Scripted) -> Run {
+    /// Unless the script has found a failure, heals the network, delivers a random selection of the
+    /// leftover messages, and checks progress.
+    pub fn finish(mut self, result: ScriptResult) -> Run {
         let unreached = match result {
             Ok(()) => None,
             Err(Stop::Unreached(reason)) => Some(reason),
@@ -86,20 +88,22 @@ impl<'a> Driver<'a> {
         }
         Run {
             unreached,
-            ..simulation::recover(self.cluster, self.rng, late)
+            ..simulation::heal_and_check_progress(self.cluster, self.rng, late)
         }
     }
 
-    /// The nodes in the order of the script's roles, which rotates with the seed.
+    /// The nodes, for the script to name. Their order rotates after each cycle of variations, so
+    /// that different nodes get to play each part.
     pub fn nodes<const N: usize>(&self) -> [Node; N] {
         assert_eq!(N, self.cluster.trace.setup.size);
-        let rotation = (self.seed / VARIANTS % N as u64) as usize;
+        let rotation = (self.seed / VARIATIONS % N as u64) as usize;
         std::array::from_fn(|role| Node((role + rotation) % N))
     }
 
-    /// Selects this run's variation of a parameter.
-    pub fn variant<T: Copy>(&self, choices: [T; VARIANTS as usize]) -> T {
-        choices[(self.seed % VARIANTS) as usize]
+    /// Picks one of the values by seed. All calls in one run pick the same position, so each
+    /// position is one variation of the script.
+    pub fn pick_by_seed<T: Copy>(&self, choices: [T; VARIATIONS as usize]) -> T {
+        choices[(self.seed % VARIATIONS) as usize]
     }
 
     pub fn random(&mut self, range: RangeInclusive<u64>) -> usize {
@@ -113,8 +117,8 @@ impl<'a> Driver<'a> {
 
 /// Single steps, and control of the network.
 impl Driver<'_> {
-    fn step(&mut self, node: Node, trigger: Trigger) -> Scripted {
-        ensure(
+    fn step(&mut self, node: Node, trigger: Trigger) -> ScriptResult {
+        skip_unless(
             self.cluster.trace.all.len() < MAX_STEPS,
             "the script ran out of steps",
         )?;
@@ -124,7 +128,7 @@ impl Driver<'_> {
     }
 
     /// Fires the heartbeat timer, unless the node has stepped down.
-    pub fn heartbeat(&mut self, node: Node) -> Scripted {
+    pub fn heartbeat(&mut self, node: Node) -> ScriptResult {
         if self.state(node).is_leader() {
             self.step(node, Trigger::HeartbeatTimeout)?;
         }
@@ -132,23 +136,23 @@ impl Driver<'_> {
     }
 
     /// Fires the election timer, unless the node is a leader.
-    fn time_out(&mut self, node: Node) -> Scripted {
+    fn time_out(&mut self, node: Node) -> ScriptResult {
         if !self.state(node).is_leader() {
             self.step(node, Trigger::ElectionTimeout)?;
         }
         Ok(())
     }
 
-    pub fn restart(&mut self, node: Node) -> Scripted {
+    pub fn restart(&mut self, node: Node) -> ScriptResult {
         self.step(node, Trigger::Restart)
     }
 
-    pub fn read(&mut self, node: Node) -> Scripted {
+    pub fn read(&mut self, node: Node) -> ScriptResult {
         let request = Request::read(self.cluster.next_request_id(), KEY);
         self.step(node, Trigger::Request(request))
     }
 
-    fn write(&mut self, node: Node) -> Scripted<Request> {
+    fn write(&mut self, node: Node) -> ScriptResult<Request> {
         let request = Request::write(self.cluster.next_request_id(), KEY);
         self.step(node, Trigger::Request(request))?;
         Ok(request)
@@ -171,7 +175,7 @@ impl Driver<'_> {
     }
 
     /// Delivers messages in order. Delivering them again duplicates those of the standard types.
-    pub fn deliver(&mut self, messages: &[Rc<Sent>]) -> Scripted {
+    pub fn deliver(&mut self, messages: &[Rc<Sent>]) -> ScriptResult {
         for sent in messages {
             if sent.is_deliverable() {
                 self.step(sent.message.dest, Trigger::Deliver(sent.clone()))?;
@@ -181,25 +185,25 @@ impl Driver<'_> {
     }
 
     /// Delivers the messages that are in flight from `src` to `dest`.
-    pub fn flush(&mut self, src: Node, dest: Node) -> Scripted {
+    pub fn deliver_in_flight(&mut self, src: Node, dest: Node) -> ScriptResult {
         let messages = self.intercept(src, dest);
         self.deliver(&messages)
     }
 
     /// Delivers `src`'s messages to `dest`, and intercepts the responses.
-    pub fn responses(&mut self, src: Node, dest: Node) -> Scripted<Messages> {
-        self.flush(src, dest)?;
+    pub fn deliver_and_hold_responses(&mut self, src: Node, dest: Node) -> ScriptResult<Messages> {
+        self.deliver_in_flight(src, dest)?;
         Ok(self.intercept(dest, src))
     }
 
     /// Lets `node` and `peers` exchange messages, without firing timers.
-    pub fn exchange(&mut self, node: Node, peers: &[Node]) -> Scripted {
-        self.deliver_until(|message| connects(message, node, peers), |_| false)?;
+    pub fn exchange(&mut self, node: Node, peers: &[Node]) -> ScriptResult {
+        self.deliver_until(|message| travels_between(message, node, peers), |_| false)?;
         Ok(())
     }
 
     /// Fires the leader's heartbeat timer and delivers the resulting messages.
-    pub fn heartbeat_round(&mut self, leader: Node, followers: &[Node]) -> Scripted {
+    pub fn heartbeat_round(&mut self, leader: Node, followers: &[Node]) -> ScriptResult {
         self.heartbeat(leader)?;
         self.exchange(leader, followers)
     }
@@ -209,7 +213,7 @@ impl Driver<'_> {
         &mut self,
         select: impl Fn(&Message) -> bool,
         goal: impl Fn(&Cluster) -> bool,
-    ) -> Scripted<bool> {
+    ) -> ScriptResult<bool> {
         // A wave is the selected messages that are in flight now. Their responses form the next
         // wave.
         for _ in 0..EXCHANGE_WAVES {
@@ -230,16 +234,18 @@ impl Driver<'_> {
 impl Driver<'_> {
     /// Makes `node` a candidate in a new term, and leaves its vote requests in flight. If the program
     /// uses pre-vote, `voters` take part in it. Returns false if they do not let it campaign.
-    pub fn try_campaign(&mut self, node: Node, voters: &[Node]) -> Scripted<bool> {
+    pub fn try_campaign(&mut self, node: Node, voters: &[Node]) -> ScriptResult<bool> {
         let old_term = self.state(node).term;
+        // Pre-vote is not a standard message, so any type that the program has defined counts.
         let is_pre_vote =
-            |message: &Message| message.body.is_custom() && connects(message, node, voters);
+            |message: &Message| message.body.is_custom() && travels_between(message, node, voters);
         let is_campaigning = |cluster: &Cluster| {
             let state = cluster.state(node);
             state.role == Role::Candidate && state.term > old_term
         };
         for attempt in 0..ELECTION_ATTEMPTS {
-            // The voters may have ignored the first attempt because they still know a leader.
+            // Before the second attempt, make the voters forget their leader. They may have ignored
+            // the first attempt because of it.
             if attempt == 1 {
                 self.forget_leader(voters)?;
             }
@@ -251,42 +257,43 @@ impl Driver<'_> {
         Ok(false)
     }
 
-    pub fn campaign(&mut self, node: Node, voters: &[Node]) -> Scripted {
+    pub fn campaign(&mut self, node: Node, voters: &[Node]) -> ScriptResult {
         let started = self.try_campaign(node, voters)?;
-        ensure(started, format!("{node} did not become a candidate"))
+        skip_unless(started, format!("{node} did not become a candidate"))
     }
 
     /// Runs elections in which `node` reaches only `voters`, and returns whether it wins one. Earlier
     /// messages are delayed, and the winner's first requests stay in flight.
-    pub fn try_elect(&mut self, node: Node, voters: &[Node]) -> Scripted<bool> {
+    pub fn try_elect(&mut self, node: Node, voters: &[Node]) -> ScriptResult<bool> {
         self.depose(node)?;
-        ensure(
+        skip_unless(
             !self.state(node).is_leader(),
             format!("{node} did not step down"),
         )?;
         for attempt in 0..ELECTION_ATTEMPTS {
-            // The first attempt may have failed only because the candidate's term was behind. After
-            // two failures, assume that the voters ignore it because they know a leader.
+            // The first attempt may fail only because the candidate's term is behind. After two
+            // failures, assume that the voters ignore the candidate because they still know a
+            // leader.
             if attempt == 2 {
                 self.forget_leader(voters)?;
             }
             self.delay_all();
             self.time_out(node)?;
             let has_won = |cluster: &Cluster| cluster.state(node).is_leader();
-            if self.deliver_until(|message| connects(message, node, voters), has_won)? {
+            if self.deliver_until(|message| travels_between(message, node, voters), has_won)? {
                 return Ok(true);
             }
         }
         Ok(false)
     }
 
-    pub fn elect(&mut self, node: Node, voters: &[Node]) -> Scripted {
+    pub fn elect(&mut self, node: Node, voters: &[Node]) -> ScriptResult {
         let won = self.try_elect(node, voters)?;
-        ensure(won, format!("{node} did not win an election"))
+        skip_unless(won, format!("{node} did not win an election"))
     }
 
     /// Lets the voters time out, because a node may ignore candidates while it knows a leader.
-    fn forget_leader(&mut self, voters: &[Node]) -> Scripted {
+    fn forget_leader(&mut self, voters: &[Node]) -> ScriptResult {
         // Set the messages in flight aside, so that only the voters' new messages are delayed.
         let earlier = std::mem::take(&mut self.in_flight);
         for &voter in voters {
@@ -299,7 +306,7 @@ impl Driver<'_> {
     }
 
     /// Tries to make a leader step down without changing its log.
-    fn depose(&mut self, node: Node) -> Scripted {
+    fn depose(&mut self, node: Node) -> ScriptResult {
         let term = self.state(node).term;
         // First try a vote request from a later term that has already been sent to the node.
         let is_newer_request = |sent: &&Rc<Sent>| {
@@ -315,7 +322,8 @@ impl Driver<'_> {
         if self.state(node).is_leader() {
             self.deliver(request.as_slice())?;
         }
-        // A leader may ignore candidates, but not a rejection from a later term.
+        // A leader may ignore candidates, but not a rejection from a later term. So if it still
+        // leads, let it send a heartbeat to a node with a later term, and deliver the rejection.
         let newer_peer = self
             .cluster
             .trace
@@ -323,11 +331,12 @@ impl Driver<'_> {
             .find(|peer| self.state(*peer).term > term);
         if let Some(peer) = newer_peer.filter(|_| self.state(node).is_leader()) {
             self.heartbeat(node)?;
-            let mut responses = self.responses(node, peer)?;
+            let mut responses = self.deliver_and_hold_responses(node, peer)?;
             responses.retain(|sent| !sent.message.body.is_leader_request());
             self.deliver(&responses)?;
         }
-        // As a last resort, a restart makes it a follower.
+        // As a last resort, a restart makes it a follower. That keeps its log only if the program
+        // has implemented `save`.
         if self.state(node).is_leader() && self.cluster.has_saved(node) {
             self.restart(node)?;
         }
@@ -338,7 +347,7 @@ impl Driver<'_> {
 /// Replication.
 impl Driver<'_> {
     /// Elects `leader` and commits a write on all nodes, so that every log is identical and not empty.
-    pub fn bootstrap(&mut self, leader: Node) -> Scripted {
+    pub fn start_with_leader(&mut self, leader: Node) -> ScriptResult {
         let followers = Vec::from_iter(leader.peers(self.cluster.trace.setup.size));
         self.elect(leader, &followers)?;
         self.commit_write(leader, &followers)?;
@@ -346,11 +355,11 @@ impl Driver<'_> {
         self.heartbeat_round(leader, &followers)
     }
 
-    /// Sends `count` writes to the leader without delivering anything, and returns the last one.
+    /// Sends `count` writes to the leader without delivering any message, and returns the last one.
     ///
-    /// A new leader may reject writes until its no-op is committed. The no-op then serves as the
-    /// uncommitted entry that the script needs.
-    pub fn append(&mut self, leader: Node, count: usize) -> Scripted<Request> {
+    /// Scripts use this to give the leader uncommitted entries. A new leader may reject writes
+    /// until its no-op is committed. That is accepted, because the no-op is such an entry too.
+    pub fn append_uncommitted(&mut self, leader: Node, count: usize) -> ScriptResult<Request> {
         for _ in 1..count {
             self.write(leader)?;
         }
@@ -362,12 +371,12 @@ impl Driver<'_> {
         let state = self.state(leader);
         let appended =
             state.log.len() > state.commit && state.contains(state.log.len(), state.term);
-        ensure(appended, format!("{leader} did not append a write"))?;
+        skip_unless(appended, format!("{leader} did not append a write"))?;
         Ok(last)
     }
 
     /// Runs until the followers have the leader's current log. The last response stays in flight.
-    pub fn replicate(&mut self, leader: Node, followers: &[Node]) -> Scripted {
+    pub fn replicate(&mut self, leader: Node, followers: &[Node]) -> ScriptResult {
         let log = self.state(leader).log.clone();
         self.lead_until(leader, followers, "replicate its log", |cluster| {
             followers
@@ -377,14 +386,19 @@ impl Driver<'_> {
     }
 
     /// Runs until the client has a response to `write`, and stops before the followers learn more.
-    pub fn await_response(&mut self, leader: Node, followers: &[Node], write: Request) -> Scripted {
+    pub fn await_response(
+        &mut self,
+        leader: Node,
+        followers: &[Node],
+        write: Request,
+    ) -> ScriptResult {
         self.lead_until(leader, followers, "acknowledge a write", |cluster| {
             cluster.checker.is_acknowledged(write)
         })
     }
 
     /// Gets a new write acknowledged while the leader reaches only `followers`.
-    pub fn commit_write(&mut self, leader: Node, followers: &[Node]) -> Scripted {
+    pub fn commit_write(&mut self, leader: Node, followers: &[Node]) -> ScriptResult {
         let mut write = self.write(leader)?;
         if write.position_in(&self.state(leader).log).is_none() {
             // The leader may be waiting for its no-op to commit. Let it, and try again.
@@ -402,13 +416,13 @@ impl Driver<'_> {
         followers: &[Node],
         task: &str,
         goal: impl Fn(&Cluster) -> bool,
-    ) -> Scripted {
+    ) -> ScriptResult {
         for _ in 0..MAX_HEARTBEATS {
-            if self.deliver_until(|message| connects(message, leader, followers), &goal)? {
+            if self.deliver_until(|message| travels_between(message, leader, followers), &goal)? {
                 return Ok(());
             }
             let is_leader = self.state(leader).is_leader();
-            ensure(
+            skip_unless(
                 is_leader,
                 format!("{leader} stepped down before it could {task}"),
             )?;
@@ -419,7 +433,7 @@ impl Driver<'_> {
 }
 
 /// Whether the message travels between `node` and one of `peers`, in either direction.
-fn connects(message: &Message, node: Node, peers: &[Node]) -> bool {
+fn travels_between(message: &Message, node: Node, peers: &[Node]) -> bool {
     message.src == node && peers.contains(&message.dest)
         || message.dest == node && peers.contains(&message.src)
 }

@@ -1,12 +1,12 @@
 //! Scripts about votes and terms. The comment on each names the mistake that it exposes.
 
-use super::driver::{Driver, Scripted, any_accepted, ensure};
+use super::driver::{Driver, ScriptResult, any_accepted, skip_unless};
 use crate::protocol::Node;
 
 /// Two candidates each get half of the votes. Exposes voting twice, and taking half for a majority.
-pub fn split_vote(driver: &mut Driver) -> Scripted {
+pub fn split_vote(driver: &mut Driver) -> ScriptResult {
     let [first, second, left, right] = driver.nodes();
-    compete(driver, &[first, second], &[left, right])?;
+    campaign_in_same_term(driver, &[first, second], &[left, right])?;
     driver.exchange(first, &[left])?;
     driver.exchange(second, &[right])?;
     driver.exchange(first, &[right, second])?;
@@ -14,11 +14,11 @@ pub fn split_vote(driver: &mut Driver) -> Scripted {
 }
 
 /// One vote arrives three times. Exposes counting responses instead of voters.
-pub fn duplicate_vote(driver: &mut Driver) -> Scripted {
+pub fn duplicate_vote(driver: &mut Driver) -> ScriptResult {
     let [candidate, voter, others @ ..] = driver.nodes::<5>();
     driver.campaign(candidate, &others)?;
-    let vote = driver.responses(candidate, voter)?;
-    ensure(
+    let vote = driver.deliver_and_hold_responses(candidate, voter)?;
+    skip_unless(
         any_accepted(&vote),
         format!("{voter} did not grant its vote"),
     )?;
@@ -27,16 +27,15 @@ pub fn duplicate_vote(driver: &mut Driver) -> Scripted {
 
 /// A vote from one election would complete a majority in the next. Exposes counting late votes, and
 /// keeping the tally across elections.
-pub fn old_term_vote(driver: &mut Driver) -> Scripted {
+pub fn old_term_vote(driver: &mut Driver) -> ScriptResult {
     let [candidate, old_voter, new_voter, others @ ..] = driver.nodes::<5>();
     driver.campaign(candidate, &others)?;
-    let old_vote = driver.responses(candidate, old_voter)?;
-    ensure(
+    let old_vote = driver.deliver_and_hold_responses(candidate, old_voter)?;
+    skip_unless(
         any_accepted(&old_vote),
         format!("{old_voter} did not grant its vote"),
     )?;
-    // `variant` picks one of the four values by seed.
-    let arrives_late = driver.variant([true, false, true, false]);
+    let arrives_late = driver.pick_by_seed([true, false, true, false]);
     if !arrives_late {
         driver.deliver(&old_vote)?;
     }
@@ -50,11 +49,11 @@ pub fn old_term_vote(driver: &mut Driver) -> Scripted {
 
 /// A vote request arrives after the term's leader has been heard. Exposes clearing the vote when
 /// following a leader or stepping down.
-pub fn late_candidate(driver: &mut Driver) -> Scripted {
+pub fn late_candidate(driver: &mut Driver) -> ScriptResult {
     let [winner, loser, latecomer, left, right] = driver.nodes();
-    compete(driver, &[winner, loser, latecomer], &[left, right])?;
+    campaign_in_same_term(driver, &[winner, loser, latecomer], &[left, right])?;
     driver.exchange(winner, &[left, right])?;
-    ensure(
+    skip_unless(
         driver.state(winner).is_leader(),
         format!("{winner} did not win an election"),
     )?;
@@ -64,14 +63,14 @@ pub fn late_candidate(driver: &mut Driver) -> Scripted {
 
 /// A deposed leader's requests reach a candidate, a leader and a follower of a later term. Exposes
 /// yielding to them, storing their entries and resetting the timer.
-pub fn old_leader(driver: &mut Driver) -> Scripted {
+pub fn old_leader(driver: &mut Driver) -> ScriptResult {
     let [old, new, follower] = driver.nodes();
-    driver.bootstrap(old)?;
-    driver.append(old, 1)?;
+    driver.start_with_leader(old)?;
+    driver.append_uncommitted(old, 1)?;
     driver.heartbeat(old)?;
     let to_new = driver.intercept(old, new);
     let to_follower = driver.intercept(old, follower);
-    ensure(!to_new.is_empty(), format!("{old} sent nothing to {new}"))?;
+    skip_unless(!to_new.is_empty(), format!("{old} sent nothing to {new}"))?;
     driver.campaign(new, &[follower])?;
     driver.deliver(&to_new)?;
     driver.elect(new, &[follower])?;
@@ -81,10 +80,10 @@ pub fn old_leader(driver: &mut Driver) -> Scripted {
 
 /// A long log with old terms competes with a short log with newer ones, and then two logs differ only
 /// in length. Exposes a wrong "up-to-date" comparison (section 5.4.1).
-pub fn election_restriction(driver: &mut Driver) -> Scripted {
+pub fn election_restriction(driver: &mut Driver) -> ScriptResult {
     let [long, short, voter] = driver.nodes();
-    driver.bootstrap(long)?;
-    driver.append(long, 6)?;
+    driver.start_with_leader(long)?;
+    driver.append_uncommitted(long, 6)?;
     driver.elect(short, &[voter])?;
     driver.commit_write(short, &[voter])?;
     // The voter has the newer term, so it must reject the longer log.
@@ -98,7 +97,11 @@ pub fn election_restriction(driver: &mut Driver) -> Scripted {
 }
 
 /// Makes all `candidates` campaign in the same term, with their vote requests still in flight.
-pub fn compete(driver: &mut Driver, candidates: &[Node], voters: &[Node]) -> Scripted {
+pub fn campaign_in_same_term(
+    driver: &mut Driver,
+    candidates: &[Node],
+    voters: &[Node],
+) -> ScriptResult {
     for &candidate in candidates {
         driver.campaign(candidate, voters)?;
     }
@@ -106,5 +109,5 @@ pub fn compete(driver: &mut Driver, candidates: &[Node], voters: &[Node]) -> Scr
     let same_term = candidates
         .iter()
         .all(|candidate| driver.state(*candidate).term == term);
-    ensure(same_term, "the candidates chose different terms")
+    skip_unless(same_term, "the candidates chose different terms")
 }

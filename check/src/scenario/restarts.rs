@@ -1,25 +1,25 @@
 //! Scripts that restart a node right after it has made a promise. They need `save`.
 
-use super::driver::{Driver, Scripted, any_accepted, ensure};
-use super::elections::compete;
+use super::driver::{Driver, ScriptResult, any_accepted, skip_unless};
+use super::elections::campaign_in_same_term;
 
 /// A voter and a candidate restart in the middle of an election. Exposes not saving the vote, or
 /// saving it only together with a new term.
-pub fn vote_after_restart(driver: &mut Driver) -> Scripted {
+pub fn vote_after_restart(driver: &mut Driver) -> ScriptResult {
     let [first, second, voter, lagging, old_leader] = driver.nodes();
-    if driver.variant([false, true, false, true]) {
+    if driver.pick_by_seed([false, true, false, true]) {
         // By refusing a lagging candidate, the voter enters the term without voting.
-        driver.bootstrap(old_leader)?;
+        driver.start_with_leader(old_leader)?;
         driver.commit_write(old_leader, &[first, second])?;
         driver.replicate(old_leader, &[first, second, voter])?;
         driver.delay_all();
         if driver.try_campaign(lagging, &[voter])? {
-            driver.flush(lagging, voter)?;
+            driver.deliver_in_flight(lagging, voter)?;
         }
     }
-    compete(driver, &[first, second], &[voter, lagging])?;
-    let vote = driver.responses(first, voter)?;
-    ensure(
+    campaign_in_same_term(driver, &[first, second], &[voter, lagging])?;
+    let vote = driver.deliver_and_hold_responses(first, voter)?;
+    skip_unless(
         any_accepted(&vote),
         format!("{voter} did not grant its vote"),
     )?;
@@ -30,15 +30,16 @@ pub fn vote_after_restart(driver: &mut Driver) -> Scripted {
 
 /// Nodes restart after appending, after acknowledging and after overwriting entries. Exposes saving
 /// the log only in some handlers, or only when its length changes.
-pub fn log_after_restart(driver: &mut Driver) -> Scripted {
+pub fn log_after_restart(driver: &mut Driver) -> ScriptResult {
     let [old, new, follower] = driver.nodes();
-    driver.bootstrap(old)?;
-    driver.append(old, driver.variant([1, 2, 3, 2]))?;
+    driver.start_with_leader(old)?;
+    driver.append_uncommitted(old, driver.pick_by_seed([1, 2, 3, 2]))?;
     driver.heartbeat(old)?;
     driver.restart(old)?;
-    // The old leader learns the term now, so that overwriting its log is the only change of that step.
+    // The old leader takes part in the election, so it learns the new term now. When its log is
+    // overwritten later, no change of term can trigger the save.
     driver.elect(new, &[old, follower])?;
-    driver.append(new, driver.variant([1, 1, 1, 3]))?;
+    driver.append_uncommitted(new, driver.pick_by_seed([1, 1, 1, 3]))?;
     driver.replicate(new, &[follower])?;
     driver.restart(follower)?;
     driver.heartbeat(new)?;
@@ -52,14 +53,14 @@ pub fn log_after_restart(driver: &mut Driver) -> Scripted {
 
 /// All nodes restart after a write is acknowledged, and the next leader gets a read. Exposes losing
 /// the write, and not rebuilding the state machine from the log.
-pub fn full_restart(driver: &mut Driver) -> Scripted {
+pub fn full_restart(driver: &mut Driver) -> ScriptResult {
     let nodes @ [old, current, lagging] = driver.nodes();
-    driver.bootstrap(old)?;
+    driver.start_with_leader(old)?;
     driver.commit_write(old, &[current])?;
     nodes
         .into_iter()
         .try_for_each(|node| driver.restart(node))?;
-    let leader = driver.variant([old, current, old, current]);
+    let leader = driver.pick_by_seed([old, current, old, current]);
     driver.elect(leader, &[lagging])?;
     driver.read(leader)?;
     driver.replicate(leader, &[lagging])?;

@@ -20,7 +20,7 @@ use std::rc::Rc;
 #[derive(Default)]
 pub struct Model {
     shared: Shared,
-    nodes: [Memory; MAX_NODES],
+    nodes: [VolatileState; MAX_NODES],
 }
 
 /// The configuration, and the tables that stand in for serialization.
@@ -37,24 +37,29 @@ struct Shared {
     sessions: BTreeMap<i64, Session>,
 }
 
-/// The parts of a message or a save that the checker does not read.
+/// The content of a message or a save, beyond the fields that the checker reads. A real program
+/// would put it into the JSON line.
 #[derive(Clone, Default)]
 struct Payload {
-    sender: Rc<State>,
+    /// The state of the node when it sent or saved this.
+    sender_state: Rc<State>,
     snapshot: Rc<StateMachine>,
-    /// In a response: the last matching position, or after a rejection the next one to try.
+    /// In a response: the last matching log position, or after a rejection the leader's next one to
+    /// try.
     position: usize,
     /// The leader's ReadIndex round, which responses echo.
     round: u64,
     /// In a response: the position of the request's previous entry.
     prev: usize,
+    /// A client request that a follower passes on to the leader.
     forwarded: Option<Request>,
 }
 
 /// Everything that one node loses in a restart.
 #[derive(Default)]
-struct Memory {
+struct VolatileState {
     state: Rc<State>,
+    /// The state at the last save.
     saved: Rc<State>,
     machine: StateMachine,
     snapshot: Rc<StateMachine>,
@@ -63,14 +68,16 @@ struct Memory {
     leader: Option<Node>,
     next_index: [usize; MAX_NODES],
     match_index: [usize; MAX_NODES],
+    /// The number of heartbeat timeouts since the node became leader.
     heartbeats: usize,
     /// The peers that have responded since the last quorum check.
-    active: BTreeSet<Node>,
+    responsive_peers: BTreeSet<Node>,
     /// Requests that wait for the next heartbeat to be appended.
     buffered: Vec<Request>,
     /// Requests that wait for the entry at a position to be applied.
     pending: Vec<(usize, Request)>,
     reads: Vec<PendingRead>,
+    /// The number of the latest heartbeat round that a ReadIndex read has started.
     round: u64,
 }
 
@@ -123,7 +130,7 @@ impl Program for Model {
 struct Handler<'a> {
     id: Node,
     shared: &'a mut Shared,
-    node: &'a mut Memory,
+    node: &'a mut VolatileState,
     /// Messages and client responses that wait for the step's `save`.
     outbox: Vec<Rc<Message>>,
     responses: Vec<(i64, Response)>,
@@ -132,7 +139,7 @@ struct Handler<'a> {
 
 impl Handler<'_> {
     /// Whether this bug or legal variant is enabled.
-    fn has(&self, quirk: Quirk) -> bool {
+    fn has_quirk(&self, quirk: Quirk) -> bool {
         self.shared.quirks & (1 << quirk as u32) != 0
     }
 
@@ -149,17 +156,18 @@ impl Handler<'_> {
     }
 
     fn majority(&self) -> usize {
-        if self.has(HalfIsMajority) {
+        if self.has_quirk(HalfIsMajority) {
             self.shared.size.div_ceil(2)
         } else {
             self.shared.size / 2 + 1
         }
     }
 
-    /// Stores a payload together with the node's current state, and returns the line that refers to it.
-    fn serialize(&mut self, payload: Payload) -> Rc<str> {
+    /// Stands in for JSON encoding. Adds the node's current state and snapshot to the payload,
+    /// stores it in the shared list, and returns its index as the text of a protocol line.
+    fn store_payload(&mut self, payload: Payload) -> Rc<str> {
         let payload = Payload {
-            sender: self.state(),
+            sender_state: self.state(),
             snapshot: self.node.snapshot.clone(),
             ..payload
         };
@@ -167,7 +175,8 @@ impl Handler<'_> {
         (self.shared.payloads.len() - 1).to_string().into()
     }
 
-    fn deserialize(&self, line: &str) -> Payload {
+    /// Looks up the payload whose index is the text of `line`.
+    fn load_payload(&self, line: &str) -> Payload {
         self.shared.payloads[line.parse::<usize>().unwrap()].clone()
     }
 
@@ -176,7 +185,7 @@ impl Handler<'_> {
     }
 
     fn send_with(&mut self, dest: Node, body: Body, payload: Payload) {
-        let line = self.serialize(payload);
+        let line = self.store_payload(payload);
         self.outbox.push(Rc::new(Message {
             src: self.id,
             dest,
@@ -188,16 +197,17 @@ impl Handler<'_> {
     /// Applies committed entries, saves, sends, and returns the state to report.
     fn end_step(mut self) -> Rc<State> {
         self.apply_committed();
-        if self.shared.snapshots && self.has(CompactsUnprompted) {
+        if self.shared.snapshots && self.has_quirk(CompactsUnprompted) {
             self.compact();
         }
         let needs_save = self.needs_save();
-        if self.has(SendsBeforeSave) {
+        if self.has_quirk(SendsBeforeSave) {
             self.flush();
         }
         if needs_save {
             self.node.saved = self.state();
-            let line = self.serialize(Payload::default());
+            // A save needs only the state and the snapshot, which every stored payload gets.
+            let line = self.store_payload(Payload::default());
             self.output.record_save(line, None);
         }
         self.flush();
@@ -211,20 +221,22 @@ impl Handler<'_> {
         reported
     }
 
+    /// Emits the messages and responses that have been waiting for the step's save.
     fn flush(&mut self) {
         self.output.messages.append(&mut self.outbox);
         self.output.responses.append(&mut self.responses);
     }
 
-    /// Whether the step must write its state. Each `has` selects a bug or variant that saves less.
+    /// Whether the step must save its state. Some quirks (bugs or legal variants) save less often.
     fn needs_save(&self) -> bool {
-        let Memory { saved, state, .. } = &*self.node;
+        let VolatileState { saved, state, .. } = &*self.node;
         let is_silent = self.outbox.is_empty() && self.responses.is_empty();
-        if is_silent && self.has(LazySave) {
+        if is_silent && self.has_quirk(LazySave) {
             return false;
         }
-        let vote_changed = saved.voted_for != state.voted_for && !self.has(VoteSavedOnlyWithTerm);
-        let log_changed = match self.has(LogSavedOnlyIfResized) {
+        let vote_changed =
+            saved.voted_for != state.voted_for && !self.has_quirk(VoteSavedOnlyWithTerm);
+        let log_changed = match self.has_quirk(LogSavedOnlyIfResized) {
             true => saved.log.len() != state.log.len(),
             false => saved.log != state.log,
         };
@@ -233,93 +245,95 @@ impl Handler<'_> {
 
     fn init(&mut self, saved: Option<&str>) {
         let Payload {
-            sender: saved,
+            sender_state: saved,
             snapshot,
             ..
-        } = saved.map(|line| self.deserialize(line)).unwrap_or_default();
-        // Restore the saved state. Each `has` selects a bug or variant that restores it
-        // differently.
+        } = saved
+            .map(|line| self.load_payload(line))
+            .unwrap_or_default();
+        // Restore the saved state. Some quirks (bugs or legal variants) restore it differently.
         let state = Rc::new(State {
             role: Role::Follower,
-            voted_for: saved.voted_for.filter(|_| !self.has(VoteNotSaved)),
-            log: if self.has(LogNotSaved) {
+            voted_for: saved.voted_for.filter(|_| !self.has_quirk(VoteNotSaved)),
+            log: if self.has_quirk(LogNotSaved) {
                 Vec::new()
             } else {
                 saved.log.clone()
             },
-            commit: if self.has(CommitRestartsAtZero) {
+            commit: if self.has_quirk(CommitRestartsAtZero) {
                 0
             } else {
                 saved.snapshot
             },
-            first_index: if self.has(FirstIndex0) {
+            first_index: if self.has_quirk(FirstIndex0) {
                 0
-            } else if self.has(FirstIndex2) {
+            } else if self.has_quirk(FirstIndex2) {
                 2
             } else {
                 1
             },
             ..*saved
         });
-        let machine = match self.has(SnapshotDataNotRestored) {
+        let machine = match self.has_quirk(SnapshotDataNotRestored) {
             true => StateMachine::empty_at(saved.snapshot),
             false => (*snapshot).clone(),
         };
-        *self.node = Memory {
+        *self.node = VolatileState {
             saved: state.clone(),
             state,
             machine,
             snapshot,
-            ..Memory::default()
+            ..VolatileState::default()
         };
     }
 
     /// Applies the rule for higher terms, and dispatches a message.
     fn receive(&mut self, message: &Message) {
         let Message { src, ref body, .. } = *message;
-        let payload = self.deserialize(&message.line);
-        let ignores_candidates = self.has(StickyLeader) && self.node.leader.is_some();
+        let payload = self.load_payload(&message.line);
+        let ignores_candidates = self.has_quirk(StickyLeader) && self.node.leader.is_some();
         if ignores_candidates && matches!(body.name(), "request_vote" | "pre_vote") {
             return;
         }
-        let term = payload.sender.term;
-        let ignores_term = self.has(IgnoresTermInResponses) && body.accepted().is_some();
+        let term = payload.sender_state.term;
+        let ignores_term = self.has_quirk(IgnoresTermInResponses) && body.accepted().is_some();
         if term > self.state().term && !ignores_term {
             self.adopt_term(term);
         }
-        // A correct leader ignores acknowledgments from earlier terms. Three bugs count some of
-        // them.
+        // A correct leader ignores acknowledgments from earlier terms. One bug counts them all. Two
+        // subtler bugs count them only if the last acknowledged entry (`position`) lies within the
+        // log, or if the request's previous entry (`prev`) also agrees with nextIndex.
         let is_current = term == self.state().term;
-        // `position` is the last entry that a response acknowledges, and `prev` is the previous
-        // entry of the request that it responds to.
         let is_within_log = payload.position <= self.state().log.len();
         let is_in_sequence = is_within_log && payload.prev + 1 == self.node.next_index[src.0];
-        let counts_old_ack = self.has(CountsOldAcknowledgments)
-            || self.has(CountsOldAcknowledgmentsWithinLog) && is_within_log
-            || self.has(CountsOldAcknowledgmentsInSequence) && is_in_sequence;
+        let counts_old_ack = self.has_quirk(CountsOldAcknowledgments)
+            || self.has_quirk(CountsOldAcknowledgmentsWithinLog) && is_within_log
+            || self.has_quirk(CountsOldAcknowledgmentsInSequence) && is_in_sequence;
         match *body {
-            Body::RequestVote { .. } => self.request_vote(src, &payload.sender),
+            Body::RequestVote { .. } => self.request_vote(src, &payload.sender_state),
             Body::RequestVoteRes {
                 vote_granted: true, ..
-            } if is_current || self.has(CountsOldVotes) => {
+            } if is_current || self.has_quirk(CountsOldVotes) => {
                 self.count_vote(src);
             }
             Body::AppendEntries(request) => self.append_entries(src, request, &payload),
             Body::AppendEntriesRes { success, .. } if is_current || success && counts_old_ack => {
-                self.append_response(src, success, &payload);
+                self.on_append_response(src, success, &payload);
             }
             Body::AppendEntriesRes { .. }
-                if self.has(ReadIndexCountsOldTerms) && self.state().is_leader() =>
+                if self.has_quirk(ReadIndexCountsOldTerms) && self.state().is_leader() =>
             {
                 self.confirm_reads(src, payload.round);
             }
             Body::InstallSnapshot { .. } => self.install_snapshot(src, &payload),
             Body::InstallSnapshotRes { .. } if is_current => {
-                self.append_response(src, true, &payload)
+                let success = true;
+                self.on_append_response(src, success, &payload)
             }
+            // The model defines three message types: forward, pre_vote and pre_vote_res.
             Body::Custom(ref name) => match payload.forwarded {
                 Some(request) => self.client_request(request),
-                None if &**name == "pre_vote" => self.pre_vote(src, &payload.sender),
+                None if &**name == "pre_vote" => self.pre_vote(src, &payload.sender_state),
                 None => self.count_pre_vote(src),
             },
             _ => {}
@@ -328,15 +342,15 @@ impl Handler<'_> {
 
     fn adopt_term(&mut self, term: i64) {
         self.state_mut().term = term;
-        if !self.has(KeepsRoleInNewTerm) {
+        if !self.has_quirk(KeepsRoleInNewTerm) {
             self.state_mut().role = Role::Follower;
         }
-        if !self.has(KeepsVoteInNewTerm) {
+        if !self.has_quirk(KeepsVoteInNewTerm) {
             self.state_mut().voted_for = None;
         }
         self.drop_pending_requests();
         self.node.leader = None;
         self.node.pre_votes = None;
-        self.output.reset_timer |= self.has(ResetOnNewTerm);
+        self.output.reset_timer |= self.has_quirk(ResetOnNewTerm);
     }
 }

@@ -8,11 +8,18 @@ use std::time::Duration;
 
 const REFERENCE: &str = include_str!("../raft.py");
 /// A reference that also implements the optional stages.
-const EXTENDED: &str = include_str!("../raft_extended.py");
-const STATE: &str = r#"{"src":"S1","dest":"check","body":{"type":"state","role":"follower","term":0,"voted_for":null,"log":[],"commit_index":0}}"#;
+const EXTENDED_REFERENCE: &str = include_str!("../raft_extended.py");
+const STATE_LINE: &str = r#"{"src":"S1","dest":"check","body":{"type":"state","role":"follower","term":0,"voted_for":null,"log":[],"commit_index":0}}"#;
 /// Step timeouts for programs that respond, and for those that are expected not to.
-const LONG: Duration = Duration::from_secs(60);
-const SHORT: Duration = Duration::from_millis(500);
+const LONG_TIMEOUT: Duration = Duration::from_secs(60);
+const SHORT_TIMEOUT: Duration = Duration::from_millis(500);
+
+const ALL_DEFAULT_CASES: Option<Stage> = None;
+const DEFAULT_RUNS: Option<u64> = None;
+
+fn runs(count: u64) -> Option<u64> {
+    Some(count)
+}
 
 fn run(command: &[&str], options: &Options, timeout: Duration) -> Report {
     let command = Vec::from_iter(command.iter().map(OsString::from));
@@ -22,19 +29,20 @@ fn run(command: &[&str], options: &Options, timeout: Duration) -> Report {
     Report::new(outcome, options, processes)
 }
 
-fn shell(script: &str, timeout: Duration) -> Report {
+fn check_shell_script(script: &str, timeout: Duration) -> Report {
     run(&["sh", "-c", script], &Options::default(), timeout)
 }
 
-/// Checks the reference implementation after replacing parts of its source.
-fn python(edits: &[(&str, &str)], stage: Option<Stage>, runs: Option<u64>) -> Report {
+/// Checks the Python reference implementation after applying `edits` to its source. Each edit is a
+/// pair of the old text and its replacement.
+fn check_reference(edits: &[(&str, &str)], stage: Option<Stage>, runs: Option<u64>) -> Report {
     let mut source = REFERENCE.to_string();
     for (old, new) in edits {
         assert!(source.contains(old), "{old}");
         source = source.replace(old, new);
     }
     let cases = stage.map_or_else(Case::defaults, |stage| vec![Case::Stage(stage)]);
-    run_python(
+    check_python(
         &source,
         &Options {
             cases,
@@ -44,10 +52,14 @@ fn python(edits: &[(&str, &str)], stage: Option<Stage>, runs: Option<u64>) -> Re
     )
 }
 
-fn run_python(source: &str, options: &Options) -> Report {
+fn check_python(source: &str, options: &Options) -> Report {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, source).unwrap();
-    run(&["python3", file.path().to_str().unwrap()], options, LONG)
+    run(
+        &["python3", file.path().to_str().unwrap()],
+        options,
+        LONG_TIMEOUT,
+    )
 }
 
 #[track_caller]
@@ -74,14 +86,14 @@ fn assert_error(report: &Report, kind: &str, expected_text: &str) {
 #[test]
 #[ignore = "run by `cargo xtask test checker-all`"]
 fn the_reference_passes_the_full_check() {
-    let report = python(&[], None, None);
+    let report = check_reference(&[], ALL_DEFAULT_CASES, DEFAULT_RUNS);
     assert_eq!(report.exit_code(), 0, "{report}");
 }
 
 #[test]
 fn the_reference_passes_with_any_first_index() {
     for first in ["FIRST_INDEX = 0", "FIRST_INDEX = 1", "FIRST_INDEX = 2"] {
-        let report = python(&[("FIRST_INDEX = 1", first)], None, Some(1));
+        let report = check_reference(&[("FIRST_INDEX = 1", first)], ALL_DEFAULT_CASES, runs(1));
         let text = report.to_string();
         assert_eq!(report.exit_code(), 0, "{text}");
         assert!(
@@ -99,13 +111,15 @@ fn the_extended_reference_passes_the_optional_stages() {
         strict: true,
         ..Options::default()
     };
-    let report = run_python(EXTENDED, &options);
+    let report = check_python(EXTENDED_REFERENCE, &options);
     assert_eq!(report.exit_code(), 0, "{report}");
-    let report = python(&[], Some(Stage::SingleNode), None);
+    // The basic reference fails an optional stage: it counts votes only when a response arrives.
+    let report = check_reference(&[], Some(Stage::SingleNode), DEFAULT_RUNS);
     assert_violation(&report, "Candidates 2", "1 of 1 votes");
 }
 
-/// Each pair is a text replacement in the Python reference. These move `save` after the messages.
+/// Each pair is a text replacement in the Python reference. `save_last` removes the line that moves
+/// `save` ahead of the step's messages.
 #[test]
 fn sending_before_save_is_a_warning() {
     let save_last = ("self.outbox.insert(0, self.outbox.pop())", "");
@@ -115,20 +129,25 @@ fn sending_before_save_is_a_warning() {
         "list(self.log)]; self.term and self.send('check', 'save', data=before)",
     );
     for edits in [&[save_last][..], &[save_last, redundant_save]] {
-        let report = python(edits, Some(Stage::Election), Some(1));
+        let report = check_reference(edits, Some(Stage::Election), runs(1));
         assert_eq!(report.exit_code(), 0, "{report}");
         assert_eq!(report.json()["warnings"][0]["name"], "sends-before-save");
     }
+    // With `--strict` it is a violation. In a one-node cluster, the early message is `write_ok`.
     let options = Options {
         cases: vec![Case::Stage(Stage::SingleNode)],
         strict: true,
         ..Options::default()
     };
-    let report = run_python(&EXTENDED.replace(save_last.0, save_last.1), &options);
+    let report = check_python(
+        &EXTENDED_REFERENCE.replace(save_last.0, save_last.1),
+        &options,
+    );
     assert_violation(&report, "Persistent state", "`write_ok` before `save`");
 }
 
-/// Edits the Python reference to use `_ok` response types, `init_ok`, and another `src` for clients.
+/// Programs written for Jepsen's Maelstrom must pass. The edits make the reference use `_ok`
+/// response types, send `init_ok`, and use another `src` in responses to the client.
 #[test]
 fn maelstrom_conventions_pass() {
     let edits = [
@@ -142,10 +161,11 @@ fn maelstrom_conventions_pass() {
             r#""src": "n0" if dest == "C1" else self.id"#,
         ),
     ];
-    let report = python(&edits, Some(Stage::Faults), Some(2));
+    let report = check_reference(&edits, Some(Stage::Faults), runs(2));
     assert_eq!(report.exit_code(), 0, "{report}");
 }
 
+/// Edits the reference to misspell a response type, as `X_reply` instead of `X_res`.
 #[test]
 fn an_unknown_type_explains_a_missing_response() {
     for (name, rule) in [
@@ -153,12 +173,18 @@ fn an_unknown_type_explains_a_missing_response() {
         ("append_entries", "AppendEntries 2"),
     ] {
         let wrong = format!("{name}_reply");
-        let report = python(&[(&format!("{name}_res"), &wrong)], None, None);
+        let report = check_reference(
+            &[(&format!("{name}_res"), &wrong)],
+            ALL_DEFAULT_CASES,
+            DEFAULT_RUNS,
+        );
         assert_violation(&report, rule, &format!("unknown type `{wrong}`"));
     }
 }
 
 /// Outside the snapshot stages, a program may use the snapshot field and type names for anything.
+/// The edits add a `snapshot_index` and an `install_snapshot` that would be invalid in those
+/// stages.
 #[test]
 fn snapshot_names_are_free_outside_the_snapshot_stages() {
     let edits = [
@@ -172,11 +198,12 @@ fn snapshot_names_are_free_outside_the_snapshot_stages() {
             "    on_read = on_write\n    on_install_snapshot = lambda *_: None",
         ),
     ];
-    let report = python(&edits, Some(Stage::Election), Some(1));
+    let report = check_reference(&edits, Some(Stage::Election), runs(1));
     assert_eq!(report.exit_code(), 0, "{report}");
 }
 
-/// Edits the Python reference so that nextIndex starts too low, and the follower rejects that.
+/// The first edit makes nextIndex start one too low, so a leader with an empty log sends
+/// `prev_log_index` -1. The second makes the follower reject that.
 #[test]
 fn a_negative_prev_log_index_is_blamed_on_the_leader() {
     let edits = [
@@ -186,14 +213,14 @@ fn a_negative_prev_log_index_is_blamed_on_the_leader() {
         ),
         ("success = prev <=", "success = 0 <= prev <="),
     ];
-    let report = python(&edits, None, None);
+    let report = check_reference(&edits, ALL_DEFAULT_CASES, DEFAULT_RUNS);
     assert_violation(&report, "Arguments", "sent prev_log_index -1");
     let output = report.json()["failure"]["last_step"]["output"].to_string();
     assert!(output.contains("leader_commit"), "{report}");
 }
 
-/// The edited reference always sends -1 for "no entry", and its follower truncates too much. The
-/// follower is to blame.
+/// The first two edits make -1 the program's way to say "no previous entry". The third makes the
+/// follower truncate too much. The follower is to blame, not the leader that sent -1.
 #[test]
 fn minus_one_for_no_entry_does_not_shift_the_blame() {
     let edits = [
@@ -208,19 +235,20 @@ fn minus_one_for_no_entry_does_not_shift_the_blame() {
         ),
     ];
     assert_violation(
-        &python(&edits, Some(Stage::Replication), None),
+        &check_reference(&edits, Some(Stage::Replication), DEFAULT_RUNS),
         "AppendEntries 3",
         "deleted an entry",
     );
 }
 
+/// The edited follower crashes once its log has three entries.
 #[test]
 fn a_crash_is_shrunk() {
     let crash = (
         "if success:",
         "if success:\n            assert len(self.log) < 3",
     );
-    let report = python(&[crash], Some(Stage::Replication), None);
+    let report = check_reference(&[crash], Some(Stage::Replication), DEFAULT_RUNS);
     assert_error(&report, "exit", "exit status: 1");
     let failure = &report.json()["failure"];
     assert!(failure["original_steps"].as_u64() > Some(20), "{report}");
@@ -240,24 +268,28 @@ fn other_json_styles_and_stray_prints_pass() {
             r"json.loads(line); print('\x1b[2Jdebug')",
         ),
     ];
-    let report = python(&edits, Some(Stage::Restarts), Some(1));
+    let report = check_reference(&edits, Some(Stage::Restarts), runs(1));
     assert_eq!(report.exit_code(), 0, "{report}");
+    // The report quotes the stray line once, with the escape character made harmless.
     assert_eq!(report.to_string().matches(r"\u{1b}[2Jdebug").count(), 1);
 }
 
+/// Instead of rejecting a request, the edited follower passes it to S1 with only `dest` changed.
 #[test]
 fn a_forwarded_request_may_keep_the_client_as_its_source() {
     let reject = r#"self.send(src, "error", in_reply_to=body["msg_id"])"#;
     let forward = "self.id == 'S1' or print(json.dumps({**message, 'dest': 'S1'}))";
-    let report = python(&[(reject, forward)], Some(Stage::Faults), Some(2));
+    let report = check_reference(&[(reject, forward)], Some(Stage::Faults), runs(2));
     assert_eq!(report.exit_code(), 0, "{report}");
 }
 
+/// The program prints two lines that are not JSON: a banner, and a `state` with a trailing comma.
+/// The report must quote the second.
 #[test]
 fn a_malformed_message_is_quoted_rather_than_a_banner() {
-    let script = format!("echo banner; echo '{}'", STATE.replace("}}", ",}}"));
+    let script = format!("echo banner; echo '{}'", STATE_LINE.replace("}}", ",}}"));
     assert!(
-        shell(&script, LONG)
+        check_shell_script(&script, LONG_TIMEOUT)
             .to_string()
             .contains("damaged message (trailing comma")
     );
@@ -277,7 +309,7 @@ fn saved_data_returns_unchanged_even_if_it_exceeds_a_pipe() {
             "self.id = node_id; assert not saved or str(saved.pop(0)) == str(EXTRA)",
         ),
     ];
-    let report = python(&edits, Some(Stage::Restarts), Some(1));
+    let report = check_reference(&edits, Some(Stage::Restarts), runs(1));
     assert_eq!(report.exit_code(), 0, "{report}");
 }
 
@@ -288,16 +320,21 @@ fn state_that_survives_init_is_pointed_out() {
         ("FIRST_INDEX = 1", "FIRST_INDEX = 1; LOG = []"),
         ("(0, None, [])", "(0, None, LOG)"),
     ];
-    let report = python(&edits, Some(Stage::Replication), None);
+    let report = check_reference(&edits, Some(Stage::Replication), DEFAULT_RUNS);
     assert_eq!(report.json()["failure"]["flaky"], true, "{report}");
     assert!(report.to_string().contains("state that survives `init`"));
 }
 
+/// The edited leader responds to every acknowledgment with two new requests.
 #[test]
 fn endless_messages_end_the_run() {
     let old = "self.next_index[src] = self.match_index[src] + 1";
     let new = "self.replicate(src); self.replicate(src)";
-    assert_error(&python(&[(old, new)], None, None), "flood", "20,000 steps");
+    assert_error(
+        &check_reference(&[(old, new)], ALL_DEFAULT_CASES, DEFAULT_RUNS),
+        "flood",
+        "20,000 steps",
+    );
 }
 
 #[test]
@@ -328,7 +365,7 @@ fn every_starter_names_the_first_task() {
                 vec![binary.as_str()]
             }
         };
-        let report = run(&command, &Options::default(), LONG).to_string();
+        let report = run(&command, &Options::default(), LONG_TIMEOUT).to_string();
         assert!(
             report.contains("Implement `election_timeout` first"),
             "{report}"
@@ -338,16 +375,17 @@ fn every_starter_names_the_first_task() {
 
 #[test]
 fn a_crash_shows_status_input_and_the_end_of_stderr() {
-    let report = shell("read line; seq 100000 >&2; exit 3", LONG);
+    let report = check_shell_script("read line; seq 100000 >&2; exit 3", LONG_TIMEOUT);
     assert_error(&report, "exit", "exit status: 3");
     let text = report.to_string();
     assert!(
         text.contains("  99999\n") && text.contains(r#""type":"init""#),
         "{text}"
     );
+    // Only the end of the 100,000 lines is shown.
     assert!(text.len() < 2_000);
     assert_error(
-        &run(&["./missing"], &Options::default(), LONG),
+        &run(&["./missing"], &Options::default(), LONG_TIMEOUT),
         "start",
         "./missing",
     );
@@ -356,22 +394,26 @@ fn a_crash_shows_status_input_and_the_end_of_stderr() {
 /// Each case is a shell script that never completes a step, the error kind, and part of the advice.
 #[test]
 fn a_missing_state_is_diagnosed() {
-    let init_ok = STATE.replace("state", "init_ok");
+    let init_ok = STATE_LINE.replace("state", "init_ok");
     for (script, kind, expected_text) in [
         ("sleep 600".to_string(), "hang", "endless loop"),
         ("yes >&2".to_string(), "hang", "endless loop"),
         ("cat >&2".to_string(), "hang", "End every step with `state`"),
         (
-            format!("cat >&2; echo '{STATE}'"),
+            format!("cat >&2; echo '{STATE_LINE}'"),
             "unflushed",
             "flush your output",
         ),
-        (format!("printf '{STATE}'; cat >&2"), "protocol", "newline"),
+        (
+            format!("printf '{STATE_LINE}'; cat >&2"),
+            "protocol",
+            "newline",
+        ),
         (format!("echo '{init_ok}'; cat >&2"), "hang", "Maelstrom"),
     ] {
         // The trailing command keeps the shell, and so its standard output, alive.
         assert_error(
-            &shell(&format!("{script}; true"), SHORT),
+            &check_shell_script(&format!("{script}; true"), SHORT_TIMEOUT),
             kind,
             expected_text,
         );
@@ -380,13 +422,26 @@ fn a_missing_state_is_diagnosed() {
 
 #[test]
 fn floods_are_cut_off() {
-    assert_error(&shell("yes debug output", LONG), "flood", "1 MiB");
-    assert_error(&shell("cat /dev/zero", LONG), "flood", "1 MiB");
-    let script = format!("yes '{}'", STATE.replace("state", "reset_timer"));
-    assert_error(&shell(&script, LONG), "flood", "1,000 messages");
+    assert_error(
+        &check_shell_script("yes debug output", LONG_TIMEOUT),
+        "flood",
+        "1 MiB",
+    );
+    assert_error(
+        &check_shell_script("cat /dev/zero", LONG_TIMEOUT),
+        "flood",
+        "1 MiB",
+    );
+    let script = format!("yes '{}'", STATE_LINE.replace("state", "reset_timer"));
+    assert_error(
+        &check_shell_script(&script, LONG_TIMEOUT),
+        "flood",
+        "1,000 messages",
+    );
 }
 
-/// Each case makes one replacement in a valid `state` line, and names part of the error message.
+/// Each case replaces one text in a valid `state` line, and names part of the expected error.
+/// "check" is the line's `dest`, and "S1" its `src`.
 #[test]
 fn invalid_lines_say_what_was_expected() {
     for (old, new, expected_text) in [
@@ -403,8 +458,12 @@ fn invalid_lines_say_what_was_expected() {
         ("[]", "[null]", "placeholder"),
         ("[]", "[{\"term\":0}]", "placeholder"),
     ] {
-        let script = format!("echo '{}'; sleep 600", STATE.replace(old, new));
-        assert_error(&shell(&script, LONG), "protocol", expected_text);
+        let script = format!("echo '{}'; sleep 600", STATE_LINE.replace(old, new));
+        assert_error(
+            &check_shell_script(&script, LONG_TIMEOUT),
+            "protocol",
+            expected_text,
+        );
     }
     // Edit the Python reference so that it prints one more line after `state`.
     let late = (
@@ -412,7 +471,7 @@ fn invalid_lines_say_what_was_expected() {
         "node.send('check', 'reset_timer'); print(json.dumps(node.outbox.pop()), flush=True)",
     );
     assert_error(
-        &python(&[late], None, None),
+        &check_reference(&[late], ALL_DEFAULT_CASES, DEFAULT_RUNS),
         "protocol",
         "last line of a step",
     );

@@ -29,8 +29,11 @@ macro_rules! quirks {
     };
 }
 
+// Each bug is followed by the rule that the checker must name. "Leaders 4" is the fourth item under
+// "Leaders" in Figure 2 of the Raft paper.
 quirks! {
     variants {
+        // A new leader appends an empty entry.
         NoOp,
         PreVote,
         CheckQuorum,
@@ -40,15 +43,21 @@ quirks! {
         Pipelining,
         EmptyHeartbeats,
         Forwarding,
+        // Log indexes start at 0, or at 2.
         FirstIndex0,
         FirstIndex2,
+        // A node that knows a leader ignores candidates.
         StickyLeader,
+        // A node does not respond to a candidate that it refuses.
         SilentRefusals,
         ResetOnNewTerm,
         DeleteConflictingPrev,
+        // A delayed request may lower a follower's commit index.
         FallingCommit,
+        // A follower may commit beyond the request's entries, if its log ends in this term.
         EagerCommit,
         CappedLeaderCommit,
+        // A node saves only in steps in which it sends something.
         LazySave,
         ReadIndex,
         NoMatchIndexField,
@@ -126,6 +135,7 @@ quirks! {
         IgnoresReads => "Read progress",
     }
     optional_bugs {
+        // Each row is a bug, the optional stage that finds it, and the rule that must fail.
         WaitsForVoteResponse in SingleNode => "Candidates 2",
         CommitsOnlyOnResponses in SingleNode => "Leaders 4",
         AppliesRetries in Retries => "Exactly once",

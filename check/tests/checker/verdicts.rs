@@ -14,6 +14,7 @@ pub fn run(quirks: &[Quirk], options: &Options) -> Outcome {
 }
 
 pub fn report(outcome: Outcome, options: &Options) -> Report {
+    // The model runs in this process, so the report gets an empty command.
     Report::new(outcome, options, Processes::new(&[], None, &false.into()))
 }
 
@@ -28,7 +29,8 @@ fn broken_rule(outcome: &Outcome) -> Option<&'static str> {
     Some(outcome.failed()?.failure.rule()?.name())
 }
 
-/// Plain Raft, each legal design alone, all of them, and a random subset.
+/// Sets of quirks that are all correct Raft: each legal quirk alone, then none, all of them, and a
+/// random subset.
 fn legal_designs(rng: &mut Rng) -> Vec<Vec<Quirk>> {
     let all = Vec::from_iter(
         VARIANTS
@@ -42,8 +44,9 @@ fn legal_designs(rng: &mut Rng) -> Vec<Vec<Quirk>> {
     designs
 }
 
-/// Runs every legal design with each seed, on the cases that `select` chooses for that seed.
-fn sweep(seeds: u64, select: impl Fn(u64) -> Vec<Case>) {
+/// Asserts that no correct design fails. Runs each with the seeds `0..seeds`, on the cases that
+/// `select` chooses for the seed.
+fn assert_no_false_alarms(seeds: u64, select: impl Fn(u64) -> Vec<Case>) {
     let mut rng = Rng::new(0);
     let mut false_alarms = 0;
     for seed in 0..seeds {
@@ -65,14 +68,14 @@ fn sweep(seeds: u64, select: impl Fn(u64) -> Vec<Case>) {
 }
 
 /// Gives every legal design `runs` runs, spread over `stages`.
-fn sweep_stages(stages: &[Stage], runs: u64) {
-    sweep(runs, |seed| {
+fn assert_stages_pass(stages: &[Stage], runs: u64) {
+    assert_no_false_alarms(runs, |seed| {
         vec![Case::Stage(stages[seed as usize % stages.len()])]
     });
 }
 
-fn sweep_scenarios(seeds: u64) {
-    sweep(seeds, |_| Case::scenarios().collect());
+fn assert_scenarios_pass(seeds: u64) {
+    assert_no_false_alarms(seeds, |_| Case::scenarios().collect());
 }
 
 /// The stages that consecutive seeds cycle through. The cluster size cycles every four seeds, so an
@@ -96,35 +99,35 @@ const OPTIONAL_MIX: [Stage; 5] = {
 
 #[test]
 fn legal_variants_pass_the_default_stages() {
-    sweep_stages(&DEFAULT_MIX, 56);
+    assert_stages_pass(&DEFAULT_MIX, 56);
 }
 
 #[test]
 fn legal_variants_pass_the_optional_stages() {
-    sweep_stages(&OPTIONAL_MIX, 40);
+    assert_stages_pass(&OPTIONAL_MIX, 40);
 }
 
 #[test]
 fn legal_variants_pass_the_scenarios() {
-    sweep_scenarios(4);
+    assert_scenarios_pass(4);
 }
 
 #[test]
 #[ignore = "run by `cargo xtask test checker-all`"]
 fn legal_variants_pass_a_thousand_runs() {
-    sweep_stages(&DEFAULT_MIX, 1_000);
+    assert_stages_pass(&DEFAULT_MIX, 1_000);
 }
 
 #[test]
 #[ignore = "run by `cargo xtask test checker-all`"]
 fn legal_variants_pass_a_thousand_optional_runs() {
-    sweep_stages(&OPTIONAL_MIX, 1_000);
+    assert_stages_pass(&OPTIONAL_MIX, 1_000);
 }
 
 #[test]
 #[ignore = "run by `cargo xtask test checker-all`"]
 fn legal_variants_pass_many_scenario_runs() {
-    sweep_scenarios(40);
+    assert_scenarios_pass(40);
 }
 
 #[test]
@@ -244,7 +247,7 @@ fn the_default_check_needs_no_optional_feature() {
 }
 
 /// Each row names a scenario, a bug with the variants that it needs, and the rule that must fail.
-const TARGETS: &[(&str, &[Quirk], &str)] = &[
+const SCENARIO_BUGS: &[(&str, &[Quirk], &str)] = &[
     ("split-vote", &[VotesTwice], "RequestVote 2"),
     ("duplicate-vote", &[CountsDuplicateVotes], "Candidates 2"),
     ("old-term-vote", &[CountsOldVotes], "Candidates 2"),
@@ -324,7 +327,7 @@ fn scenario(name: &str) -> Options {
 #[test]
 fn each_scenario_finds_its_bug() {
     let mut missed = Vec::new();
-    for &(name, quirks, expected) in TARGETS {
+    for &(name, quirks, expected) in SCENARIO_BUGS {
         let rule = broken_rule(&run(quirks, &scenario(name)));
         if rule != Some(expected) {
             missed.push((name, quirks, rule));
@@ -333,14 +336,17 @@ fn each_scenario_finds_its_bug() {
     assert!(missed.is_empty(), "{missed:?}");
     for scenario in Scenario::ALL {
         assert!(
-            TARGETS.iter().any(|(name, ..)| *name == scenario.name),
+            SCENARIO_BUGS
+                .iter()
+                .any(|(name, ..)| *name == scenario.name),
             "{}",
             scenario.name
         );
     }
 }
 
-/// The bugs that random runs tend to miss must not depend on one design.
+/// Scenarios must find the bugs that random runs tend to miss, whichever legal variant the buggy
+/// program also uses.
 #[test]
 fn scenarios_find_rare_bugs_in_other_designs() {
     let bugs: [(&str, &[Quirk]); 3] = [
@@ -354,6 +360,7 @@ fn scenarios_find_rare_bugs_in_other_designs() {
     let mut missed = Vec::new();
     for (name, bug) in bugs {
         for &variant in VARIANTS {
+            // Some legal variants make the bug impossible to trigger, so there is nothing to find.
             let is_harmless = match name {
                 // Every request carries the no-op, which overwrites the stale suffix.
                 "stale-suffix-ack" => matches!(variant, NoOp | RejectsUntilNoOpCommits),
@@ -449,6 +456,7 @@ fn rules_have_lessons_and_everything_is_documented() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let manual = std::fs::read_to_string(root.join("docs/reference/check.md")).unwrap();
     for rule in Rule::ALL {
+        // A lesson is a URL query. `lesson=X` opens scenarios/X.json, and `break=X` rules/X.json.
         let file = rule
             .lesson()
             .replace("lesson=", "scenarios/")

@@ -1,6 +1,6 @@
 //! Fuzz targets for the files that `raftwerk restore` reads.
 
-use crate::meter::bounded;
+use crate::meter::with_memory_limit;
 use raftwerk_api::etcd::snapshot::to_backup;
 use raftwerk_disk::backup::{BackupError, Digest, Preamble, Reader, Sha256};
 use raftwerk_kv::KeyValue;
@@ -17,7 +17,7 @@ pub fn backup(bytes: &[u8]) -> bool {
     if let Some(end) = bytes.len().checked_sub(32) {
         repaired[end..].copy_from_slice(&Sha256::digest(&bytes[..end]));
     }
-    let decoded = [bytes, &repaired].map(|bytes| bounded(bytes, MAX_EXPANSION, read));
+    let decoded = [bytes, &repaired].map(|bytes| with_memory_limit(bytes, MAX_EXPANSION, read));
     for backup in decoded.iter().flatten() {
         let (preamble, keys) = backup;
         let round_trip = read(&preamble.clone().with_keys(keys));
@@ -37,7 +37,7 @@ pub fn etcd(bytes: &[u8]) -> bool {
     // etcd appends the checksum to a database whose size is a multiple of 512 bytes.
     let database = &bytes[..bytes.len() - bytes.len() % 512];
     let [_, without_checksum] =
-        [bytes, database].map(|bytes| bounded(bytes, MAX_EXPANSION, convert));
+        [bytes, database].map(|bytes| with_memory_limit(bytes, MAX_EXPANSION, convert));
     without_checksum
         .as_ref()
         .is_ok_and(|backup| read(backup).is_ok())

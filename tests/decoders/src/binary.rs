@@ -4,7 +4,7 @@
 //! A checksum would reject almost every mutation. So such inputs are decoded twice: unchanged, and
 //! with repaired checksums, as a malicious peer would send them.
 
-use crate::meter::bounded;
+use crate::meter::with_memory_limit;
 use raftwerk_disk::older_versions;
 use raftwerk_kv::{Command, Request, Store};
 use raftwerk_wire::frame::{self, Incoming};
@@ -18,14 +18,16 @@ const MAX_EXPANSION: usize = 2 * size_of::<raftwerk_core::Entry>();
 /// Decodes a peer frame and checks that it round-trips.
 pub fn frame(bytes: &[u8]) -> bool {
     let mut repaired = bytes.to_vec();
-    // A frame starts with its version, its kind, and a CRC of the kind and the body.
+    // A frame starts with a version byte, a kind byte, and a 4-byte CRC of the kind and the body.
+    // Repair the CRC, which would otherwise reject almost every mutation.
     if let Some((head, body)) = repaired.split_at_mut_checked(6) {
         let mut sum = crc32fast::Hasher::new();
         sum.update(&head[1..2]);
         sum.update(body);
         head[2..6].copy_from_slice(&sum.finalize().to_le_bytes());
     }
-    let decoded = [bytes, &repaired].map(|bytes| bounded(bytes, MAX_EXPANSION, frame::decode));
+    let decoded =
+        [bytes, &repaired].map(|bytes| with_memory_limit(bytes, MAX_EXPANSION, frame::decode));
     for incoming in decoded.iter().flatten() {
         let encoded_again = encode(incoming);
         assert!(
@@ -56,10 +58,12 @@ fn encode(incoming: &Incoming) -> Vec<u8> {
 
 /// Decodes one WAL record and checks that its body round-trips.
 pub fn record(bytes: &[u8]) -> bool {
-    bounded(bytes, MAX_EXPANSION, |bytes| {
+    with_memory_limit(bytes, MAX_EXPANSION, |bytes| {
         let header = Header::read(bytes)?;
         header.body(bytes).map(<[u8]>::len)
     });
+    // The unchanged input only had to stay within the memory limit. Its body is decoded after
+    // repairing the checksums, which would otherwise reject almost every mutation.
     let mut repaired = bytes.to_vec();
     repair_record(&mut repaired);
     let Some(header) = Header::read(&repaired) else {
@@ -68,6 +72,7 @@ pub fn record(bytes: &[u8]) -> bool {
     let Some(body) = header.body(&repaired) else {
         return false;
     };
+    // `Open` is a file's first record. The others are `Record`, or `Change` in older formats.
     match header.kind {
         RecordKind::Record => round_trips::<Record>(header.kind, body),
         RecordKind::Change => {
@@ -85,11 +90,14 @@ fn round_trips<T>(kind: RecordKind, body: &[u8]) -> bool
 where
     T: serde::Serialize + serde::de::DeserializeOwned + PartialEq + std::fmt::Debug,
 {
-    let Some(value) = bounded(body, MAX_EXPANSION, |body| record::read_body::<T>(body)) else {
+    let Some(value) = with_memory_limit(body, MAX_EXPANSION, |body| record::read_body::<T>(body))
+    else {
         return false;
     };
     let mut encoded_again = Vec::new();
-    record::push(&mut encoded_again, kind, 1, 0, &value);
+    let number = 1;
+    let last_synced = 0;
+    record::push(&mut encoded_again, kind, number, last_synced, &value);
     let header = Header::read(&encoded_again).expect("what was written is read");
     let written = header.body(&encoded_again).expect("with its body");
     assert_eq!(record::read_body(written), Some(value));
@@ -102,13 +110,15 @@ where
 
 /// Whether `body` decodes in an older WAL format.
 fn decodes_in_older_format(kind: RecordKind, body: &[u8]) -> bool {
+    let record_number = 1;
+    let format = 1;
     match kind {
-        RecordKind::Open => bounded(body, MAX_EXPANSION, |body| {
-            older_versions::records::read_start(1, body)
+        RecordKind::Open => with_memory_limit(body, MAX_EXPANSION, |body| {
+            older_versions::records::read_start(record_number, body)
         })
         .is_some(),
-        _ => bounded(body, MAX_EXPANSION, |body| {
-            older_versions::records::read_change(1, body)
+        _ => with_memory_limit(body, MAX_EXPANSION, |body| {
+            older_versions::records::read_change(format, body)
         })
         .is_some(),
     }
@@ -117,21 +127,21 @@ fn decodes_in_older_format(kind: RecordKind, body: &[u8]) -> bool {
 /// Decodes a snapshot file's header and checks that it round-trips.
 pub fn snapshot(bytes: &[u8]) -> bool {
     let mut repaired = bytes.to_vec();
-    // Bytes 8 to 11 hold the header's length, and bytes 12 to 15 its CRC.
+    // Repair the checksum. Bytes 8 to 11 hold the header's length, and bytes 12 to 15 its CRC.
     let length = bytes.get(8..12).map_or(0, |length| {
         u32::from_le_bytes([length[0], length[1], length[2], length[3]]) as usize
     });
     if let Some(head) = bytes.get(16..).and_then(|rest| rest.get(..length)) {
         repaired[12..16].copy_from_slice(&crc32fast::hash(head).to_le_bytes());
     }
-    let decoded =
-        [bytes, &repaired].map(|bytes| bounded(bytes, MAX_EXPANSION, SnapshotHeader::read));
-    for (head, start) in decoded.iter().flatten() {
+    let decoded = [bytes, &repaired]
+        .map(|bytes| with_memory_limit(bytes, MAX_EXPANSION, SnapshotHeader::read));
+    for (head, header_len) in decoded.iter().flatten() {
         let encoded_again = head
             .encode()
             .expect("a decoded value should fit the size limit");
         assert!(
-            encoded_again.len() <= *start,
+            encoded_again.len() <= *header_len,
             "re-encoding should not grow the input"
         );
         assert_eq!(
@@ -169,14 +179,19 @@ pub fn request(bytes: &[u8]) -> bool {
 
 fn check_request(bytes: &[u8]) -> bool {
     let max_expansion = 2 * size_of::<raftwerk_kv::Operation>();
-    let Ok((request, detail)) = bounded(bytes, max_expansion, Request::decode_with_detail) else {
+    let Ok((request, detail)) =
+        with_memory_limit(bytes, max_expansion, Request::decode_with_detail)
+    else {
         // The store must still apply an invalid entry without panicking.
-        Store::new().apply(1, 0, bytes);
+        let index = 1;
+        let timestamp = 0;
+        Store::new().apply(index, timestamp, bytes);
         return false;
     };
     assert!(Request::is_intact(bytes));
-    // The first byte is the format version. A leader may have re-encoded the request in a newer
-    // format than it needs (4 or later), and format 1 is never written.
+    // The first byte is the format version, and `encode_with` picks the oldest that fits. Two kinds
+    // of input therefore re-encode differently: a request that a leader upgraded to a newer format
+    // (4 or later), and one in format 1, which is still read but never written.
     let encoded = request.encode_with(detail);
     let upgraded = Request::upgrade_format(&encoded, bytes[0].max(4));
     assert!(
@@ -190,7 +205,7 @@ fn check_request(bytes: &[u8]) -> bool {
 /// Decodes a store snapshot, checks that it re-encodes identically, and applies one more entry to
 /// it.
 pub fn store(bytes: &[u8]) -> bool {
-    let Ok(mut store) = bounded(bytes, MAX_EXPANSION, Store::decode) else {
+    let Ok(mut store) = with_memory_limit(bytes, MAX_EXPANSION, Store::decode) else {
         return false;
     };
     assert_eq!(store.encode(), bytes);

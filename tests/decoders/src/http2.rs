@@ -78,7 +78,8 @@ impl AsyncRead for ChunkedReader<'_> {
 pub fn connection(bytes: &[u8]) -> bool {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().build().expect("a runtime");
-    // The chunk size depends on the input, so that mutations also vary where reads end.
+    // The chunk size (16 to 214 bytes) depends on the input's length, so that mutations also vary
+    // where reads end.
     let remaining = bytes.chunks(16 + bytes.len() % 199);
     let input = ChunkedReader {
         remaining,
@@ -88,7 +89,8 @@ pub fn connection(bytes: &[u8]) -> bool {
     let socket = join(input, &mut output);
     let (ended, peak_bytes) =
         measure_peak(|| runtime.block_on(serve(socket, PREFACE.into(), Echo, pending())));
-    // One HPACK byte can reference a 4 KiB header, which the echo repeats.
+    // The limit per input byte is high, because one byte of HPACK can reference a 4 KiB header,
+    // which the echo service repeats.
     assert!(
         peak_bytes <= (1 << 20) + 16_384 * bytes.len(),
         "the peak memory was {peak_bytes} bytes"
@@ -97,24 +99,31 @@ pub fn connection(bytes: &[u8]) -> bool {
     ended.is_ok()
 }
 
-/// Checks the server's output. Frame types 0 and 1 are DATA and HEADERS, type 3 is RST_STREAM, and
-/// flag 1 is END_STREAM.
+/// Checks that the server's output consists of complete frames, and that it sends no headers or
+/// data on a stream that it has ended.
 fn check_frames(mut output: &[u8]) {
+    // Frame types, a flag and a limit from RFC 9113.
+    const DATA: u8 = 0;
+    const HEADERS: u8 = 1;
+    const RST_STREAM: u8 = 3;
+    const END_STREAM: u8 = 1;
+    const MAX_FRAME_BYTES: usize = 16_384;
+
     let mut ended = Vec::new();
     // A frame header has a 3-byte length, the type, the flags and a 4-byte stream ID.
     while let Some(([a, b, c, kind, flags, id @ ..], rest)) = output.split_first_chunk::<9>() {
         let length = u32::from_be_bytes([0, *a, *b, *c]) as usize;
         assert!(
-            length <= 16_384.min(rest.len()),
+            length <= MAX_FRAME_BYTES.min(rest.len()),
             "a frame of {length} bytes"
         );
-        let is_content = *kind <= 1;
-        let is_reset = *kind == 3;
+        let is_content = matches!(*kind, DATA | HEADERS);
+        let is_reset = *kind == RST_STREAM;
         assert!(
             !is_content || !ended.contains(&id),
             "stream {id:?} has ended"
         );
-        if is_reset || (is_content && flags & 1 == 1) {
+        if is_reset || (is_content && flags & END_STREAM != 0) {
             ended.push(id);
         }
         output = &rest[length..];

@@ -9,7 +9,7 @@
 //! | `binary`  | peer frames, log records, snapshots, requests, the store    |
 //! | `backup`  | files that `raftwerk restore` reads                         |
 //! | `http2`   | a client's side of an HTTP/2 connection                     |
-//! | `log`     | a WAL directory, and the marker of a suspect node           |
+//! | `log`     | a WAL directory, and the `suspect` file of version 0.1.0    |
 //! | `text`    | JSON of the client API, observe stream, runs, files; URLs   |
 //! | `words`   | headers, flags, file names, node positions in a URL         |
 //! | `layout`  | the web UI's layout parser, compiled here as well           |
@@ -41,12 +41,13 @@ pub struct Target {
     pub samples: fn() -> Vec<(&'static str, Vec<u8>)>,
 }
 
-/// All fuzz targets.
+/// All fuzz targets. Each row has the name, the function that decodes and checks an input, and the
+/// function that builds the samples.
 pub const TARGETS: &[Target] = &[
     target("frame", binary::frame, samples::frames),
     target("record", binary::record, samples::records),
     target("log", log::log, samples::logs),
-    target("note", log::note, samples::notes),
+    target("note", log::suspect_file, samples::suspect_files),
     target("snapshot", binary::snapshot, samples::snapshots),
     target("request", binary::request, samples::requests),
     target("store", binary::store, samples::stores),

@@ -5,7 +5,7 @@
 //! and reopening gives the same log.
 
 use crate::binary::repair_record;
-use crate::meter::bounded;
+use crate::meter::with_memory_limit;
 use raftwerk_core::{ClusterId, LogId, NodeId};
 use raftwerk_disk::older_versions::suspect_file::{SUSPECT_FILE, SuspectRecord};
 use raftwerk_disk::wal::{Files, Groups, LogFile, Sizes, WATERMARK, Wal};
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-/// The size of the watermark file.
+/// The size of the watermark file, which holds the number of the WAL's last synced record.
 const WATERMARK_BYTES: usize = 16;
 
 /// The identity of the node that owns the WAL.
@@ -125,9 +125,10 @@ impl MemoryDir {
         lock(&self.0).insert(name.to_string(), content);
     }
 
-    /// Unpacks a fuzz input into a directory.
+    /// Unpacks a fuzz input into a directory. The input holds the watermark file (the number of the
+    /// last synced record), the length of the first WAL file, and up to two WAL files.
     #[must_use]
-    pub fn of(input: &[u8]) -> MemoryDir {
+    pub fn unpack(input: &[u8]) -> MemoryDir {
         let files = MemoryDir::default();
         let (watermark, rest) = input.split_at(input.len().min(WATERMARK_BYTES));
         files.put(WATERMARK, watermark);
@@ -141,15 +142,17 @@ impl MemoryDir {
         if !first.is_empty() {
             files.put("log-0000000000000001.rwl", first);
         }
+        // A WAL file is named after the number of its first record.
         if let Some(header) = Header::read(second) {
             files.put(&format!("log-{:016x}.rwl", header.number), second);
         }
         files
     }
 
-    /// Packs a directory with at most two WAL files into a fuzz input.
+    /// Packs a directory with at most two WAL files into a fuzz input: the watermark file, the
+    /// length of the first WAL file, and the WAL files.
     #[must_use]
-    pub fn input(&self) -> Vec<u8> {
+    pub fn pack(&self) -> Vec<u8> {
         let files = lock(&self.0);
         let content = |name: &String| lock(&files[name]).clone();
         let logs: Vec<Vec<u8>> = files
@@ -189,24 +192,31 @@ pub fn log(bytes: &[u8]) -> bool {
 }
 
 fn open(input: &[u8]) -> bool {
-    open_and_reopen(input, MemoryDir::of)
+    open_and_reopen(input, MemoryDir::unpack)
 }
 
-/// Decodes a suspect node's marker file, alone and next to an intact WAL.
-pub fn note(bytes: &[u8]) -> bool {
+/// Decodes the `suspect` file, in which version 0.1.0 recorded the entries that it had lost to
+/// corruption. Then opens a WAL with that file next to it. Both are tried with the input unchanged,
+/// and with its checksum repaired.
+pub fn suspect_file(bytes: &[u8]) -> bool {
     let mut repaired = bytes.to_vec();
     if let Some((payload, sum)) = repaired.split_last_chunk_mut::<4>() {
         *sum = record::checksum(payload).to_le_bytes();
     }
-    let decoded = [bytes, &repaired].map(|bytes| bounded(bytes, 2, SuspectRecord::decode));
-    for note in decoded.iter().flatten() {
-        assert_eq!(SuspectRecord::decode(&note.encode()).as_ref(), Some(note));
+    let decoded =
+        [bytes, &repaired].map(|bytes| with_memory_limit(bytes, 2, SuspectRecord::decode));
+    for suspect in decoded.iter().flatten() {
+        assert_eq!(
+            SuspectRecord::decode(&suspect.encode()).as_ref(),
+            Some(suspect)
+        );
     }
     let log = crate::samples::intact_log();
     for bytes in [bytes, &repaired] {
-        // Opening with a marker rewrites the WAL, so the memory limit is based on both.
+        // Opening merges the file into the WAL, so the memory limit must allow for the size of
+        // both. The first argument only sets that limit.
         open_and_reopen(&[&log, bytes].concat(), |_| {
-            let files = MemoryDir::of(&log);
+            let files = MemoryDir::unpack(&log);
             files.put(SUSPECT_FILE, bytes);
             files
         });
@@ -223,7 +233,7 @@ fn open_and_reopen(input: &[u8], unpack: impl Fn(&[u8]) -> MemoryDir) -> bool {
         all.map(|(group, state)| (group, state.clone())).collect()
     };
     // Opening may allocate at most 400 times the input size.
-    let opened = bounded(input, 400, |input| {
+    let opened = with_memory_limit(input, 400, |input| {
         let files = unpack(input);
         let opened = Wal::open(files.clone(), IDENTITY, SIZES);
         opened.ok().map(|(wal, _)| (files, wal))
@@ -233,6 +243,7 @@ fn open_and_reopen(input: &[u8], unpack: impl Fn(&[u8]) -> MemoryDir) -> bool {
     };
     let found = groups(&wal);
     for state in found.values() {
+        // `base` is the index before the first entry.
         let mut last = LogId::new(0, state.base.0);
         for entry in &state.entries {
             assert_eq!(

@@ -1,7 +1,7 @@
 //! Measures a decoder's peak memory with an allocator that counts per thread.
 //!
-//! A test or fuzzer installs [`Meter`] as its global allocator. Without it, [`bounded`] just runs
-//! the decoder.
+//! A test or fuzzer installs [`Meter`] as its global allocator. Without it, [`with_memory_limit`]
+//! just runs the decoder.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -68,15 +68,15 @@ pub fn measure_peak<T>(work: impl FnOnce() -> T) -> (T, usize) {
 /// A fixed allowance for error messages and small buffers, whatever the input size.
 const BASE_ALLOWANCE: usize = 4 << 10;
 
-/// Decodes `input` and checks that peak memory stays within `times` its length plus a fixed
-/// allowance.
-///
-/// # Panics
-///
-/// The decoder exceeds that limit.
-pub fn bounded<T>(input: &[u8], times: usize, decode: impl FnOnce(&[u8]) -> T) -> T {
+/// Decodes `input`, and checks that the peak memory is at most `max_expansion` times the input's
+/// length, plus a fixed allowance.
+pub fn with_memory_limit<T>(
+    input: &[u8],
+    max_expansion: usize,
+    decode: impl FnOnce(&[u8]) -> T,
+) -> T {
     let (decoded, peak) = measure_peak(|| decode(input));
-    let limit = BASE_ALLOWANCE + times * input.len();
+    let limit = BASE_ALLOWANCE + max_expansion * input.len();
     assert!(
         peak <= limit,
         "{peak} bytes held while decoding {} bytes; the limit is {limit}",

@@ -4,7 +4,7 @@
 //! | file     | samples                                              |
 //! |----------|------------------------------------------------------|
 //! | `peers`  | frames                                               |
-//! | `disk`   | records, logs, notes, snapshot files, small files    |
+//! | `disk`   | WAL records and directories, snapshots, small files  |
 //! | `store`  | requests, the store and backups of it                |
 //! | `client` | event stream items, client API bodies                |
 //! | `words`  | headers, flags, file names, positions, URLs, queries |
@@ -20,7 +20,7 @@ mod store;
 mod words;
 
 pub use client::{bodies, reports};
-pub use disk::{files, intact_log, logs, notes, records, snapshots};
+pub use disk::{files, intact_log, logs, records, snapshots, suspect_files};
 pub use http2::connections;
 pub use peers::frames;
 pub use runs::{runs, scenarios};
@@ -33,9 +33,11 @@ use raftwerk_core::{
 use raftwerk_kv::{Command, Request};
 use serde::Serialize;
 
+/// Pairs of a sample's file name and its bytes.
 type Samples = Vec<(&'static str, Vec<u8>)>;
 
-/// A replication session between a leader and one peer. Replies echo it, so stale ones are ignored.
+/// Identifies a leader's replication session with one peer. Replies echo it, so that the leader can
+/// ignore those from an earlier session. The numbers are arbitrary.
 const LANE: Lane = Lane {
     term: Term(7),
     membership: Index(1),
@@ -48,7 +50,9 @@ fn entry(term: u64, index: u64, body: EntryBody) -> Entry {
 }
 
 fn command(term: u64, index: u64, value: &str) -> Entry {
-    let request = Request::tagged(2, 1, Command::put("key", value));
+    let session = 2;
+    let sequence = 1;
+    let request = Request::tagged(session, sequence, Command::put("key", value));
     entry(term, index, EntryBody::Command(request.encode().into()))
 }
 

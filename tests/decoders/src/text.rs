@@ -1,7 +1,7 @@
 //! Fuzz targets for text formats: API bodies, the event stream, saved runs, small files, URLs and
 //! query strings.
 
-use crate::meter::bounded;
+use crate::meter::with_memory_limit;
 use raftwerk_api::http::query::{self, QueryParams};
 use raftwerk_core::Membership;
 use raftwerk_disk::identity::{Addresses, Identity, Levels};
@@ -28,9 +28,12 @@ use std::fmt::Debug;
 /// decode to a struct of hundreds of bytes.
 const MAX_EXPANSION: usize = 400;
 
+/// The limit for URLs and query strings.
+const MAX_URL_EXPANSION: usize = 64;
+
 /// Decodes JSON as a `T`, and checks that both the value and its text round-trip.
 fn json<T: Serialize + DeserializeOwned + PartialEq + Debug>(bytes: &[u8]) -> Option<T> {
-    let value: T = bounded(bytes, MAX_EXPANSION, |bytes| {
+    let value: T = with_memory_limit(bytes, MAX_EXPANSION, |bytes| {
         serde_json::from_slice(bytes).ok()
     })?;
     let text = serde_json::to_vec(&value).expect("what was read can be written");
@@ -41,7 +44,8 @@ fn json<T: Serialize + DeserializeOwned + PartialEq + Debug>(bytes: &[u8]) -> Op
     Some(value)
 }
 
-/// The events that the web UI receives from a node or the supervisor.
+/// The events that the web UI receives from a node, or from the process that supervises the nodes
+/// of `raftwerk play`. `|` runs every decoder, where `||` would stop at the first that accepts.
 pub fn observe(bytes: &[u8]) -> bool {
     json::<SupervisorEvent>(bytes).is_some() | json::<Report>(bytes).is_some()
 }
@@ -71,7 +75,7 @@ pub fn body(bytes: &[u8]) -> bool {
 
 /// A watch's event stream, which must parse the same however it is chunked.
 fn events(bytes: &[u8]) -> bool {
-    let whole = bounded(bytes, MAX_EXPANSION, |bytes| {
+    let whole = with_memory_limit(bytes, MAX_EXPANSION, |bytes| {
         EventReader::default().feed(bytes)
     });
     let mut reader = EventReader::default();
@@ -82,7 +86,7 @@ fn events(bytes: &[u8]) -> bool {
 
 /// Small files of a data directory.
 pub fn file(bytes: &[u8]) -> bool {
-    let cluster = bounded(bytes, MAX_EXPANSION, Cluster::read);
+    let cluster = with_memory_limit(bytes, MAX_EXPANSION, Cluster::read);
     if let Ok(cluster) = &cluster {
         let reparsed = serde_json::to_vec(cluster).expect("what was read can be written");
         assert_eq!(Cluster::read(&reparsed).as_ref(), Ok(cluster));
@@ -102,7 +106,7 @@ pub fn url(bytes: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return false;
     };
-    let Ok(url) = bounded(bytes, 64, |_| PeerUrl::parse(text)) else {
+    let Ok(url) = with_memory_limit(bytes, MAX_URL_EXPANSION, |_| PeerUrl::parse(text)) else {
         return false;
     };
     assert!(!url.host().is_empty());
@@ -128,14 +132,16 @@ pub fn query(bytes: &[u8]) -> bool {
         "node",
     ];
     let (path, text) = text.split_once('?').unwrap_or((text, ""));
-    let key = bounded(bytes, 16, |_| query::key(path));
+    let key = with_memory_limit(bytes, 16, |_| query::key(path));
+    // An accepted key must survive percent-encoding every byte.
     if let Ok(key) = &key {
         let encoded: String = key.iter().map(|byte| format!("%{byte:02x}")).collect();
         let reparsed = query::key(&format!("/v1/kv/{encoded}"));
         assert_eq!(reparsed.ok().as_ref(), Some(key));
     }
-    // The supervisor removes its `node` parameter and forwards the rest.
-    if let Ok((node, rest)) = bounded(bytes, 64, |_| take_node(text)) {
+    // The proxy of `raftwerk play` takes the `node` parameter, which selects a node, out of the
+    // query and forwards the rest. Taking it again must find nothing.
+    if let Ok((node, rest)) = with_memory_limit(bytes, MAX_URL_EXPANSION, |_| take_node(text)) {
         let reparsed = take_node(rest.strip_prefix('?').unwrap_or(&rest)).ok();
         assert_eq!(
             reparsed,
@@ -145,7 +151,9 @@ pub fn query(bytes: &[u8]) -> bool {
         // Without a `node` parameter, the query may gain only its leading `?`.
         assert!(node.is_some() || rest.len() <= text.len() + 1);
     }
-    let Ok(query) = bounded(bytes, 64, |_| QueryParams::parse(text, &NAMES)) else {
+    let Ok(query) = with_memory_limit(bytes, MAX_URL_EXPANSION, |_| {
+        QueryParams::parse(text, &NAMES)
+    }) else {
         return false;
     };
     // The accessors may reject a value, but must not panic.
@@ -164,20 +172,22 @@ pub fn scenario(bytes: &[u8]) -> bool {
         return false;
     };
     // The limit is high because each error message lists the valid alternatives.
-    bounded(bytes, 2_000, |_| ScenarioFile::read("cold-start", text)).is_ok()
+    with_memory_limit(bytes, 2_000, |_| ScenarioFile::read("cold-start", text)).is_ok()
 }
 
 /// A saved run, as a file or a URL token. An accepted run must round-trip as a token and must be
 /// playable.
 pub fn run(bytes: &[u8]) -> bool {
-    // The setup is stored as a diff against the default, whose size also counts.
-    let Ok(recording) = bounded(bytes, 2_000, |_| Recording::from_file(bytes)) else {
+    // The limit is high because a tiny input can expand to the whole default setup: a saved run
+    // stores only the settings that differ from it.
+    let Ok(recording) = with_memory_limit(bytes, 2_000, |_| Recording::from_file(bytes)) else {
         return false;
     };
     let reparsed = Recording::from_token(&recording.to_token());
     assert_eq!(reparsed.as_ref(), Ok(&recording));
     let run = recording.run();
     let mut world = World::new(&run.setup);
+    // Play the start of the run in the simulator, with a few steps between actions.
     for act in run.actions.iter().take(100) {
         (0..5).for_each(|_| _ = world.step());
         // An action may be rejected; it must only not panic.

@@ -2,7 +2,7 @@
 //! node positions in the web UI's URL.
 
 use crate::layout::Layout;
-use crate::meter::bounded;
+use crate::meter::with_memory_limit;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use raftwerk_api::session;
 use raftwerk_disk::snapshots::directory::{active_name, parse, staged_name};
@@ -13,6 +13,9 @@ use raftwerk_net::client;
 use raftwerk_net::etag::matches_tag;
 use raftwerk_net::guard::{Guard, is_local, same_origin};
 use std::net::Ipv4Addr;
+
+/// The allocation limit, as a multiple of the input size.
+const MAX_EXPANSION: usize = 64;
 
 /// Parses `name: value` lines, skipping those that an HTTP server would have rejected.
 fn parse_headers(bytes: &[u8]) -> HeaderMap {
@@ -39,9 +42,10 @@ pub fn header(bytes: &[u8]) -> bool {
     };
     let host = text(header::HOST);
     let origin = text(header::ORIGIN);
+    // A server that listens on localhost, with no other names allowed.
     let guard = Guard::new(Ipv4Addr::LOCALHOST.into(), []);
-    // Run every header parser within a memory limit of 64 times the input size.
-    let found = bounded(bytes, 64, |_| {
+    // Run every header parser under the memory limit. The results of the first two are not checked.
+    let found = with_memory_limit(bytes, MAX_EXPANSION, |_| {
         let tag = text(header::IF_NONE_MATCH);
         _ = (
             accepts_encoding(&headers, "gzip"),
@@ -54,12 +58,13 @@ pub fn header(bytes: &[u8]) -> bool {
         )
     });
     let (session, is_allowed) = found;
-    // A request without `Host` is not from a browser.
-    let local = headers.get(header::HOST).is_none() || is_local(host);
-    // A cross-origin request must be rejected, however its origin is spelled.
+    // The guard may allow a request only if it is addressed to this machine, and is not
+    // cross-origin, however its headers are spelled. A missing header passes, because browsers send
+    // both.
+    let is_local_host = headers.get(header::HOST).is_none() || is_local(host);
     let is_same_origin = headers.get(header::ORIGIN).is_none() || same_origin(origin, Some(host));
     assert!(
-        !is_allowed || (local && is_same_origin),
+        !is_allowed || (is_local_host && is_same_origin),
         "{host:?} {origin:?}"
     );
     if let Some(Some(tag)) = session {
@@ -73,22 +78,22 @@ pub fn flag(bytes: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return false;
     };
-    let cluster = bounded(bytes, 64, |_| cluster_id(text));
+    let cluster = with_memory_limit(bytes, MAX_EXPANSION, |_| cluster_id(text));
     if let Ok(id) = &cluster {
         assert_eq!(cluster_id(&format!("{:x}", id.0)).as_ref(), Ok(id));
     }
-    let named = bounded(bytes, 64, |_| member(text));
-    if let Ok((id, url)) = &named {
+    let parsed_member = with_memory_limit(bytes, MAX_EXPANSION, |_| member(text));
+    if let Ok((id, url)) = &parsed_member {
         assert_eq!(
             member(&format!("{id}={url}")).ok(),
             Some((*id, url.clone()))
         );
     }
-    let endpoint = bounded(bytes, 64, |_| client::check(text));
+    let endpoint = with_memory_limit(bytes, MAX_EXPANSION, |_| client::check(text));
     if endpoint.is_ok() {
         assert!(text.len() > "http://".len());
     }
-    cluster.is_ok() | named.is_ok() | endpoint.is_ok()
+    cluster.is_ok() | parsed_member.is_ok() | endpoint.is_ok()
 }
 
 /// A WAL or snapshot file name. An accepted name must be the canonical one for its file.
@@ -96,10 +101,11 @@ pub fn name(bytes: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return false;
     };
-    let found = bounded(bytes, 64, |_| {
+    let found = with_memory_limit(bytes, MAX_EXPANSION, |_| {
         let snapshot = |kind| parse(text, kind);
         (segment_number(text), snapshot(".snap"), snapshot(".staged"))
     });
+    // At most one parser may accept the name: as a WAL file, a snapshot, or a staged snapshot.
     let canonical = match found {
         (Some(first), None, None) => segment_name(first),
         (None, Some(last), None) => active_name(last),
@@ -116,8 +122,9 @@ pub fn places(bytes: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return false;
     };
-    let layout = bounded(bytes, 64, |_| Layout::parse(text));
+    let layout = with_memory_limit(bytes, MAX_EXPANSION, |_| Layout::parse(text));
     assert_eq!(Layout::parse(&layout.to_text()), layout);
-    // Parsing never fails. It falls back to the default layout, a ring, which counts as rejection.
+    // Parsing never fails, but skips invalid positions. Without any, all nodes stay on the default
+    // ring, which counts as a rejected input.
     !layout.is_ring()
 }

@@ -62,8 +62,9 @@ fn is_text(target: &Target) -> bool {
     texts.contains(&target.name)
 }
 
-/// Whether a stored sample is deliberately no longer accepted. Peers with different protocol
-/// versions do not connect, and the web UI and its scenarios ship with the server.
+/// Whether a stored sample is deliberately no longer accepted. Three formats need no backward
+/// compatibility: peer frames, because peers with different protocol versions do not connect, and
+/// the web UI's events and scenarios, because the UI ships with the server.
 fn is_obsolete(target: &Target, file: &str, bytes: &[u8]) -> bool {
     match target.name {
         // A frame starts with its protocol version. A file name ends in the sample's version.
@@ -92,6 +93,8 @@ fn all_stored_samples_are_still_read() {
                 .clone()
                 .filter(|(file, stored)| !is_obsolete(target, file, stored));
             let is_stored = versions.clone().any(|(_, stored)| *stored == bytes);
+            // A text format may gain optional fields without a new version, so any stored sample
+            // that is still supported is enough.
             if is_stored || (is_text(target) && supported.next().is_some()) {
                 continue;
             }
@@ -105,6 +108,7 @@ fn all_stored_samples_are_still_read() {
             let file = samples_dir(target).join(format!("{name}.{}", stored_versions + 1));
             fs::write(file, bytes).unwrap();
         }
+        // Every stored sample must decode, except the obsolete ones, which must be rejected.
         for (name, bytes) in stored_samples(target) {
             let accepted = (target.run)(&bytes);
             assert_eq!(
@@ -194,6 +198,6 @@ fn the_meter_counts() {
     let (bytes, peak) = meter::measure_peak(|| vec![0u8; 10_000].len() + vec![0u8; 5_000].len());
     assert_eq!(bytes, 15_000);
     assert!((10_000..=15_100).contains(&peak), "{peak}");
-    let greedy = catch_unwind(|| meter::bounded(b"x", 2, |_| drop(vec![0u8; 1 << 20])));
+    let greedy = catch_unwind(|| meter::with_memory_limit(b"x", 2, |_| drop(vec![0u8; 1 << 20])));
     assert!(greedy.is_err(), "a megabyte for one byte is too much");
 }

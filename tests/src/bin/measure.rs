@@ -25,15 +25,15 @@ async fn main() -> Result<()> {
     Ok(())
 }
 
-/// Runs the UI and reads its own frame statistics.
+/// Runs the playground and reads its own frame statistics. Unless `messages` is 0, the simulation
+/// is switched to nine nodes with about that many messages in flight.
 async fn case(url: &str, messages: u64) -> Result<Value> {
     let browser = Browser::open(Viewport::DESKTOP).await?;
     browser.goto(url).await?;
     browser.find("[data-node='1']").await?;
-    let stage = browser.script("return performance.now()").await?;
+    let first_node_ms = browser.script("return performance.now()").await?;
     let paint = "return performance.getEntriesByName('first-contentful-paint')[0]?.startTime";
     let paint = browser.wait_for(paint).await?;
-    // Switch to nine nodes with this many messages in flight.
     if messages > 0 {
         browser
             .script(&format!("window.raftwerk.stress(9, {messages})"))
@@ -57,7 +57,7 @@ async fn case(url: &str, messages: u64) -> Result<Value> {
     let frames = stats["frames"].as_f64().unwrap_or(0.0);
     Ok(json!({
         "first_paint_ms": paint,
-        "stage_ms": stage,
+        "stage_ms": first_node_ms,
         "work_ms": {"p50": stats["p50"], "p95": stats["p95"], "p99": stats["p99"]},
         "frames_per_second": (frames / RUN.as_secs_f64()).round(),
         "messages_drawn_mean": total_drawn / samples.max(1),

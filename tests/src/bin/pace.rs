@@ -28,7 +28,7 @@ const WARM_UP: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(40);
 
 /// A script that records each leader commit index with the time of the frame that shows it.
-const RECORD: &str = "window.shown = []; \
+const RECORD_SHOWN_COMMITS: &str = "window.shown = []; \
     const look = () => { \
         const commit = +document.querySelector('[data-role=leader][data-node]')?.dataset.commit; \
         if (commit && commit !== shown.at(-1)?.[1]) shown.push([Date.now(), commit]); \
@@ -37,6 +37,7 @@ const RECORD: &str = "window.shown = []; \
 
 struct Bench {
     browser: Browser,
+    /// The address of `raftwerk play`, which serves the web UI and forwards requests to the nodes.
     address: String,
     /// A node's own address. Requests to the `play` port would queue behind the load.
     node: String,
@@ -66,7 +67,8 @@ async fn main() -> Result<()> {
     for (name, flags) in LOADS {
         rows.push(bench.measure(name, flags, None).await?);
     }
-    // `raftwerk bench` spreads its keys over all 32-bit numbers.
+    // Split the benchmark's keys into equal key ranges, each with its own Raft group. The keys are
+    // spread over all 32-bit numbers.
     let bound = |index: u64| format!("bench/{:010}", (index << 32) / RANGES);
     let cleared = bench.command("del --prefix bench/")?.output()?;
     ensure!(cleared.status.success(), "{cleared:?}");
@@ -76,7 +78,8 @@ async fn main() -> Result<()> {
         ensure!(added.status.success(), "{added:?}");
     }
     let name = format!("full speed, one of {RANGES} ranges shown");
-    rows.push(bench.measure(&name, LOADS[2].1, Some("r0")).await?);
+    let (_, full_speed_flags) = LOADS[2];
+    rows.push(bench.measure(&name, full_speed_flags, Some("r0")).await?);
     println!("{}", Value::from(rows));
     Ok(())
 }
@@ -89,7 +92,8 @@ impl Bench {
         Ok(command)
     }
 
-    /// Runs `raftwerk bench` with `flags` while the console is open, and returns one result row.
+    /// Runs `raftwerk bench` with `flags` while the web UI is open, and returns one result row.
+    /// `range` names the key range whose Raft group the UI shows, or is `None` for the main group.
     async fn measure(&self, name: &str, flags: &str, range: Option<&str>) -> Result<Value> {
         let browser = &self.browser;
         let group = range.map_or_else(String::new, |range| format!("&group={range}"));
@@ -102,7 +106,7 @@ impl Bench {
         let duration = self.seconds + 2 * WARM_UP.as_secs();
         let mut load = self.command(&format!("bench --json --seconds {duration} {flags}"))?;
         let load = load.stdout(Stdio::piped()).spawn()?;
-        browser.script(RECORD).await?;
+        browser.script(RECORD_SHOWN_COMMITS).await?;
         let mut commits = self.sample_commits(range, WARM_UP).await?;
         let start = now()?;
         let (clock_before, busy_before) = self.main_thread_times().await?;
@@ -111,6 +115,7 @@ impl Bench {
                 .await?,
         );
         let end = now()?;
+        // For a range, the polls returned revisions. Convert them to commit indexes.
         for (_, commit) in &mut commits {
             *commit = commit.saturating_sub(offset);
         }
@@ -128,8 +133,9 @@ impl Bench {
         }))
     }
 
-    /// How far an idle range's revision is ahead of its commit index. A range continues the
-    /// revisions of the group that it was split from, but starts a new log.
+    /// How far a key range's revision is ahead of its commit index, or 0 without a range. A new
+    /// range continues the revisions of the group that it was split from, but starts a new log. The
+    /// cluster must be idle, so that the index on screen is current.
     async fn revision_offset(&self, range: Option<&str>) -> Result<u64> {
         let shown =
             "return +document.querySelector('[data-role=leader][data-node]')?.dataset.commit";
@@ -177,21 +183,23 @@ impl Bench {
     }
 }
 
-/// Returns how far each displayed commit index lagged behind the cluster when the next frame
-/// replaced it, in ascending order. `shown` and `commits` hold (time, commit index) pairs from the
-/// page and from the cluster. Times are Unix milliseconds.
+/// Returns how out of date each displayed commit index was when the next one replaced it, in
+/// milliseconds and ascending order. For example, if the cluster was last seen at index 7 at time
+/// 100, and the page showed 7 until time 160, the age is 60.
+///
+/// `shown` and `commits` hold (time, commit index) pairs from the page and from the cluster.
 fn ages(shown: Vec<(u64, u64)>, commits: &[(u64, u64)], (start, end): (u64, u64)) -> Vec<u64> {
     let shown = Vec::from_iter(shown.into_iter().filter(|(time, _)| *time < end));
-    let replaced = shown.iter().skip(1).map(|(time, _)| *time).chain([end]);
+    let replaced_at = shown.iter().skip(1).map(|(time, _)| *time).chain([end]);
     let frames = shown
         .iter()
-        .zip(replaced)
+        .zip(replaced_at)
         .filter(|(_, time)| *time >= start);
-    let mut ages = Vec::from_iter(frames.map(|((_, commit), replaced)| {
-        let mut earlier = commits.iter().filter(|(time, _)| *time <= replaced);
+    let mut ages = Vec::from_iter(frames.map(|((_, commit), replaced_at)| {
+        let mut earlier = commits.iter().filter(|(time, _)| *time <= replaced_at);
         // The last poll at which the cluster had not yet passed the index on screen.
         let last_current = earlier.rfind(|(_, actual)| actual <= commit);
-        replaced - last_current.unwrap_or(&commits[0]).0
+        replaced_at - last_current.unwrap_or(&commits[0]).0
     }));
     ages.sort_unstable();
     ages

@@ -16,7 +16,8 @@ const RESULT_SECONDS: usize = 2;
 /// A step that takes longer is stuck.
 const MAX_FRAMES: usize = 30 * FRAMES_PER_SECOND;
 
-/// The buttons to press, each with the condition that ends its step.
+/// The playground buttons to press, each with a JavaScript condition that holds once its effect is
+/// visible. `count(css)` counts elements, and `holding(text)` counts the nodes with that state.
 type Steps = [(&'static str, &'static str)];
 
 const ANIMATION: &Steps = &[
@@ -25,6 +26,7 @@ const ANIMATION: &Steps = &[
         "crash",
         "count('.node.leader') === 1 && !count('.cell.pending')",
     ),
+    // A partition takes two buttons: one selects the nodes (`.caught`), and one cuts them off.
     ("partition", "count('.node.caught') === 1"),
     ("cut-off", "count('.island') && !count('.sliding')"),
     (
@@ -36,6 +38,7 @@ const ANIMATION: &Steps = &[
         "!count('.cell.pending') && count('.node.leader') === 1",
     ),
 ];
+/// The steps that lead to two leaders with conflicting logs, for the still pictures.
 const TWO_LEADERS: &Steps = &[
     ("write", "holding('x=1') === 5"),
     ("partition", "count('.node.caught')"),
@@ -51,7 +54,7 @@ const QUERIES: &str = "const count = css => document.querySelectorAll(css).lengt
     holding = value => [...document.querySelectorAll('.log-state')]
         .filter(state => state.textContent === value).length;";
 
-/// Drops the example replay on the page.
+/// Opens a recorded failover by simulating a drag and drop of its file.
 const OPEN_FAILOVER: &str =
     "return fetch('failover.json').then(response => response.blob()).then(blob => {
     const data = new DataTransfer();
@@ -94,7 +97,7 @@ const PRESSED_BUTTON_CSS: &str = ".action-bar button { background: var(--paper) 
 async fn main() -> Result<()> {
     let server = FileServer::start(&dist())?;
     let playground = server.url() + "?mode=playground";
-    record(
+    record_animation(
         &open(
             &playground,
             (1120, 600),
@@ -111,6 +114,7 @@ async fn main() -> Result<()> {
         perform(&browser, TWO_LEADERS, async |_| Ok(())).await?;
         browser.screenshot(&root().join(path)).await?;
     }
+    // The page's clock is stopped, and the script `advance(ms)` moves it forward.
     let lesson = open(&(server.url() + "?lesson=two-leaders"), (1280, 800), &[]).await?;
     // Click through the lesson until its logs conflict.
     let two_leaders = "if (document.querySelector('.cell.conflict') && !document.querySelector('#lesson-skip, .sliding')) return true; \
@@ -124,7 +128,7 @@ async fn main() -> Result<()> {
         .wait_for("advance(500); return document.querySelectorAll('td .is-leader').length > 2")
         .await?;
     save(ranges, "ranges").await?;
-    live().await
+    screenshot_real_cluster().await
 }
 
 async fn save(browser: Browser, name: &str) -> Result<()> {
@@ -133,8 +137,8 @@ async fn save(browser: Browser, name: &str) -> Result<()> {
         .await
 }
 
-/// Takes the screenshots of a real cluster.
-async fn live() -> Result<()> {
+/// Takes the screenshots of the web UI while it is connected to a real cluster.
+async fn screenshot_real_cluster() -> Result<()> {
     let port = free_port()?.to_string();
     let _cluster = Raftwerk::start(&[
         "play",
@@ -211,8 +215,8 @@ async fn open(url: &str, size: (u32, u32), styles: &[&str]) -> Result<Browser> {
 }
 
 /// Performs the animation's steps, and gives each frame to ffmpeg.
-async fn record(browser: &Browser) -> Result<()> {
-    // One palette for all frames, without dithering, keeps the file small.
+async fn record_animation(browser: &Browser) -> Result<()> {
+    // To keep the GIF small, drop duplicate frames, and use one 96-color palette without dithering.
     let filter =
         "mpdecimate=hi=1:lo=1:frac=0,split[a][b];[a]palettegen=96[p];[b][p]paletteuse=dither=none";
     let mut ffmpeg = Command::new("ffmpeg")
@@ -225,6 +229,7 @@ async fn record(browser: &Browser) -> Result<()> {
         .spawn()
         .context("cannot start ffmpeg")?;
     let mut frames = ffmpeg.stdin.take().context("no pipe to ffmpeg")?;
+    // The last frame of each step is repeated, so that its result stays on screen.
     let mut on_frame = async |is_last: bool| {
         let copies = if is_last {
             RESULT_SECONDS * FRAMES_PER_SECOND
@@ -267,7 +272,8 @@ async fn perform(
     steps: &Steps,
     mut on_frame: impl AsyncFnMut(bool) -> Result<()>,
 ) -> Result<()> {
-    // Three times the default speed keeps the animation short.
+    // The `=` key raises the playback speed. Five presses triple it, which keeps the animation
+    // short.
     for _ in 0..5 {
         browser.press("=").await?;
     }

@@ -27,13 +27,17 @@ const WATCHED_PAUSE: Duration = Duration::from_millis(100);
 /// One kind of abusive workload.
 #[derive(Clone, Copy, Debug)]
 pub enum Workload {
+    /// Requests a list of all `KEYS` keys, again and again.
     Lists,
+    /// Requests the large list, and reads the response slowly.
     SlowReaders,
     /// Requests the large list and never reads the response.
     VanishedReaders,
     /// Writes 1 MB values, with a pause after each.
     Bursts,
+    /// Writes `KEYS` keys, and deletes them with one request.
     Deletions,
+    /// Watchers of a 100 kB value.
     Watchers,
     /// Many watchers of a small value.
     Crowd,

@@ -48,7 +48,7 @@ impl Handler<'_> {
         }
         let state = self.state();
         if !state.is_leader() {
-            if let Some(leader) = self.node.leader.filter(|_| self.has(Forwarding)) {
+            if let Some(leader) = self.node.leader.filter(|_| self.has_quirk(Forwarding)) {
                 let payload = Payload {
                     forwarded: Some(request),
                     ..Payload::default()
@@ -59,10 +59,12 @@ impl Handler<'_> {
         }
         let is_read = request.value.is_none();
         let committed_in_term = state.term_at(state.commit) == Some(state.term);
-        // Each `has` selects a bug or a legal variant. Without any, reads go through the log.
-        let is_ignored = self.has(RejectsUntilNoOpCommits) && !committed_in_term
-            || self.has(IgnoresReads) && is_read
-            || self.has(IgnoresRetries) && request.session.is_some() && self.is_applied(request);
+        // Each quirk is a bug or a legal variant. Without any, reads go through the log.
+        let is_ignored = self.has_quirk(RejectsUntilNoOpCommits) && !committed_in_term
+            || self.has_quirk(IgnoresReads) && is_read
+            || self.has_quirk(IgnoresRetries)
+                && request.session.is_some()
+                && self.is_applied(request);
         let has_read_index = [
             ReadIndex,
             ReadIndexCountsOldResponses,
@@ -70,21 +72,21 @@ impl Handler<'_> {
             ReadIndexCountsDuplicates,
         ]
         .into_iter()
-        .any(|quirk| self.has(quirk));
+        .any(|quirk| self.has_quirk(quirk));
         if is_ignored {
             return;
         }
-        if is_read && self.has(ReadsLocally) {
+        if is_read && self.has_quirk(ReadsLocally) {
             self.respond(request);
         } else if is_read
-            && (has_read_index && committed_in_term || self.has(ReadIndexBeforeCommit))
+            && (has_read_index && committed_in_term || self.has_quirk(ReadIndexBeforeCommit))
         {
             self.start_read(request);
-        } else if self.has(AppendsOnHeartbeat) {
+        } else if self.has_quirk(AppendsOnHeartbeat) {
             self.node.buffered.push(request);
         } else {
             self.propose(request);
-            if !self.has(Batching) {
+            if !self.has_quirk(Batching) {
                 self.broadcast();
             }
         }
@@ -95,17 +97,17 @@ impl Handler<'_> {
         let write = request.value.map(|value| (request.key, value));
         let term = self.state().term;
         self.state_mut().log.push(Entry { term, write });
-        if write.is_some() && self.has(RespondsBeforeCommit) {
+        if write.is_some() && self.has_quirk(RespondsBeforeCommit) {
             self.respond(request);
-        } else if !self.has(NeverResponds) {
+        } else if !self.has_quirk(NeverResponds) {
             self.node.pending.push((self.node.state.log.len(), request));
         }
-        self.commit_alone();
+        self.commit_if_single_node();
     }
 
     /// In a new term, other entries may take the positions that requests are waiting for.
     pub fn drop_pending_requests(&mut self) {
-        if !self.has(KeepsPendingRequests) {
+        if !self.has_quirk(KeepsPendingRequests) {
             self.node.pending.clear();
         }
     }
@@ -123,12 +125,14 @@ impl Handler<'_> {
         self.confirm_reads(self.id, round);
     }
 
-    /// Counts a response to a request of `round`, and serves the reads that now have a majority.
+    /// Counts `src` as confirming this leader in heartbeat round `round`, and serves the reads that
+    /// now have a majority. Only a read's own round or a later one shows that the leader was still
+    /// in office when the read arrived.
     pub fn confirm_reads(&mut self, src: Node, round: u64) {
         for mut read in std::mem::take(&mut self.node.reads) {
-            let is_fresh = round >= read.round || self.has(ReadIndexCountsOldResponses);
+            let is_fresh = round >= read.round || self.has_quirk(ReadIndexCountsOldResponses);
             let is_new = !read.confirmations.contains(&src)
-                || self.has(ReadIndexCountsDuplicates) && src != self.id;
+                || self.has_quirk(ReadIndexCountsDuplicates) && src != self.id;
             if is_fresh && is_new {
                 read.confirmations.push(src);
             }
@@ -161,6 +165,7 @@ impl Handler<'_> {
         }
     }
 
+    /// Appends a value to the list, unless its client's sequence number shows that it is a retry.
     fn apply_append(&mut self, value: i64) {
         let session = self.shared.sessions[&value];
         let last_seq = self
@@ -170,11 +175,11 @@ impl Handler<'_> {
             .get(&session.client_id)
             .copied()
             .unwrap_or(0);
-        let is_retry = match self.has(DetectsOnlyLatestRetry) {
+        let is_retry = match self.has_quirk(DetectsOnlyLatestRetry) {
             true => session.seq == last_seq,
             false => session.seq <= last_seq,
         };
-        if !is_retry || self.has(AppliesRetries) {
+        if !is_retry || self.has_quirk(AppliesRetries) {
             self.node.machine.list.push(value);
             self.node
                 .machine

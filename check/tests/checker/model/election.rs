@@ -15,14 +15,14 @@ pub fn log_end(state: &State) -> (i64, usize) {
 impl Handler<'_> {
     pub fn election_timeout(&mut self) {
         self.node.leader = None;
-        if self.has(PreVote) {
+        if self.has_quirk(PreVote) {
             self.state_mut().role = Role::Follower;
             self.node.pre_votes = Some([].into());
             for peer in self.peers() {
                 self.send(peer, Body::Custom("pre_vote".into()));
             }
             self.count_pre_vote(self.id);
-        } else if !(self.has(CandidateNeverRetries) && self.state().role == Role::Candidate) {
+        } else if !(self.has_quirk(CandidateNeverRetries) && self.state().role == Role::Candidate) {
             self.campaign();
         }
     }
@@ -43,18 +43,18 @@ impl Handler<'_> {
         }
     }
 
-    /// Starts an election. Each `has` selects a bug or a legal variant.
+    /// Starts an election. Each quirk is a bug or a legal variant.
     fn campaign(&mut self) {
         self.state_mut().term += 1;
         self.state_mut().role = Role::Candidate;
-        self.state_mut().voted_for = Some(self.id).filter(|_| !self.has(NoSelfVote));
+        self.state_mut().voted_for = Some(self.id).filter(|_| !self.has_quirk(NoSelfVote));
         self.node.pre_votes = None;
         self.drop_pending_requests();
         let state = self.state();
         let request = Body::RequestVote {
             term: state.term,
-            last_log_index: state.index(state.log.len()),
-            last_log_term: if self.has(WrongLastLogTerm) {
+            last_log_index: state.program_index(state.log.len()),
+            last_log_term: if self.has_quirk(WrongLastLogTerm) {
                 state.term
             } else {
                 log_end(&state).0
@@ -63,35 +63,35 @@ impl Handler<'_> {
         for peer in self.peers() {
             self.send(peer, request.clone());
         }
-        if !self.has(KeepsOldVotes) {
+        if !self.has_quirk(KeepsOldVotes) {
             self.node.votes.clear();
         }
-        if self.shared.size > 1 || !self.has(WaitsForVoteResponse) {
+        if self.shared.size > 1 || !self.has_quirk(WaitsForVoteResponse) {
             self.count_vote(self.id);
         }
     }
 
-    /// Handles RequestVote. Each `has` selects a bug or a legal variant.
+    /// Handles RequestVote. Each quirk is a bug or a legal variant.
     pub fn request_vote(&mut self, src: Node, candidate: &State) {
         let state = self.state();
         let is_newer = log_end(candidate) >= log_end(&state);
         let is_longer = candidate.log.len() >= state.log.len();
-        let up_to_date = if self.has(ComparesLogsByLength) {
+        let up_to_date = if self.has_quirk(ComparesLogsByLength) {
             is_longer
-        } else if self.has(DemandsLongerLog) {
+        } else if self.has_quirk(DemandsLongerLog) {
             is_newer && is_longer
         } else {
-            is_newer || self.has(SkipsLogComparison)
+            is_newer || self.has_quirk(SkipsLogComparison)
         };
         let vote_granted = up_to_date
-            && (candidate.term == state.term || self.has(VotesForOldTerm))
-            && (state.voted_for.is_none_or(|vote| vote == src) || self.has(VotesTwice));
+            && (candidate.term == state.term || self.has_quirk(VotesForOldTerm))
+            && (state.voted_for.is_none_or(|vote| vote == src) || self.has_quirk(VotesTwice));
         if vote_granted {
             self.state_mut().voted_for = Some(src);
         }
         self.output.reset_timer |=
-            vote_granted && !self.has(NoResetOnVote) || self.has(ResetsOnRefusal);
-        if vote_granted || !self.has(SilentRefusals) {
+            vote_granted && !self.has_quirk(NoResetOnVote) || self.has_quirk(ResetsOnRefusal);
+        if vote_granted || !self.has_quirk(SilentRefusals) {
             self.send(
                 src,
                 Body::RequestVoteRes {
@@ -103,7 +103,7 @@ impl Handler<'_> {
     }
 
     pub fn count_vote(&mut self, src: Node) {
-        if !self.node.votes.contains(&src) || self.has(CountsDuplicateVotes) {
+        if !self.node.votes.contains(&src) || self.has_quirk(CountsDuplicateVotes) {
             self.node.votes.push(src);
         }
         if self.state().role == Role::Candidate && self.node.votes.len() >= self.majority() {
@@ -115,10 +115,10 @@ impl Handler<'_> {
     fn become_leader(&mut self) {
         let candidate = self.state();
         self.state_mut().role = Role::Leader;
-        if self.has(LeaderDropsUncommitted) {
+        if self.has_quirk(LeaderDropsUncommitted) {
             self.state_mut().log.truncate(candidate.commit);
         }
-        if !self.has(KeepsMatchIndex) {
+        if !self.has_quirk(KeepsMatchIndex) {
             self.node.match_index = [0; MAX_NODES];
         }
         self.node.next_index = [self.state().log.len() + 1; MAX_NODES];
@@ -126,17 +126,17 @@ impl Handler<'_> {
         self.node.heartbeats = 0;
         self.node.round = 0;
         self.node.votes.clear();
-        self.node.active.clear();
+        self.node.responsive_peers.clear();
         self.node.buffered.clear();
         self.node.reads.clear();
-        if self.has(NoOp) || self.has(RejectsUntilNoOpCommits) {
+        if self.has_quirk(NoOp) || self.has_quirk(RejectsUntilNoOpCommits) {
             self.state_mut().log.push(Entry {
                 term: candidate.term,
                 write: None,
             });
-            self.commit_alone();
+            self.commit_if_single_node();
         }
-        if !self.has(DelaysFirstHeartbeat) {
+        if !self.has_quirk(DelaysFirstHeartbeat) {
             self.broadcast();
         }
     }

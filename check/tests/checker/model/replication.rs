@@ -10,13 +10,13 @@ const CHECK_QUORUM_PERIOD: usize = 6;
 
 /// The leader's side.
 impl Handler<'_> {
-    /// Sends heartbeats, and checks the quorum. Each `has` selects a bug or a legal variant.
+    /// Sends heartbeats, and checks the quorum. Each quirk is a bug or a legal variant.
     pub fn heartbeat_timeout(&mut self) {
         for request in std::mem::take(&mut self.node.buffered) {
             self.propose(request);
         }
-        if !self.has(NoHeartbeats) {
-            let limit = if self.has(EmptyHeartbeats) {
+        if !self.has_quirk(NoHeartbeats) {
+            let limit = if self.has_quirk(EmptyHeartbeats) {
                 0
             } else {
                 self.batch_size()
@@ -26,21 +26,21 @@ impl Handler<'_> {
             }
         }
         self.node.heartbeats += 1;
-        let lost_quorum = self.has(CheckQuorum)
+        let lost_quorum = self.has_quirk(CheckQuorum)
             && self.node.heartbeats.is_multiple_of(CHECK_QUORUM_PERIOD)
-            && std::mem::take(&mut self.node.active).len() + 1 < self.majority();
-        if lost_quorum || self.has(AlwaysResigns) {
+            && std::mem::take(&mut self.node.responsive_peers).len() + 1 < self.majority();
+        if lost_quorum || self.has_quirk(AlwaysResigns) {
             self.state_mut().role = Role::Follower;
             self.node.leader = None;
         }
     }
 
     fn batch_size(&self) -> usize {
-        if self.has(SendsWholeLog) {
+        if self.has_quirk(SendsWholeLog) {
             usize::MAX
-        } else if self.has(OneEntryPerRequest) {
+        } else if self.has_quirk(OneEntryPerRequest) {
             1
-        } else if self.has(Batching) {
+        } else if self.has_quirk(Batching) {
             3
         } else {
             usize::MAX
@@ -57,30 +57,30 @@ impl Handler<'_> {
     fn send_entries(&mut self, peer: Node, limit: usize) {
         let state = self.state();
         let mut prev = state.log.len().min(self.node.next_index[peer.0] - 1);
-        if prev < state.snapshot && !self.has(NeverSendsSnapshot) {
+        if prev < state.snapshot && !self.has_quirk(NeverSendsSnapshot) {
             return self.send_snapshot(peer);
         }
-        if prev < state.snapshot || self.has(SendsWholeLog) {
+        if prev < state.snapshot || self.has_quirk(SendsWholeLog) {
             prev = state.snapshot;
         }
         let entries = limit.min(state.log.len() - prev);
-        if self.has(Pipelining) && !self.has(SendsWholeLog) {
+        if self.has_quirk(Pipelining) && !self.has_quirk(SendsWholeLog) {
             self.node.next_index[peer.0] += entries;
         }
-        let commit = if self.has(NeverAnnouncesCommit) {
+        let commit = if self.has_quirk(NeverAnnouncesCommit) {
             0
-        } else if self.has(CappedLeaderCommit) {
+        } else if self.has_quirk(CappedLeaderCommit) {
             state.commit.min(self.node.match_index[peer.0])
         } else {
             state.commit
         };
         let request = AppendEntries {
             term: state.term,
-            prev_log_index: state.index(prev),
+            prev_log_index: state.program_index(prev),
             // -1 means that there is no previous entry.
             prev_log_term: state.term_at(prev).unwrap_or(-1),
             entries,
-            leader_commit: state.index(commit),
+            leader_commit: state.program_index(commit),
         };
         let payload = Payload {
             round: self.node.round,
@@ -90,25 +90,27 @@ impl Handler<'_> {
     }
 
     /// Updates the peer's nextIndex and matchIndex, and commits or retries.
-    pub fn append_response(&mut self, src: Node, success: bool, response: &Payload) {
+    pub fn on_append_response(&mut self, src: Node, success: bool, response: &Payload) {
         if !self.state().is_leader() {
             return;
         }
-        self.node.active.insert(src);
+        self.node.responsive_peers.insert(src);
         self.confirm_reads(src, response.round);
         let length = self.state().log.len();
         let next = self.node.next_index[src.0];
         let matched = self.node.match_index[src.0];
         if !success {
-            if !self.has(NeverLowersNextIndex) {
+            if !self.has_quirk(NeverLowersNextIndex) {
                 self.node.next_index[src.0] = next.min(response.position).max(matched + 1);
             }
-            if !self.has(RetriesOnHeartbeat) && !self.has(NeverSendsSnapshot) {
+            // Retry at once. A leader that never sends its snapshot would be rejected again
+            // forever, so it waits for the next heartbeat instead of flooding the network.
+            if !self.has_quirk(RetriesOnHeartbeat) && !self.has_quirk(NeverSendsSnapshot) {
                 self.send_entries(src, self.batch_size());
             }
             return;
         }
-        let position = if self.has(MatchesOwnLength) {
+        let position = if self.has_quirk(MatchesOwnLength) {
             length
         } else {
             response.position.min(length)
@@ -116,15 +118,16 @@ impl Handler<'_> {
         self.node.match_index[src.0] = matched.max(position);
         self.node.next_index[src.0] = next.max(position + 1);
         self.advance_commit();
+        // Designs whose heartbeats carry few or no entries send the rest on each acknowledgment.
         let needs_more = self.node.next_index[src.0] <= length;
-        if needs_more && (self.has(EmptyHeartbeats) || self.has(OneEntryPerRequest)) {
+        if needs_more && (self.has_quirk(EmptyHeartbeats) || self.has_quirk(OneEntryPerRequest)) {
             self.send_entries(src, self.batch_size());
         }
     }
 
     /// In a one-node cluster, no response will ever trigger a commit.
-    pub fn commit_alone(&mut self) {
-        if self.shared.size == 1 && !self.has(CommitsOnlyOnResponses) {
+    pub fn commit_if_single_node(&mut self) {
+        if self.shared.size == 1 && !self.has_quirk(CommitsOnlyOnResponses) {
             self.advance_commit();
         }
     }
@@ -135,16 +138,17 @@ impl Handler<'_> {
         let mut matched = self.node.match_index;
         matched[self.id.0] = state.log.len();
         matched.sort_unstable();
-        // Unused slots are 0 and sort first, so count from the end of the array.
+        // After sorting, the n-th value from the end is the highest position that n nodes have. The
+        // slots of nodes that do not exist are 0 and sort first.
         let on_all = matched[MAX_NODES - self.shared.size];
-        let on_quorum = if self.has(WaitsForAllNodes) {
+        let on_quorum = if self.has_quirk(WaitsForAllNodes) {
             on_all
         } else {
             matched[MAX_NODES - self.majority()]
         };
-        if state.term_at(on_quorum) == Some(state.term) || self.has(CommitsOldTerms) {
+        if state.term_at(on_quorum) == Some(state.term) || self.has_quirk(CommitsOldTerms) {
             self.state_mut().commit = state.commit.max(on_quorum);
-        } else if self.has(CommitsEntryOnAllNodes) {
+        } else if self.has_quirk(CommitsEntryOnAllNodes) {
             self.state_mut().commit = state.commit.max(on_all);
         }
     }
@@ -155,40 +159,47 @@ impl Handler<'_> {
     /// Follows the sender of a request from `term`, and returns false if it is a deposed leader.
     pub fn follow(&mut self, leader: Node, term: i64) -> bool {
         let state = self.state();
-        let is_current = term == state.term || self.has(AcceptsOldLeader);
+        let is_current = term == state.term || self.has_quirk(AcceptsOldLeader);
         let yields = match is_current {
-            true => !self.has(CandidateNeverYields),
-            false => state.role == Role::Candidate && self.has(CandidateYieldsToOldLeader),
+            true => !self.has_quirk(CandidateNeverYields),
+            false => state.role == Role::Candidate && self.has_quirk(CandidateYieldsToOldLeader),
         };
         if yields && state.role != Role::Follower {
             self.state_mut().role = Role::Follower;
         }
         if is_current {
-            if self.has(ClearsVoteOnAppend) {
+            if self.has_quirk(ClearsVoteOnAppend) {
                 self.state_mut().voted_for = None;
             }
             self.node.leader = Some(leader);
             self.node.pre_votes = None;
         }
         self.output.reset_timer |=
-            is_current && !self.has(NoResetOnAppend) || self.has(ResetsForOldLeader);
+            is_current && !self.has_quirk(NoResetOnAppend) || self.has_quirk(ResetsForOldLeader);
         is_current
     }
 
-    /// Handles AppendEntries, and responds. Each `has` selects a bug or a legal variant.
+    /// Handles AppendEntries, and responds. Each quirk is a bug or a legal variant.
     pub fn append_entries(&mut self, src: Node, request: AppendEntries, payload: &Payload) {
         let (success, position) = if self.follow(src, request.term) {
-            self.try_append(request, &payload.sender.log)
-        } else if self.has(IgnoresOldLeader) && !self.has(PreVote) && !self.has(StickyLeader) {
-            // Like etcd, stay silent only if an election can still tell the leader about our term.
+            self.try_append(request, &payload.sender_state.log)
+        } else if self.has_quirk(IgnoresOldLeader)
+            && !self.has_quirk(PreVote)
+            && !self.has_quirk(StickyLeader)
+        {
+            // This variant ignores a deposed leader, which then learns the new term from a vote
+            // request. Pre-vote and sticky leaders can prevent that, so like etcd, respond if
+            // either is on.
             return;
         } else {
             // The sender may have been re-elected since, so the rejection must not move its nextIndex.
-            (false, usize::MAX)
+            let no_retry_position = usize::MAX;
+            (false, no_retry_position)
         };
         let state = self.state();
-        let match_index = (success && !self.has(NoMatchIndexField))
-            .then(|| state.index(position) + i64::from(self.has(ExclusiveMatchIndex)));
+        let match_index = (success && !self.has_quirk(NoMatchIndexField)).then(|| {
+            state.program_index(position) + i64::from(self.has_quirk(ExclusiveMatchIndex))
+        });
         // The response to a request from an earlier term must not confirm a read either, so it
         // echoes round 0, which no read has.
         let round = if request.term == state.term {
@@ -207,27 +218,32 @@ impl Handler<'_> {
             Payload {
                 position,
                 round,
-                prev: state.position(request.prev_log_index),
+                prev: state.position_of(request.prev_log_index),
                 ..Payload::default()
             },
         );
     }
 
-    /// Returns success, and the last matching position or else the next position to try.
+    /// Runs the consistency check and stores the entries. Returns `(true, last matching position)`,
+    /// or `(false, position from which the leader should retry)`.
     fn try_append(&mut self, request: AppendEntries, leader_log: &[Entry]) -> (bool, usize) {
         let state = self.state();
-        let prev = state.position(request.prev_log_index);
-        // This variant responds with its commit index instead of processing a request that starts
-        // below it. That works only if the leader then continues from that index, which a leader
-        // that always sends its whole log does not do.
-        if prev < state.commit && self.has(AcknowledgesCommitIndex) && !self.has(SendsWholeLog) {
+        let prev = state.position_of(request.prev_log_index);
+        // If a request starts below the commit index, this variant skips it and acknowledges the
+        // commit index, so that the leader continues from there. A leader that always sends its
+        // whole log would not, so the variant is off in that case.
+        if prev < state.commit
+            && self.has_quirk(AcknowledgesCommitIndex)
+            && !self.has_quirk(SendsWholeLog)
+        {
             return (true, state.commit);
         }
+        // -1 means that there is no previous entry.
         let matches = state.term_at(prev).unwrap_or(-1) == request.prev_log_term
-            || self.has(IgnoresPrevTerm) && prev <= state.log.len()
-            || self.has(AcceptsHeartbeatsUnchecked) && request.entries == 0;
+            || self.has_quirk(IgnoresPrevTerm) && prev <= state.log.len()
+            || self.has_quirk(AcceptsHeartbeatsUnchecked) && request.entries == 0;
         if !matches {
-            if self.has(DeleteConflictingPrev) {
+            if self.has_quirk(DeleteConflictingPrev) {
                 self.state_mut().log.truncate(prev - 1);
             }
             // With fast backtracking, the leader retries from the start of the conflicting term.
@@ -236,7 +252,7 @@ impl Handler<'_> {
                 .log
                 .iter()
                 .position(|entry| Some(entry.term) == conflict_term);
-            let retry = if self.has(FastBacktracking) {
+            let retry = if self.has_quirk(FastBacktracking) {
                 term_start.unwrap_or(state.log.len()) + 1
             } else {
                 prev
@@ -245,10 +261,10 @@ impl Handler<'_> {
         }
         let last_new = prev + request.entries;
         self.merge(prev, &leader_log[prev..last_new]);
-        self.follow_commit(state.position(request.leader_commit), last_new);
+        self.follow_commit(state.position_of(request.leader_commit), last_new);
         (
             true,
-            if self.has(AcknowledgesWholeLog) {
+            if self.has_quirk(AcknowledgesWholeLog) {
                 self.state().log.len()
             } else {
                 last_new
@@ -258,14 +274,14 @@ impl Handler<'_> {
 
     /// Appends `entries` after position `prev`, and truncates the log at the first conflict.
     fn merge(&mut self, prev: usize, entries: &[Entry]) {
-        if self.has(AlwaysTruncates) {
+        if self.has_quirk(AlwaysTruncates) {
             self.state_mut().log.truncate(prev);
         }
         for (offset, entry) in (prev..).zip(entries) {
             let existing = self.state().term_at(offset + 1);
-            if existing.is_none() || self.has(AppendsDuplicates) {
+            if existing.is_none() || self.has_quirk(AppendsDuplicates) {
                 self.state_mut().log.push(*entry);
-            } else if existing != Some(entry.term) && !self.has(NeverTruncates) {
+            } else if existing != Some(entry.term) && !self.has_quirk(NeverTruncates) {
                 self.state_mut().log.truncate(offset);
                 self.state_mut().log.push(*entry);
             }
@@ -275,16 +291,20 @@ impl Handler<'_> {
     /// Advances commitIndex to min(leaderCommit, last new entry), unless a bug or variant differs.
     fn follow_commit(&mut self, leader_commit: usize, last_new: usize) {
         let state = self.state();
-        if leader_commit <= state.commit || self.has(FollowerNeverCommits) {
+        if leader_commit <= state.commit || self.has_quirk(FollowerNeverCommits) {
             return;
         }
+        // A log that ends in the current term is a prefix of the leader's, so `EagerCommit` may
+        // safely commit beyond the request's entries. `CommitsUpToOwnLength` does so unsafely.
         let (last_term, _) = log_end(&state);
         let ends_in_current_term = last_term == state.term;
-        self.state_mut().commit = if self.has(CommitsWholeLog) {
+        self.state_mut().commit = if self.has_quirk(CommitsWholeLog) {
             state.log.len()
-        } else if self.has(EagerCommit) && ends_in_current_term || self.has(CommitsUpToOwnLength) {
+        } else if self.has_quirk(EagerCommit) && ends_in_current_term
+            || self.has_quirk(CommitsUpToOwnLength)
+        {
             leader_commit.min(state.log.len())
-        } else if self.has(FallingCommit) {
+        } else if self.has_quirk(FallingCommit) {
             leader_commit.min(last_new)
         } else {
             leader_commit.min(last_new).max(state.commit)

@@ -10,15 +10,15 @@ impl Handler<'_> {
     /// Takes a snapshot of everything that has been applied.
     pub fn compact(&mut self) {
         let applied = self.node.machine.applied;
-        if applied <= self.state().snapshot || self.has(IgnoresCompact) {
+        if applied <= self.state().snapshot || self.has_quirk(IgnoresCompact) {
             return;
         }
         let mut snapshot = self.node.machine.clone();
-        if self.has(SnapshotOmitsSessions) {
+        if self.has_quirk(SnapshotOmitsSessions) {
             snapshot.sessions.clear();
         }
         self.node.snapshot = Rc::new(snapshot);
-        let uses_current_term = self.has(WrongSnapshotTerm);
+        let uses_current_term = self.has_quirk(WrongSnapshotTerm);
         let state = self.state_mut();
         state.snapshot = applied;
         state.snapshot_term = if uses_current_term {
@@ -32,19 +32,20 @@ impl Handler<'_> {
         let state = self.state();
         let request = Body::InstallSnapshot {
             term: state.term,
-            last_included_index: state.index(state.snapshot),
+            last_included_index: state.program_index(state.snapshot),
             last_included_term: state.snapshot_term,
         };
         self.send(peer, request);
     }
 
     pub fn install_snapshot(&mut self, src: Node, payload: &Payload) {
-        let leader = &payload.sender;
+        let leader = &payload.sender_state;
         let is_current = self.follow(src, leader.term);
         let is_newer = leader.snapshot > self.node.machine.applied;
-        if is_current && (is_newer || self.has(InstallsOldSnapshot)) {
+        if is_current && (is_newer || self.has_quirk(InstallsOldSnapshot)) {
             self.restore(payload);
         }
+        // The response acknowledges the snapshot's entries, or nothing to a deposed leader.
         let position = if is_current { leader.snapshot } else { 0 };
         let response = Body::InstallSnapshotRes {
             term: self.state().term,
@@ -61,11 +62,11 @@ impl Handler<'_> {
 
     /// Replaces the state machine and the log's prefix with the leader's snapshot.
     fn restore(&mut self, payload: &Payload) {
-        let leader = &payload.sender;
+        let leader = &payload.sender_state;
         let old = self.state();
         let matches = old.term_at(leader.snapshot) == Some(leader.snapshot_term);
         let keeps_suffix =
-            matches && !self.has(InstallDiscardsLog) || self.has(InstallKeepsConflicts);
+            matches && !self.has_quirk(InstallDiscardsLog) || self.has_quirk(InstallKeepsConflicts);
         let suffix = old
             .log
             .get(leader.snapshot..)
@@ -77,7 +78,7 @@ impl Handler<'_> {
         state.snapshot = leader.snapshot;
         state.snapshot_term = leader.snapshot_term;
         self.node.snapshot = payload.snapshot.clone();
-        self.node.machine = match self.has(InstallSkipsData) {
+        self.node.machine = match self.has_quirk(InstallSkipsData) {
             true => StateMachine::empty_at(leader.snapshot),
             false => (*payload.snapshot).clone(),
         };

@@ -12,7 +12,7 @@ use raftwerk_wire::observe::{Chaos, ProcessView, Report, ReportKind, SupervisorE
 use raftwerk_wire::transaction::{Condition, Relation, Step, StepResult, Txn, TxnResult};
 use raftwerk_wire::view::{EventView, LogView, NodeCondition, NodeView, ReadView, VoteView};
 
-/// Items of the observe stream.
+/// Items of the event stream that nodes send to the web UI. The values are arbitrary.
 pub fn reports() -> Samples {
     let report = |number, kind| Report {
         node: 1,
@@ -83,6 +83,7 @@ pub fn reports() -> Samples {
             "gap",
             json(&SupervisorEvent::Node(Box::new(report(0, gap.clone())))),
         ),
+        // A report that was cached, and is 9 ms old.
         (
             "kept",
             json(&SupervisorEvent::Cached {
@@ -100,7 +101,7 @@ const UPDATE: &str = concat!(
     r#"{"did":"put","key":"b","value":"","create_revision":2,"mod_revision":9,"version":2}]}"#
 );
 
-/// Bodies of the client API.
+/// Bodies of the client API, as (sample file name, JSON). The values are arbitrary.
 pub fn bodies() -> Samples {
     let item = Item {
         key: "k\u{2603}".to_string(),
@@ -113,7 +114,7 @@ pub fn bodies() -> Samples {
         version: 2,
         lease: None,
     };
-    let groups = vec![vec![1, 2], vec![3]];
+    let sides = vec![vec![1, 2], vec![3]];
     let page = ListPage {
         revisions: Vec::new(),
         items: vec![item.clone()],
@@ -153,7 +154,7 @@ pub fn bodies() -> Samples {
         ],
     };
     vec![
-        ("partition", json(&Chaos::Partition { groups })),
+        ("partition", json(&Chaos::Partition { groups: sides })),
         ("crash", json(&Chaos::Crash { node: u64::MAX })),
         ("problem", json(&problem)),
         ("status", json(&Status::default())),

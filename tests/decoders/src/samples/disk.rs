@@ -15,7 +15,9 @@ use std::sync::OnceLock;
 pub fn records() -> Samples {
     let record = |record: Record| {
         let mut out = Vec::new();
-        record::push(&mut out, RecordKind::Record, 300, 299, &record);
+        let number = 300;
+        let last_synced = 299;
+        record::push(&mut out, RecordKind::Record, number, last_synced, &record);
         out
     };
     let mut open = Vec::new();
@@ -45,8 +47,11 @@ pub fn records() -> Samples {
         replaces: false,
         heads: group_states.clone(),
     };
-    record::push(&mut open, RecordKind::Open, 1, 0, &start);
-    // A Raft write: a new term and vote, a truncation from index 200, and new entries.
+    let number = 1;
+    let last_synced = 0;
+    record::push(&mut open, RecordKind::Open, number, last_synced, &start);
+    // A log change that sets every field: a new term and vote, a restart after a snapshot that ends
+    // at entry 198, a truncation from index 200, and new entries.
     let change = Change {
         hard_state: Some(HardState {
             term: Term(7),
@@ -76,8 +81,8 @@ pub fn records() -> Samples {
                 entries: entries(),
             }),
         ),
-        // Ends the records of one fsync, and repeats the state of the groups changed since record
-        // 7.
+        // The last record of one fsync. As a guard against corruption, `heads` repeats the state of
+        // each Raft group that has changed since record number `from`.
         (
             "seal",
             record(Record::Seal {
@@ -126,37 +131,41 @@ fn build_logs() -> [Vec<u8>; 3] {
             log.append(&[(MAIN, write.clone())])
                 .expect("in-memory writes cannot fail");
         }
-        files.input()
+        files.pack()
     };
     let noop = |term, index| entry(term, index, EntryBody::Noop);
     let few = [
+        // Term 1 appends two entries. Term 2 truncates from index 2, and replaces the second.
         write(1, None, vec![noop(1, 1), command(1, 2, "a")]),
         write(2, Some(2), vec![noop(2, 2)]),
     ];
+    // Five entries do not fit into one of the tiny files that `SIZES` allows.
     let many: Vec<Write> = (1..=5)
-        .map(|position| write(1, None, vec![command(1, position, "value")]))
+        .map(|index| write(1, None, vec![command(1, index, "value")]))
         .collect();
     [build(&[]), build(&few), build(&many)]
 }
 
-/// The marker file in which older versions recorded a corrupt log: before and after truncating it.
-pub fn notes() -> Samples {
-    let note = |to: Option<u64>, is_truncated| SuspectRecord {
+/// The `suspect` file, in which version 0.1.0 recorded the entries that it had lost to corruption.
+/// One sample is from before it truncated the log, and one from afterwards.
+pub fn suspect_files() -> Samples {
+    let record = |last_lost: Option<u64>, is_truncated| SuspectRecord {
+        // The lost entries, and the term in which the corruption was found.
         suspicion: Suspicion {
             from: Index(2),
-            to: to.map(Index),
+            to: last_lost.map(Index),
             since: Term(2),
         },
         hard_state: HardState {
             term: Term(3),
-            vote: to.map(|_| NodeId(2)),
+            vote: last_lost.map(|_| NodeId(2)),
         },
         is_truncated,
     };
-    let bytes = |note: SuspectRecord| note.encode().to_vec();
+    let bytes = |record: SuspectRecord| record.encode().to_vec();
     vec![
-        ("found", bytes(note(None, false))),
-        ("cut", bytes(note(Some(9), true))),
+        ("found", bytes(record(None, false))),
+        ("cut", bytes(record(Some(9), true))),
     ]
 }
 
@@ -190,7 +199,9 @@ pub fn files() -> Samples {
         ("addresses", json(&addresses)),
         ("removed", json(&true)),
         ("members", json(&members)),
+        // Pairs of a peer's ID and its feature level.
         ("levels", json(&Levels::from([(1, 2), (2, 3)]))),
+        // The node IDs that have ever been used, as inclusive ranges.
         ("used", json(&UsedIds(vec![[1, 4], [7, 7]]))),
         ("cluster", CLUSTER.to_vec()),
     ]

@@ -14,6 +14,7 @@ const GET: &[u8] = b"\x82\x86\x84\x41\x8c\xf1\xe3\xc2\xe5\xf2\x3a\x6b\xa0\xab\x9
 /// A dynamic table size update, then `PUT http://n/a?b` with a four-byte body.
 const PUT: &[u8] = b"\x3f\x45\x02\x03PUT\x86\x04\x04/a?b\x01\x01n\x0f\x0d\x014";
 
+/// A gRPC message: a compression flag, a 4-byte length and the content.
 const MESSAGE: &[u8] = b"\0\0\0\0\x05hello";
 
 /// Encodes frames given as `(type, flags, stream ID, payload)`.
@@ -77,8 +78,10 @@ pub fn connections() -> Samples {
         (DATA, END_STREAM, 1, MESSAGE),
         (PING, 0, 0, b"12345678"),
         (PRIORITY, 0, 1, b"\0\0\0\0\x10"),
+        // Stream 1 may receive 2 more bytes, and the connection (stream 0) 64 KiB more.
         (WINDOW_UPDATE, 0, 1, b"\0\0\0\x02"),
         (WINDOW_UPDATE, 0, 0, b"\0\x01\0\0"),
+        // Raises the initial window size to 256 bytes.
         (SETTINGS, 0, 0, b"\0\x04\0\0\x01\0"),
         (GOAWAY, 0, 0, &[0; 8]),
     ]);

@@ -21,6 +21,7 @@ fn messages() -> Vec<(&'static str, Body)> {
         durable: Index(199),
         received: Index(203),
     };
+    // `probe` is the previous entry that did not match, and `hint` tells the leader where to retry.
     let refused = AppendResult::Refused {
         probe: prev,
         hint: LogId::new(5, 100),
@@ -43,7 +44,8 @@ fn messages() -> Vec<(&'static str, Body)> {
         commit: Index(198),
         standing: Standing(proof.map(Box::new)),
     };
-    // Evidence of recent leadership, from which a follower bounds the age of its stale reads.
+    // Evidence of recent leadership, from which a follower bounds the age of its stale reads. An
+    // AppendEntries may carry it in its `standing` field. The values are arbitrary.
     let proof = Proof {
         heard: AgeToken(u64::MAX),
         before: Span(3_000),
@@ -76,6 +78,7 @@ fn messages() -> Vec<(&'static str, Body)> {
         ("lacking", append_reply(lacking)),
         ("read-index", Body::ReadIndex { request }),
         ("read-index-reply", Body::ReadIndexReply { request, index }),
+        // `lane` identifies the replication session, and `round` the heartbeat round.
         (
             "offer",
             Body::SnapshotOffer {
@@ -93,6 +96,7 @@ fn messages() -> Vec<(&'static str, Body)> {
             },
         ),
         ("timeout-now", Body::TimeoutNow { last, lane }),
+        // For a quorum read, a node requests each voter's last log index, called its mark.
         ("read-mark", Body::ReadMark { request }),
         (
             "read-mark-reply",
@@ -110,6 +114,7 @@ pub fn frames() -> Samples {
     let hello = PeerHello {
         cluster: ClusterId(u128::MAX / 3),
         node: NodeId(1),
+        // Random IDs of the sender's process and of its data directory.
         boot: 5,
         disk: u64::MAX,
         to: NodeId(2),
@@ -124,6 +129,7 @@ pub fn frames() -> Samples {
             term: Term(7),
             body,
         };
+        // The envelope: the Raft group, the message's sequence number and the sender's process ID.
         let group = 0;
         let serial = 12;
         let boot = 34;

@@ -60,13 +60,16 @@ pub fn runs() -> Samples {
     let actions = (0u64..)
         .zip(all_actions)
         .map(|(at, action)| TimedAction { at, action });
+    let nodes = 5;
+    let seed = 1;
     let manual = Run {
-        setup: Setup::playground(5, 1),
+        setup: Setup::playground(nodes, seed),
         actions: actions.collect(),
         until: 1_000,
         claim: None,
     };
-    let mut setup = Setup::random(1);
+    // A randomized run. Its `claim` describes the violation that a replay should reproduce.
+    let mut setup = Setup::random(seed);
     setup.disk.volatile_syncs = 3;
     let random = Run {
         setup,
@@ -84,6 +87,8 @@ pub fn runs() -> Samples {
     };
     let played = Recording::from(manual.clone());
     let played = History::of(&played).recording();
+    // The sample names are those of stored files. `word` stands for a URL token, and `storm` for
+    // the randomized run.
     vec![
         ("recording", played.to_file().into_bytes()),
         ("word", manual.to_token().into_bytes()),

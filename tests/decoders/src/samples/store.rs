@@ -33,6 +33,7 @@ pub fn requests() -> Samples {
         ),
         ("open", plain(Command::OpenSession)),
         ("close", plain(Command::CloseSession { session: 9 })),
+        // Request 1 of client session 7.
         (
             "tagged",
             Request::tagged(7, 1, Command::put("k", [0xff])).encode(),
@@ -52,22 +53,31 @@ pub fn requests() -> Samples {
                 leases: vec![-4, 9],
             }),
         ),
+        // A request in a newer format version (4) than it needs.
         (
             "raised",
             Request::upgrade_format(&plain(Command::delete("key")), 4).expect("it is older"),
         ),
         ("import", plain(import(import_chunk()))),
-        ("seal", plain(seal())),
-        ("expire", plain(expire())),
+        ("seal", plain(seal_for_migration())),
+        ("expire", plain(expire_shared_leases())),
     ]
 }
 
+/// Applies a request as the store's next log entry.
+fn apply_next(store: &mut Store, request: impl Into<Request>) {
+    let request: Request = request.into();
+    store.apply(store.applied() + 1, TIMESTAMP, &request.encode());
+}
+
+/// A step of restoring a backup.
 fn import(step: ImportStep) -> Command {
     Command::Import { id: 9, step }
 }
 
-/// The migration step in which the source stops serving the keys with the prefix `a`.
-fn seal() -> Command {
+/// The first step of migrating the keys with the prefix `a` to another Raft group: their current
+/// group, the source, stops serving them.
+fn seal_for_migration() -> Command {
     let parts = vec![Keys::prefix(b"a")];
     let step = MigrationStep::Seal {
         parts,
@@ -77,8 +87,9 @@ fn seal() -> Command {
     Command::Migration { id: 3, step }
 }
 
-/// A step that expires two leases which are shared between groups.
-fn expire() -> Command {
+/// A command that expires two leases whose keys are spread over several Raft groups. Such a lease
+/// is identified by its ID and a `mark`. The numbers are arbitrary.
+fn expire_shared_leases() -> Command {
     let step = raftwerk_kv::LeaseStep::Expire { seen: 2 };
     let leases = [-4, 9]
         .map(|id| raftwerk_kv::SharedLease { id, mark: 5 })
@@ -86,24 +97,22 @@ fn expire() -> Command {
     Command::SharedLeases { step, leases }
 }
 
-/// A store whose lease log, which tracks leases that several groups share, has two expiries.
+/// A store with a lease log: its table of the latest renewal or end of each lease that several
+/// groups share. Here it records two expired leases.
 fn with_lease_log() -> Store {
-    let mut store = sealed();
-    store.apply(
-        store.applied() + 1,
-        TIMESTAMP,
-        &Request::from(expire()).encode(),
-    );
+    let mut store = migration_source();
+    apply_next(&mut store, expire_shared_leases());
     store
 }
 
-/// A store that has kept the history of its other keys through an aborted migration.
-fn migrated() -> Store {
+/// A store after an aborted migration. The requests have the format `MIGRATED_VERSION`, with which
+/// a migration keeps the history of the keys that it does not move.
+fn after_aborted_migration() -> Store {
     let mut store = fill_with_history(Store::new());
-    // At the source of a migration, this step aborts it and makes the sealed keys available again.
+    // At the source, `Activate` aborts the migration: the group serves the keys again.
     let step = MigrationStep::Activate { revision: 20 };
     let abort = Command::Migration { id: 3, step };
-    for command in [seal(), abort, Command::put("a", "4")] {
+    for command in [seal_for_migration(), abort, Command::put("a", "4")] {
         let entry = Request::upgrade_format(&Request::from(command).encode(), MIGRATED_VERSION);
         store.apply(
             store.applied() + 1,
@@ -115,16 +124,13 @@ fn migrated() -> Store {
 }
 
 /// A store that is the source of a migration in progress.
-fn sealed() -> Store {
+fn migration_source() -> Store {
     let mut store = fill_with_history(Store::new());
-    store.apply(
-        store.applied() + 1,
-        TIMESTAMP,
-        &Request::from(seal()).encode(),
-    );
+    apply_next(&mut store, seal_for_migration());
     store
 }
 
+/// The step of a restore that adds all keys and leases of a sample store.
 fn import_chunk() -> ImportStep {
     let store = fill_with_history(Store::new());
     ImportStep::Add {
@@ -133,15 +139,11 @@ fn import_chunk() -> ImportStep {
     }
 }
 
-/// A store after applying these import steps.
+/// A store after applying these steps of a restore.
 fn imported(steps: impl IntoIterator<Item = ImportStep>) -> Store {
     let mut store = Store::new();
     for step in steps {
-        store.apply(
-            store.applied() + 1,
-            TIMESTAMP,
-            &Request::from(import(step)).encode(),
-        );
+        apply_next(&mut store, import(step));
     }
     store
 }
@@ -209,6 +211,7 @@ pub fn stores() -> Samples {
             &request.encode(),
         );
     }
+    // The last step of a restore states how many keys the store must have received.
     let keys = fill_with_history(Store::new()).keys() as u64;
     let finish = ImportStep::Finish { keys, revision: 99 };
     vec![
@@ -220,9 +223,9 @@ pub fn stores() -> Samples {
             "imported",
             imported([ImportStep::Begin, import_chunk(), finish]).encode(),
         ),
-        ("sealed", sealed().encode()),
+        ("sealed", migration_source().encode()),
         ("lease-log", with_lease_log().encode()),
-        ("migrated", migrated().encode()),
+        ("migrated", after_aborted_migration().encode()),
         ("empty", empty),
         ("full", store.encode()),
         ("versions", fill_with_history(Store::new()).encode()),
@@ -255,7 +258,7 @@ fn fill_with_history(mut store: Store) -> Store {
         Command::put("b", [0, 0xff]).into(),
     ];
     for request in requests {
-        store.apply(store.applied() + 1, TIMESTAMP, &request.encode());
+        apply_next(&mut store, request);
     }
     store
 }
@@ -263,11 +266,7 @@ fn fill_with_history(mut store: Store) -> Store {
 fn with_settings() -> Store {
     let mut store = Store::new();
     let value = b"{}"[..].into();
-    store.apply(
-        1,
-        TIMESTAMP,
-        &Request::from(Command::SetSettings { expect: 0, value }).encode(),
-    );
+    apply_next(&mut store, Command::SetSettings { expect: 0, value });
     store
 }
 
@@ -285,7 +284,7 @@ pub fn backups() -> Samples {
     preamble.header.node = 1;
     preamble.header.revision = 4;
     let mut whole = Vec::new();
-    whole_backup()
+    backup_with_users()
         .write(&mut whole)
         .expect("in-memory writes cannot fail");
     vec![
@@ -299,21 +298,20 @@ pub fn backups() -> Samples {
 /// to mutate.
 pub fn etcd_snapshots() -> Samples {
     let mut bytes = Vec::new();
-    let written = Snapshot::from_backup(&whole_backup(), 512).write(&mut bytes);
+    let page_size = 512;
+    let written = Snapshot::from_backup(&backup_with_users(), page_size).write(&mut bytes);
     written.expect("in-memory writes cannot fail");
     vec![("whole", bytes)]
 }
 
-fn whole_backup() -> StoreBackup {
+/// A backup with history, a lease and users. Its values of up to 450 bytes fill several pages of an
+/// etcd snapshot.
+fn backup_with_users() -> StoreBackup {
     let mut store = fill_with_history(Store::new());
     let puts = (0..6)
         .map(|position| Command::put([b'k', position], vec![position; 90 * usize::from(position)]));
     for command in puts.chain([Command::delete("b")]) {
-        store.apply(
-            store.applied() + 1,
-            TIMESTAMP,
-            &Request::from(command).encode(),
-        );
+        apply_next(&mut store, command);
     }
     let users = r#"{"enabled":true,"users":{"root":{"roles":["root"],"password":"$2a$","since":1}},
         "roles":{"staff":[{"key":[97],"end":[],"right":"read"}]}}"#;

@@ -2,6 +2,7 @@
 
 use super::{Samples, url};
 
+/// Converts pairs of a sample's name and its text.
 fn lines(samples: &[(&'static str, &str)]) -> Samples {
     let bytes = |(name, text): &(&'static str, &str)| (*name, text.as_bytes().to_vec());
     samples.iter().map(bytes).collect()
@@ -41,7 +42,7 @@ pub fn names() -> Samples {
     ])
 }
 
-/// Node positions, as stored in the web UI's URL.
+/// Node positions, as stored in the web UI's URL: `NODE.X.Y`, joined with dashes.
 pub fn places() -> Samples {
     lines(&[("two", "1.500.1000-9.120.0"), ("one", "65535.0.0")])
 }
