@@ -74,8 +74,8 @@ const HAS_COPIES: u64 = 1 << 63;
 /// The size of the end marker and checksum.
 const TRAILER_BYTES: usize = 33;
 
-/// Among stale backups of a group's surviving replicas, returns the one with the most up-to-date
-/// log. A deposed leader may have more keys and a higher revision, yet lack acknowledged writes.
+/// Among the backups of a group's surviving replicas, returns the one with the most up-to-date log.
+/// The revision is no guide: a deposed leader may have a higher one, yet lack acknowledged writes.
 pub fn best_survivor<T>(saved: &[(BackupHeader, T)]) -> Option<&(BackupHeader, T)> {
     let last = |(header, _): &&(BackupHeader, T)| (header.last_term, header.last_index);
     saved.iter().max_by_key(last)
@@ -121,14 +121,16 @@ pub struct BackupHeader {
     /// Creation time in Unix seconds, or 0 if it was not recorded.
     #[serde(skip_serializing_if = "is_zero")]
     pub created: u64,
-    /// How far an earlier restore put the cluster's revision ahead of the [`RevisionClock`].
+    /// How far the cluster's revision is ahead of the [`RevisionClock`], because of an earlier
+    /// restore. The next restore adds this to the clock.
     #[serde(skip_serializing_if = "is_zero")]
     pub lead: u64,
     /// Whether authentication was enabled. A backup of a prefix or range has no users that would
     /// show this.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub protected: bool,
-    /// For a stale backup: the number of log entries that it does not include.
+    /// For a stale backup, which one replica makes without contacting a quorum: the number of its
+    /// log entries that the backup does not include.
     #[serde(skip_serializing_if = "is_zero")]
     pub omitted_entries: u64,
     /// For a stale backup: the term of the node's last log entry.
@@ -143,8 +145,9 @@ pub struct BackupHeader {
     /// The name of the range. Empty for `main`, and in older versions' backups.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub range: String,
-    /// For one group of a cluster with ranges: the key intervals in which it has every migrated
-    /// key. Recovery treats keys outside them as possibly missing.
+    /// For one group of a cluster with ranges: the key intervals in which the saved store is
+    /// complete. A recovery treats the group's keys outside them as possibly missing, because they
+    /// may have migrated into the group later.
     #[serde(rename = "holds", skip_serializing_if = "Option::is_none")]
     pub complete_intervals: Option<Vec<(String, String)>>,
     /// The ranges whose stores follow.
@@ -180,7 +183,8 @@ pub struct SavedRange {
     pub from: String,
     /// The exclusive upper bound, or empty if unbounded.
     pub to: String,
-    /// See [`KeyRange::span`]. Absent in the backups of feature level 6.
+    /// The bounds of the interval that this range was split from (see [`KeyRange::span`]). Absent
+    /// in the backups of older versions (feature level 6).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub span: Option<[String; 2]>,
     /// The revision of the range's store.
@@ -381,6 +385,7 @@ impl<R: Read> Reader<R> {
         for _ in 0..u64::from_le_bytes(self.take()?) {
             let id = i64::from_le_bytes(self.take()?);
             let seconds = u64::from_le_bytes(self.take()?);
+            // The top bit of the TTL field says whether the lease has copies in other groups.
             let mut lease = Lease::new(id, seconds & !HAS_COPIES);
             if seconds & HAS_COPIES != 0 {
                 lease.copies = Some(self.copies()?.into());

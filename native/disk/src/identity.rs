@@ -41,12 +41,15 @@ use std::fs::{File, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The layout version of a new directory, and the minimum for a WAL of format 3. The first release
-/// opens only layout 1, so it does not misreport such a WAL as corrupt.
+/// The layout version in `identity.json` of a new directory. A version refuses to open a directory
+/// with a higher layout than it knows.
 ///
-/// Once the log contains entries of a higher feature level, the layout is raised to that level
-/// (`native/peers`), so that older versions cannot open the directory. The WAL format alone must
-/// not raise it that far, or the node would reject its older peers.
+/// A WAL of format 3 needs at least layout 2. The first release cannot read that WAL, and would
+/// otherwise report it as corrupt.
+///
+/// Once the log contains entries of a higher feature level, `native/peers` raises the layout to
+/// that level. The layout must not start that high, because the node would then reject peers that
+/// run older versions.
 pub const FORMAT: u32 = 2;
 
 /// The newest layout that this version can read.

@@ -283,12 +283,13 @@ impl Inspection {
     /// Reads the log, and lists the ranges in it.
     fn read_log(&mut self, path: &Path) -> Result<LogContent, InspectError> {
         let failed = |dir: &str, error: WalError| InspectError::Wal(path.join(dir), error);
+        // Version 0.1.0 keeps ranges in a separate WAL, the nested log, which may also hold `main`.
         if older_versions::ranges::needs_conversion(path) {
             let dir = older_versions::ranges::NESTED;
             let nested =
                 older_versions::ranges::inspect(path).map_err(|error| failed(dir, error))?;
-            let is_nested = true;
-            self.check_ending(dir, &nested.log.end, is_nested);
+            let is_old_range_log = true;
+            self.check_ending(dir, &nested.log.end, is_old_range_log);
             if let Some(reason) = nested.lost {
                 self.report_corruption(dir, format!("{reason}: the node refuses to start"));
             }
@@ -298,8 +299,8 @@ impl Inspection {
             }
         }
         let log = inspect_log(&ReadOnly(path.join("log"))).map_err(|error| failed("log", error))?;
-        let is_nested = false;
-        self.check_ending("log", &log.end, is_nested);
+        let is_old_range_log = false;
+        self.check_ending("log", &log.end, is_old_range_log);
         if log.groups.len() > 1 {
             let holds_main = true;
             self.list_ranges(path, &log, holds_main)?;
@@ -308,7 +309,7 @@ impl Inspection {
     }
 
     /// Reports a torn write or corruption at the end of the WAL in `dir`.
-    fn check_ending(&mut self, dir: &str, end: &Ending, is_nested: bool) {
+    fn check_ending(&mut self, dir: &str, end: &Ending, is_old_range_log: bool) {
         match end {
             Ending::Clean => {}
             Ending::Torn(TornTail {
@@ -329,7 +330,7 @@ impl Inspection {
                 reason,
                 repairable,
             } => {
-                let outcome = if is_nested {
+                let outcome = if is_old_range_log {
                     "It may have contained a vote for any group: the node refuses to start"
                 } else if *repairable {
                     "The next start truncates the log at this record and marks each affected \

@@ -14,7 +14,8 @@ pub const BLOCK_BYTES: u64 = 4 << 10;
 /// Entries are copied forward once the WAL exceeds twice its live entries by this many segments.
 pub const SPARE_SEGMENTS: u64 = 4;
 
-/// The maximum size of such a copy, since all writes wait for it.
+/// The maximum size of an idle group's entries that are copied to the newest segment so that old
+/// segments can be deleted. All writes wait for that copy.
 pub const COPY_BYTES: u64 = 64 << 20;
 
 /// Entries beyond [`COPY_BYTES`] are evicted from memory in chunks of about this size.

@@ -214,7 +214,8 @@ impl Survivor {
 
     /// Adopts each replica that holds data and is more up to date than the current choice.
     fn adopt_newer_replicas(&mut self, mut replicas: BTreeMap<u32, GroupState>) {
-        // Even a range that owns no keys may have the only complete copy of a migration's keys.
+        // This includes a range that owns no keys, such as the source of an unfinished merge. It
+        // may have the only complete copy of the migrating keys.
         for range in self.map().groups() {
             let best = self.replicas.get(&range.group).map(GroupState::rank);
             // Skip a replica that an earlier range recovery abandoned (its ID is at most
@@ -243,13 +244,14 @@ impl Survivor {
         lost
     }
 
-    /// The target group of an unfinished migration, if it has no replica here. The source keeps its
-    /// keys until that range is recovered.
+    /// The target group of an unfinished key migration, if that group has no replica here. The
+    /// source group keeps the migrating keys until the target is recovered.
     #[must_use]
     pub fn awaited_target(&self) -> Option<u32> {
         let mut map = self.map();
         reconcile(&mut map, &mut self.stores());
-        map.migration.map(|state| state.target)
+        // `reconcile` ends the migration in every other case.
+        map.migration.map(|migration| migration.target)
     }
 
     fn map(&self) -> RangeMap {

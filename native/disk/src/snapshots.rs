@@ -200,9 +200,12 @@ impl Drop for Snapshots {
 /// The state of the thread.
 struct Worker<F: Files, H> {
     dir: SnapshotDir<F>,
+    /// The disk space that the WAL reserves for a full disk, in bytes.
     reserve: u64,
     observer: H,
+    /// The number of received chunks in the job queue.
     waiting: Arc<AtomicUsize>,
+    /// The group's commit index.
     commit: Arc<AtomicU64>,
     incoming: Option<Incoming<F>>,
     /// Received snapshots that have been neither installed nor discarded.

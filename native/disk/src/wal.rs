@@ -74,8 +74,8 @@
 //! A segment is deleted once snapshots cover all its entries (`content`). If an idle group pins old
 //! segments until the WAL is more than twice the size of its live entries plus a few segments, that
 //! group's entries are copied to the newest segment. If there are too many to copy, the group is
-//! asked for a snapshot
-//! ([`Wal::needs_snapshot`]). The [`RESERVE`] file provides space when the disk fills up.
+//! asked for a snapshot ([`Wal::needs_snapshot`]). The [`RESERVE`] file provides space when the
+//! disk fills up.
 
 mod content;
 mod corruption;
@@ -325,6 +325,8 @@ impl<F: Files> Wal<F> {
     /// The disk failed. Any prefix of the writes may be durable, and the WAL is closed.
     pub fn append(&mut self, writes: &[(u32, Write)]) -> Result<(), WalError> {
         let any = |predicate: fn(&Write) -> bool| writes.iter().any(|(_, write)| predicate(write));
+        // An installed snapshot replaces a whole log, so the entries in the active segment may
+        // become obsolete. Put the new records into another segment.
         if any(|write| write.install.is_some()) {
             self.roll_early();
         }
@@ -344,7 +346,8 @@ impl<F: Files> Wal<F> {
                 }
             }
         })?;
-        // Starting a segment costs a directory fsync, which a nearly empty one does not justify.
+        // After a compaction, start a new segment too. That costs a directory fsync, which a nearly
+        // empty active segment does not justify.
         let is_worth_rolling = self.offset >= self.sizes.segment / 16;
         if is_worth_rolling && any(|write| write.trim_to.is_some()) {
             self.roll_early();
@@ -352,13 +355,14 @@ impl<F: Files> Wal<F> {
         Ok(())
     }
 
-    /// Frees the memory of a group's oldest entries, which stay on disk. Once a group is running, the
-    /// WAL needs its entries only to copy a short log. Afterwards, [`Wal::group`] omits them.
+    /// Frees the memory of a large group's oldest entries, which stay on disk. Afterwards,
+    /// [`Wal::group`] omits them, so call this only once the group has loaded its log.
     pub(crate) fn evict(&mut self, group: u32) {
         self.encoder.content.evict(group);
     }
 
-    /// Returns a group that pins too many old segments and has too many entries to copy forward.
+    /// Returns a group that should take a snapshot. Its entries keep too many old segments from
+    /// being deleted, and are too large to be copied to the newest segment instead.
     #[must_use]
     pub fn needs_snapshot(&self) -> Option<u32> {
         let slack = self
@@ -387,9 +391,10 @@ impl<F: Files> Wal<F> {
         // Every early return below closes the log.
         self.closed = true;
         // A segment in an older format cannot take new records.
-        let is_required = self.encoder.format != self.owner.format;
-        if has_records && (is_required || self.should_roll || self.offset >= self.sizes.segment) {
-            self.start_segment(is_required)?;
+        let has_old_format = self.encoder.format != self.owner.format;
+        let is_full = self.offset >= self.sizes.segment;
+        if has_records && (has_old_format || self.should_roll || is_full) {
+            self.start_segment(has_old_format)?;
         }
         encode(&mut self.encoder);
         if has_records {
@@ -407,16 +412,18 @@ impl<F: Files> Wal<F> {
         Ok(())
     }
 
-    /// If a group pins too many old segments, adds a copy of its entries to the batch. The copy is
-    /// deferred if it might not fit on the disk, because a failed write stops the node.
+    /// If a group's entries keep too many old segments from being deleted, adds a copy of those
+    /// entries to the batch. The copy is deferred if it might not fit on the disk, because a failed
+    /// write stops the node.
     fn copy_forward_if_needed(&mut self) {
+        // Some wasted space is tolerated to make copies rare, unless the disk is full.
         let slack_segments = if self.is_low_on_space {
             0
         } else {
             SPARE_SEGMENTS
         };
         let slack = self.sizes.segment.saturating_mul(slack_segments);
-        // A group with more entries than that is asked for a snapshot instead.
+        // A group with more than `COPY_BYTES` of entries is asked for a snapshot instead.
         let Some((group, ..=COPY_BYTES)) = self.encoder.content.pinning_group(slack) else {
             return;
         };

@@ -16,12 +16,14 @@ pub fn import_chunks<E>(
         let mut bytes = 0_u64;
         let chunk = std::iter::from_fn(|| {
             items.next_if(|item| {
+                // The first key is always taken, even if it alone exceeds `max_bytes`.
                 let is_first = bytes == 0;
                 bytes += item.as_ref().map_or(0, super::record_size);
                 is_first || bytes <= max_bytes
             })
         });
         let chunk: Result<Vec<_>, E> = chunk.collect();
+        // A chunk is a pair of leases and keys, of which only one is filled.
         Some(chunk.map(|items| (Vec::new(), items)))
     });
     leases

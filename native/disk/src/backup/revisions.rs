@@ -16,16 +16,21 @@ const EPOCH: Duration = Duration::from_secs(1_735_689_600);
 /// 2026-12-01 in Unix time. It stands in for the creation time, which an etcd snapshot does not record.
 const ETCD_CREATED: u64 = 1_796_083_200;
 
-/// The lead of an etcd snapshot is a multiple of this, so that the snapshots of one cluster agree on it.
+/// For an etcd snapshot, the distance by which its revision is ahead of the clock is rounded up to
+/// a multiple of this, so that different snapshots of one cluster give the same result.
 const ETCD_LEAD_STEP: u64 = 1 << 38;
 
-/// The increment if the clock is behind the store, as etcd recommends.
+/// If the clock is behind the store, the revision is raised by this much instead, as etcd
+/// recommends.
 pub const LOST_REVISIONS: u64 = 1_000_000_000;
 
-/// A wall clock that is read as a revision. Variants are ordered by the size of their readings.
+/// Converts the time to a revision. A restored store continues at that revision, which is above all
+/// that clients have seen, because the clock runs faster than a store's revision. The later variant
+/// gives the higher revisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RevisionClock {
-    /// 100,000 per second since 2025, which stays below 10^14 until 2056.
+    /// 100,000 per second since 2025. Lua clients round revisions of 10^14 or more, which this
+    /// clock does not reach until 2056.
     LuaSafe,
     /// Microseconds since 1970, as version 0.1 used.
     UnixMicros,
@@ -42,7 +47,9 @@ impl RevisionClock {
         }
     }
 
-    /// The clock for restoring a backup. Version 0.1 may have restored its own backups before.
+    /// The clock for restoring a backup. A backup from version 0.1 may already have been restored
+    /// by that version, with `UnixMicros`. This restore must continue above that one, so it uses
+    /// the same clock.
     #[must_use]
     pub fn for_backup(backup: &BackupHeader) -> RevisionClock {
         match backup.version.starts_with("0.1.") {
@@ -75,8 +82,12 @@ impl RevisionClock {
         )
     }
 
-    /// How far the backed-up cluster's revision was ahead of this clock (its *lead*). That is the
-    /// lead in the header, or an estimate if the backup's own revision shows that it was larger.
+    /// How far the backed-up cluster's revision was ahead of this clock (its *lead*). A restore
+    /// adds the lead to the clock, so that a later restore still gets a higher revision.
+    ///
+    /// For example, a backup at revision 900 that was created when the clock read 600 has a lead of
+    /// 300. It is restored at revision 1000 when the clock reads 700. The header records a lead
+    /// too, and the result is never below that.
     #[must_use]
     pub fn lead_of(self, backup: &BackupHeader) -> u64 {
         // The lead that the cluster had, if the backup was created at this Unix time.
@@ -93,8 +104,8 @@ impl RevisionClock {
                 .div_ceil(ETCD_LEAD_STEP)
                 .saturating_mul(ETCD_LEAD_STEP)
                 .max(backup.lead),
-            // The backup's revision is further ahead than the header says. `created` is rounded
-            // down to a second, so that is certain only if it would still hold one second later.
+            // The revision shows a larger lead than the header records. `created` is rounded down
+            // to a second, which overstates the lead, so compare with the lead one second later.
             time @ 1.. if lead_at(time.saturating_add(1)) > backup.lead => lead_at(time),
             _ => backup.lead,
         }
@@ -134,17 +145,21 @@ mod tests {
 
     const NOW: Duration = Duration::from_secs(1_800_000_000);
 
-    fn revision_after_loss_at(revision: u64, now: Duration) -> u64 {
+    /// The revision at which a store that was saved at `revision` continues, if it is restored at
+    /// the Unix time `now`.
+    fn restored_revision(revision: u64, now: Duration) -> u64 {
         RevisionClock::covering(revision).after_restore(&BackupHeader::default(), revision, now)
     }
 
     #[test]
     fn repeated_restores_increase_and_stay_exact_in_lua() {
-        let after = |seconds| revision_after_loss_at(7, NOW + Duration::from_secs(seconds));
+        let after = |seconds| restored_revision(7, NOW + Duration::from_secs(seconds));
         assert_eq!(after(1) - after(0), 100_000);
+        // Even 29 years later, the revision is small enough that Lua clients do not round it.
         assert!(after(29 * 365 * 86_400) < ROUNDED_BY_LUA);
+        // A store that is ahead of the clock is advanced by a fixed amount instead.
         for ahead in [after(1), 1 << 60] {
-            assert_eq!(revision_after_loss_at(ahead, NOW), ahead + LOST_REVISIONS);
+            assert_eq!(restored_revision(ahead, NOW), ahead + LOST_REVISIONS);
         }
     }
 
@@ -152,7 +167,8 @@ mod tests {
     /// revision is ahead of the clock.
     #[test]
     fn repeated_restores_increase_when_backup_is_ahead_of_clock() {
-        let just_ahead = revision_after_loss_at(7, NOW) + 1_000_000;
+        let just_ahead = restored_revision(7, NOW) + 1_000_000;
+        // A creation time of 0 means that it is unknown, as in an etcd snapshot.
         for created in [0, NOW.as_secs() - 1] {
             for revision in [7, just_ahead, ROUNDED_BY_LUA / 2, 1 << 60] {
                 let header = BackupHeader {
@@ -168,6 +184,7 @@ mod tests {
                     )
                 };
                 assert!(after(0) > revision);
+                // The clock advances by at least 100,000 per second.
                 assert!((0..20).all(|second| after(second + 1) >= after(second) + 100_000));
                 assert_eq!(after(0) < ROUNDED_BY_LUA, revision < ROUNDED_BY_LUA);
             }
@@ -181,6 +198,8 @@ mod tests {
         let clock = RevisionClock::LuaSafe;
         // The cluster is three days ahead of a clock that advances by 100,000 per second.
         let lead = 100_000 * 3 * DAY;
+        // The cluster adds a million revisions per day. Unlike an etcd snapshot, a native backup
+        // records when it was created, and how far the cluster was ahead.
         let etcd = |day| BackupHeader {
             revision: clock.reading(NOW) + lead + day * 1_000_000,
             ..BackupHeader::default()
@@ -190,9 +209,11 @@ mod tests {
             lead,
             ..etcd(day)
         };
-        // By day 5, the clock has overtaken the cluster.
+        // The day of each backup, in the order in which they are restored. By day 5, the clock has
+        // overtaken the cluster.
         let days = [0, 1, 5, 0, 5, 1];
         for backups in [days.map(etcd), days.map(native)] {
+            // Restore them on day 6, one second apart.
             let restores = backups.iter().zip(6 * DAY..).map(|(header, seconds)| {
                 clock.after_restore(header, header.revision, NOW + Duration::from_secs(seconds))
             });

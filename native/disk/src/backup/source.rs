@@ -34,8 +34,9 @@ impl BackupSource {
 
     /// Also saves the keys that the migration with this ID is moving out of the group.
     pub fn include_migration(&mut self, id: u64) {
-        // The migration has sealed its keys (made them read-only) if the store can export a chunk
-        // of them. Only an applied seal counts: one in the log may never have been committed.
+        // A migration starts by freezing (sealing) its keys. The store can export a chunk of them
+        // only after it has applied that step. A step that is only in the log does not count,
+        // because it may never have been committed.
         self.is_sealed = Some(
             self.store
                 .migration_chunk(id, Default::default(), 0)
@@ -43,14 +44,14 @@ impl BackupSource {
         );
     }
 
-    /// Applies the unapplied log entries. They are skipped once a migration has sealed its keys,
-    /// because they could only remove those keys.
+    /// Applies the remaining log entries to the store.
     ///
     /// # Errors
     /// An entry cannot be read.
     pub fn apply_log(&mut self, is_main: bool) -> Result<(), ApplyLogError> {
         match self.is_sealed {
-            // The store is a migration's source, and already has the final values of its keys.
+            // The store is saved for its migrating keys, and has their final values. Later entries
+            // could only remove those keys, so skip them.
             Some(true) => Ok(()),
             _ => self
                 .unapplied
@@ -67,11 +68,11 @@ impl BackupSource {
         group: u32,
         header: BackupHeader,
     ) -> (BackupHeader, Store) {
-        // The key bounds within which this store lacks no keys because of a migration.
+        // Find the bounds within which the saved store is complete. A recovery looks elsewhere for
+        // the keys outside them.
         let complete_bounds = match (self.is_sealed, map.group(group)) {
-            // The store is saved as a migration's source. It vouches for the migrating keys only if
-            // it has sealed them (made them read-only), because it may otherwise have missed
-            // writes.
+            // The store is saved as a migration's source. It has the final values of the migrating
+            // keys only if it has frozen (sealed) them. Otherwise it may have missed writes.
             (Some(is_sealed), _) => {
                 let migration = map.migration.as_ref().filter(|_| is_sealed);
                 migration.map(|migration| (migration.from.clone(), migration.to.clone()))
@@ -118,7 +119,9 @@ pub fn min_revision(map: &RangeMap, group: u32) -> u64 {
 }
 
 impl BackupHeader {
-    /// Whether the saved source of a migration had sealed its keys.
+    /// For the backup of a migration's source: whether it had frozen (sealed) the migrating keys,
+    /// and so has their final values. Only then does [`BackupSource::finish`] list them as
+    /// complete.
     #[must_use]
     pub fn is_sealed(&self) -> bool {
         self.complete_intervals

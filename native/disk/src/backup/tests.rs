@@ -13,7 +13,7 @@ fn store(items: &[(Vec<u8>, Vec<u8>)]) -> Store {
     store
 }
 
-fn copy(store: &Store, prefix: &[u8]) -> StoreBackup {
+fn store_backup(store: &Store, prefix: &[u8]) -> StoreBackup {
     let header = BackupHeader {
         cluster: "feed".to_string(),
         node: 3,
@@ -23,7 +23,7 @@ fn copy(store: &Store, prefix: &[u8]) -> StoreBackup {
 }
 
 fn backup(store: &Store, prefix: &[u8]) -> Vec<u8> {
-    bytes_of(&copy(store, prefix))
+    bytes_of(&store_backup(store, prefix))
 }
 
 fn bytes_of(copy: &StoreBackup) -> Vec<u8> {
@@ -127,7 +127,7 @@ fn formats_are_stable() {
     let format_2 = written(2, b"\x02\0\0\0{}\0\0\0\0\0\0\0\0", &[0; 8]);
     assert_eq!(backup(&store, b""), format_2);
     let format_1 = written(1, b"", b"");
-    assert_eq!(bytes_of(&copy(&store, b"").in_format_1()), format_1);
+    assert_eq!(bytes_of(&store_backup(&store, b"").in_format_1()), format_1);
     let (_, found) = read(&format_1).unwrap();
     assert_eq!(found, store.range(b"", None, 9).items);
     let newer = read(&written(3, b"", b""));
@@ -159,7 +159,8 @@ fn missing_or_mismatched_range_is_detected() {
         ..SavedRange::default()
     });
     let main = main.with_keys(&[]);
-    let stores = |bytes: &[u8]| {
+    // Reads a whole backup, and returns the number of stores in it.
+    let count_stores = |bytes: &[u8]| {
         let mut next = Some(Reader::open(bytes)?);
         let mut count = 0;
         while let Some(mut reader) = next {
@@ -170,11 +171,12 @@ fn missing_or_mismatched_range_is_detected() {
         Ok::<_, BackupError>(count)
     };
     let complete = [main.clone(), range(7)].concat();
-    assert_eq!(stores(&complete).unwrap(), 2);
-    assert!((0..complete.len()).all(|length| stores(&complete[..length]).is_err()));
+    assert_eq!(count_stores(&complete).unwrap(), 2);
+    assert!((0..complete.len()).all(|length| count_stores(&complete[..length]).is_err()));
+    // A range at another revision than the first header lists, and a range too many.
     for invalid in [[main, range(8)], [complete, range(7)]] {
         assert!(matches!(
-            stores(&invalid.concat()),
+            count_stores(&invalid.concat()),
             Err(BackupError::Corrupt(_))
         ));
     }

@@ -19,12 +19,12 @@ pub struct OtherNodes {
 }
 
 impl OtherNodes {
-    /// Whether no other node could restore the entries from index `cut` on. Call this before
-    /// truncating.
+    /// Whether no other node could restore the entries from index `cut` on, because this node may
+    /// be the only voter. Call this before truncating.
     ///
-    /// Those entries may contain a membership change that is or is not committed. So this is true
-    /// if this node is the only voter either with or without them. The truncated log gives the same
-    /// result on later starts.
+    /// Those entries may contain a membership change, and it is unknown whether that was committed.
+    /// So both memberships are checked: the one with those entries, and the one without them, which
+    /// is also what later starts see once the log is truncated.
     pub fn cannot_restore(
         &self,
         entries: &[Entry],
@@ -91,6 +91,7 @@ mod tests {
         }
     }
 
+    /// A snapshot whose membership entry has this index and these voters.
     fn snapshot(index: u64, voters: &[u64]) -> SnapshotMeta {
         SnapshotMeta {
             last: LogId::new(1, index + 5),
@@ -98,6 +99,10 @@ mod tests {
             ..SnapshotMeta::default()
         }
     }
+
+    // Values for the `addresses` argument of `others`.
+    const HAS_ADDRESSES: bool = true;
+    const NO_ADDRESSES: bool = false;
 
     /// Node 1's knowledge: the content of `members.json`, and whether it has any peer address.
     fn others(recorded: Option<Membership>, addresses: bool) -> OtherNodes {
@@ -135,8 +140,8 @@ mod tests {
                 "outgoing voters count"
             );
         }
-        assert!(others(None, false).is_sole_voter(&[], None));
-        assert!(!others(None, true).is_sole_voter(&[], None));
+        assert!(others(None, NO_ADDRESSES).is_sole_voter(&[], None));
+        assert!(!others(None, HAS_ADDRESSES).is_sole_voter(&[], None));
     }
 
     /// A voter that is added only in the truncated entries may never have joined the cluster.
@@ -147,18 +152,19 @@ mod tests {
             entry(6, &[1], &[2]),
             entry(9, &[1, 2], &[]),
         ];
-        // Node 2 becomes a learner at index 6 and a voter at index 9. `only` has recorded the first
-        // change as committed, and `both` the second.
-        let only = others(Some(membership(6, &[1], &[2])), true);
-        assert!(!only.is_sole_voter(&log, None));
-        assert!(only.cannot_restore(&log, Index(7), None));
-        assert!(only.cannot_restore(&log, Index(0), None));
-        assert!(only.cannot_restore(&log, Index(7), Some(&snapshot(1, &[1]))));
-        let both = others(Some(membership(9, &[1, 2], &[])), false);
-        assert!(!both.cannot_restore(&log, Index(7), None));
+        // Each entry has an index, voters and learners: node 2 becomes a learner at index 6, and a
+        // voter at index 9. If only the first change is known to be committed, node 2 cannot help.
+        let saw_learner = others(Some(membership(6, &[1], &[2])), HAS_ADDRESSES);
+        assert!(!saw_learner.is_sole_voter(&log, None));
+        assert!(saw_learner.cannot_restore(&log, Index(7), None));
+        assert!(saw_learner.cannot_restore(&log, Index(0), None));
+        assert!(saw_learner.cannot_restore(&log, Index(7), Some(&snapshot(1, &[1]))));
+        // If the promotion is known to be committed, node 2 is a voter even without that entry.
+        let saw_voter = others(Some(membership(9, &[1, 2], &[])), NO_ADDRESSES);
+        assert!(!saw_voter.cannot_restore(&log, Index(7), None));
         // If the truncated entries remove the other voters, those cannot help either.
         let log = [entry(1, &[1, 2], &[]), entry(9, &[1], &[])];
-        assert!(others(None, true).cannot_restore(&log, Index(7), None));
+        assert!(others(None, HAS_ADDRESSES).cannot_restore(&log, Index(7), None));
     }
 
     /// The newest membership wins, whether it is in the log, the snapshot or `members.json`.
@@ -167,13 +173,13 @@ mod tests {
         let one = &[1][..];
         let three = &[1, 2, 3][..];
         for (older, newer, alone) in [(one, three, false), (three, one, true)] {
-            let recorded = others(Some(membership(9, newer, &[])), false);
+            let recorded = others(Some(membership(9, newer, &[])), NO_ADDRESSES);
             assert_eq!(recorded.is_sole_voter(&[entry(1, older, &[])], None), alone);
             assert_eq!(
                 recorded.is_sole_voter(&[], Some(&snapshot(4, older))),
                 alone
             );
-            let recorded = others(Some(membership(2, older, &[])), false);
+            let recorded = others(Some(membership(2, older, &[])), NO_ADDRESSES);
             let log = [entry(1, older, &[]), entry(8, newer, &[])];
             assert_eq!(recorded.is_sole_voter(&log, None), alone);
             assert_eq!(

@@ -185,15 +185,16 @@ impl AppliedRecorder {
         })
     }
 
-    /// Creates a group's tracker. `recall` receives the entry that the group had applied in its
-    /// previous run, and returns whether it can reach that entry again without a leader.
+    /// Creates a group's tracker. `can_reach` receives the last entry that the group had applied
+    /// before the restart, and returns whether the group can apply its log up to that entry again
+    /// without a leader.
     pub fn tracker(
         self: &Arc<Self>,
         group: u32,
-        recall: impl FnOnce(LogId) -> bool,
+        can_reach: impl FnOnce(LogId) -> bool,
     ) -> AppliedTracker {
         AppliedTracker {
-            can_catch_up: self.found.get(&group).copied().is_some_and(recall),
+            can_catch_up: self.found.get(&group).copied().is_some_and(can_reach),
             group,
             recorder: Arc::clone(self),
             replay: None,

@@ -60,11 +60,14 @@ pub fn ensure_private_dir(path: &Path) -> io::Result<Option<String>> {
     )))
 }
 
+/// Whether all subdirectories belong to Raftwerk. Otherwise the path may be a home directory or
+/// similar, whose mode must not be changed.
 fn holds_only_data(path: &Path) -> io::Result<bool> {
     for entry in std::fs::read_dir(path)? {
         let entry = entry?;
         let name = entry.file_name();
         let name = name.to_string_lossy();
+        // `raftwerk play` creates `node-*`. A recovery or removal keeps old files in `before-*`.
         let is_known = KNOWN_SUBDIRS.contains(&&*name)
             || name.starts_with("node-")
             || name.starts_with("before-");

@@ -24,13 +24,15 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-/// The nested log's path in the data directory.
+/// The path of the *nested log* in the data directory. It is version 0.1.0's separate WAL for
+/// ranges, in which each entry wraps a change to one group's log.
 pub const NESTED: &str = "ranges/log";
 
 /// A file whose presence shows that a nested log was created.
 pub const NESTED_LOG_FLAG: &str = "ranges.json";
 
-/// The marker file is named like a segment that starts with this record.
+/// If version 0.1.0 has moved `main` into the nested log, it leaves a marker file in `log`. That
+/// file is named like a segment whose first record has this number.
 const MARKER: u64 = u64::MAX;
 
 /// The ID of an empty group that every nested log starts with. If it is absent, segments were lost.
@@ -128,15 +130,15 @@ fn merge<F: Files + Clone>(
     identity: FileIdentity,
 ) -> Result<(), WalError> {
     let nested = read(root, log, nested_dir)?;
-    let Nested { log: found, .. } = &nested;
     let owner = |candidate: &FileIdentity| (candidate.cluster, candidate.node);
-    if let Some(found) = found
+    if let Some(found) = nested
+        .log
         .owner
         .filter(|candidate| owner(candidate) != owner(&identity))
     {
         return Err(WalError::Foreign { found });
     }
-    if matches!(found.end, Ending::Corruption { .. }) {
+    if matches!(nested.log.end, Ending::Corruption { .. }) {
         return Err(WalError::Unconvertible("the log is damaged"));
     }
     if let Some(reason) = nested.lost {
@@ -144,14 +146,16 @@ fn merge<F: Files + Clone>(
     }
     let mut groups = nested.log.groups;
     if nested.holds_main {
-        // The nested log has every group, so any segments in `log` are obsolete.
+        // Version 0.1.0 has moved `main` into the nested log too, so any segments in `log` are
+        // obsolete. Replace them with a WAL of the nested log's groups.
         remove_all_but_marker(log)?;
         rewrite(log, identity, Sizes::default(), &groups)?;
     } else {
-        // The ordinary log is authoritative for `main`, and for groups from an earlier attempt.
-        let (current, _) = Wal::open(log.clone(), identity, Sizes::default())?;
+        // `main` is still in `log`. An interrupted conversion may have put ranges there too. Those
+        // groups take precedence, and the nested log supplies the others.
+        let (existing_wal, _) = Wal::open(log.clone(), identity, Sizes::default())?;
         groups.extend(
-            current
+            existing_wal
                 .groups()
                 .map(|(group, state)| (group, state.clone())),
         );
@@ -159,13 +163,13 @@ fn merge<F: Files + Clone>(
             let reason = "the log of main is empty: its files were deleted";
             return Err(WalError::Unconvertible(reason));
         }
-        // There is nothing to write if the ordinary log already has every group.
-        if groups.len() > current.groups().count() {
+        // There is nothing to write if `log` already has every group.
+        if groups.len() > existing_wal.groups().count() {
             rewrite(log, identity, Sizes::default(), &groups)?;
         }
     }
     applied::add(root, &nested.applied).map_err(io_error("writing the applied index"))?;
-    // Finally, remove the two files that show that a nested log exists.
+    // Finally, remove the two files by which version 0.1.0 records that it has a nested log.
     for (files, name) in [
         (log, segment_name(MARKER)),
         (root, NESTED_LOG_FLAG.to_string()),
@@ -196,15 +200,19 @@ fn has<F: Files>(files: &F, name: &str) -> Result<bool, WalError> {
     Ok(names.iter().any(|existing| existing == name))
 }
 
-/// Reads the nested log, and checks that none of its segments were deleted.
+/// Reads version 0.1.0's separate WAL for ranges (the nested log), and checks that none of its
+/// segments were deleted. `root` is the data directory, and `log` the directory of the ordinary
+/// WAL.
 fn read<F: Files>(root: &F, log: &F, nested_dir: &F) -> Result<Nested, WalError> {
+    // The marker file shows that `main` has moved from the ordinary WAL to the nested log.
     let holds_main = has(log, &segment_name(MARKER))?;
     let mut found = inspect_log(nested_dir)?;
-    // The nested log is itself a single-group WAL, whose entries encode the real groups.
+    // The nested log looks like the WAL of a single group. Each entry of that outer group wraps a
+    // change to the log of a real group.
     let outer = found.groups.remove(&MAIN).unwrap_or_default();
     let unknown = WalError::Unconvertible("it contains an entry of an unknown kind");
     let (mut groups, mut applied) = replay(&outer).ok_or(unknown)?;
-    // Every nested log starts with an empty sentinel group, so its absence means lost segments.
+    // Every nested log starts with the empty group `SENTINEL`. If it is absent, segments were lost.
     let has_sentinel = groups.remove(&SENTINEL).is_some();
     // A copy of `main` in the nested log is outdated unless `main` has moved there.
     let main = groups.remove(&NESTED_MAIN).filter(|_| holds_main);

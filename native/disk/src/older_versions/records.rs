@@ -14,8 +14,8 @@ pub const FORMAT: u16 = 2;
 /// The body of a format 2 segment header: the owner, the term and vote, and the last log index.
 type StartBody = (FileIdentity, HardState, Index);
 
-/// Decodes a segment's header record, which has this record number. In format 1 it has no
-/// term, vote or last index.
+/// Decodes a segment's header record in format 1 or 2. `number` is its record number. Format 2 also
+/// stores the term, vote and last index of `main` there (its head), but format 1 does not.
 #[must_use]
 pub fn read_start(number: u64, body: &[u8]) -> Option<FileStart> {
     let identity = record::read_identity(body)?;

@@ -15,7 +15,8 @@ pub const SUSPECT_FILE: &str = "suspect";
 const MAGIC: [u8; 4] = *b"RWS1";
 const BYTES: usize = 60;
 
-/// The decoded `suspect` file.
+/// The decoded `suspect` file. Version 0.1.0 repairs a corrupt log by writing this file, and then
+/// truncating the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SuspectRecord {
     /// The range of lost entries.
@@ -72,6 +73,8 @@ impl SuspectFile {
             return Ok(());
         };
         if !contents.is_truncated {
+            // The repair was interrupted. The file was written after everything in the log, so it
+            // cannot have an older term, or another vote in the same term.
             let saved = contents.hard_state;
             let log = main.hard_state;
             let voted_twice =

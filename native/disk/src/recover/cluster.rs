@@ -14,16 +14,16 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The surviving stores, by group ID.
 pub type Stores = BTreeMap<u32, Store>;
 
-/// Moves keys between the stores so that they match the range map. Returns a message for each
-/// possible loss.
+/// Moves keys between the stores so that they match the range map, and ends any key migration in
+/// progress. Returns a message for each possible loss.
 ///
-/// A migration continues only if its target has no store. The source then keeps the sealed keys for the
-/// recovery of that range.
+/// A migration stays open in one case: its target already owns the keys but has no surviving store,
+/// and its source still has them. The source then keeps them until the target is recovered.
 pub fn reconcile(map: &mut RangeMap, stores: &mut Stores) -> Vec<String> {
     let mut losses = advance_map(map, stores);
     relink(map, stores);
-    // Once the map has switched, the source's keys belong to the target. If the source has not
-    // dropped them yet, it is the donor: the store from which the target's missing keys are taken.
+    // In the phase `Switched`, the migrating keys already belong to the target, but its store may
+    // lack some. If the source still has them, it becomes the `donor` that supplies them.
     let migration = map
         .migration
         .clone()
@@ -37,14 +37,17 @@ pub fn reconcile(map: &mut RangeMap, stores: &mut Stores) -> Vec<String> {
     {
         let mut role = Role::Sealed;
         if source.last_migration_id() < migration.id {
-            // The source never sealed the keys (made them read-only for the migration), so it may
-            // have missed the latest writes.
+            // This store stopped before the migration's first step, which freezes (seals) the keys,
+            // so it may lack their latest writes. End any earlier migration in it, and then perform
+            // that step.
             source.clear_migrations(|key| {
                 [migration.source, migration.target].contains(&map.group_of(key))
             });
-            let is_whole_range = migration.is_unrouted(migration.source);
-            let anchor = map.key_of(migration.source);
-            source.seal_late(migration.id, migration.intervals(), is_whole_range, &anchor);
+            // A source that is left without an interval is being merged into the target.
+            let is_merge = migration.is_unrouted(migration.source);
+            // Copies of its leases find the source by a key that it owns.
+            let source_key = map.key_of(migration.source);
+            source.seal_late(migration.id, migration.intervals(), is_merge, &source_key);
             role = Role::Partial;
         }
         donor = Some((role, with_staged_keys(source)));
@@ -133,10 +136,10 @@ fn rebuild(
             }
             Ok(())
         });
-        // After the own store's last key in a migrating interval, the plan continues with the
-        // donor's keys, because a migration copies in ascending order. That is wrong if this store
-        // never started the migration: its keys there are left from earlier, and the donor's keys
-        // before them were never copied. So add every donor key that the plan did not select.
+        // A migration copies keys in ascending order, so the plan takes only those keys from an
+        // incomplete donor that follow this store's last key. That is wrong if this store never
+        // started the migration. For example, an old key `z` in this store would hide the donor's
+        // key `n`, which was never copied. So add every donor key that the plan did not select.
         if let Some((Role::Partial, source)) = donor
             && !has_staged_all_keys
             && staged_key_count(store, migration.id).is_none()
@@ -202,18 +205,22 @@ fn advance_map(map: &mut RangeMap, stores: &Stores) -> Vec<String> {
     losses
 }
 
-/// Reconnects leases that a migration copied to another group, if the original's store missed that
-/// migration. A lease with keys in several groups has a copy in each, and the copies must refer to
-/// each other to stay renewable.
+/// Tells leases about copies of them that later migrations have made.
+///
+/// A migration copies the leases of its keys to the target, and each copy lists the groups that
+/// have one. A store that stopped before that migration has the original without this list. It is
+/// added here, because the copies must know of each other to stay renewable.
 fn relink(map: &RangeMap, stores: &mut Stores) {
     // Each store, with the ID of the last migration that it took part in.
-    let all_stores = Vec::from_iter(
+    let stores_by_migration = Vec::from_iter(
         stores
             .values()
             .map(|store| (store.last_migration_id(), with_staged_keys(store))),
     );
     for (group, store) in stores.iter_mut().filter(|(_, store)| !store.is_importing()) {
-        let newer_stores = all_stores
+        // This store already knows of the copies from the migrations that it took part in, so only
+        // stores with a later migration matter.
+        let newer_stores = stores_by_migration
             .iter()
             .filter(|(migration_id, _)| *migration_id > store.last_migration_id());
         let copies = LeaseCopies {
@@ -245,7 +252,9 @@ fn record(map: &mut RangeMap, event: MigrationEvent) {
 /// The number of keys that a store has staged for a migration, or `None` if it is not in that
 /// migration.
 fn staged_key_count(store: &Store, id: u64) -> Option<u64> {
+    // Every chunk reports the total number of keys, so the smallest one will do.
+    let max_bytes = 0;
     store
-        .migration_chunk(id, Default::default(), 0)
+        .migration_chunk(id, Default::default(), max_bytes)
         .map(|chunk| chunk.keys)
 }

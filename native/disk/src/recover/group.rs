@@ -43,6 +43,7 @@ impl GroupState {
         group: u32,
         log: &State,
     ) -> Result<GroupState, RecoverError> {
+        // Start with the entries that an earlier start found to be lost to corruption, if any.
         let mut lost = Vec::from_iter(log.suspicion.map(suspicion));
         let files = ReadOnly(path.join(snapshot_dir_name(group)));
         let dir = SnapshotDir::new(files, group_cluster_id(cluster, group));
@@ -59,6 +60,7 @@ impl GroupState {
                 // As in a running node, `main` skips commands that its current settings reject.
                 EntryBody::Command(bytes) if group != MAIN || settings.admit(bytes, &store) => {
                     store.apply(entry.id.index.0, 0, bytes);
+                    // Decode the settings again only if this command has changed them.
                     if store
                         .settings()
                         .is_some_and(|(revision, _)| *revision != settings.revision)
@@ -107,17 +109,17 @@ impl GroupState {
         }
     }
 
-    /// Advances the store's revision with `after_loss`, and writes it under `path` as the snapshot
-    /// of a single-member group. Returns the WAL write that installs it.
+    /// Advances the store's revision with `next_revision`, and writes the store under `path` as the
+    /// snapshot of a single-member group. Returns the WAL write that installs that snapshot.
     pub(super) fn bootstrap(
         &mut self,
         path: &Path,
         cluster: ClusterId,
         group: u32,
         member: NodeId,
-        after_loss: impl Fn(u64) -> u64,
+        next_revision: impl Fn(u64) -> u64,
     ) -> io::Result<Write> {
-        self.store.skip_to(after_loss(self.store.revision()));
+        self.store.skip_to(next_revision(self.store.revision()));
         let state = self.store.encode();
         let mut meta = SnapshotMeta {
             last: self.last,

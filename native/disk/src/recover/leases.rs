@@ -14,18 +14,19 @@ use std::collections::{BTreeMap, BTreeSet};
 /// What is known about the leases of the other groups.
 #[derive(Debug, Default)]
 pub struct LeaseCopies {
-    /// Their current leases.
+    /// The current leases of the other groups.
     pub leases: Vec<Lease>,
     /// Groups that are down too, and may be recovered from the same backup.
     pub unavailable: Vec<u32>,
 }
 
 impl LeaseCopies {
-    /// Collects the shared leases of all groups but `group`.
+    /// Collects the shared leases (those with copies in several groups) of all groups but `group`.
     ///
-    /// A group counts as `unavailable` only if it is being recovered or has lost its quorum. A
-    /// group that merely cannot be read keeps its existing leases. A link to that group that is
-    /// inferred from the backup would match none of them, and make the lease impossible to renew.
+    /// A group counts as `unavailable` only if it has lost its quorum or is being recovered. It is
+    /// then expected to be restored from the same backup, so the recovered leases will list a copy
+    /// in it. A group that merely cannot be read is not restored. Listing a copy that it does not
+    /// have would make the lease impossible to renew.
     pub async fn collect(
         view: &RangesView,
         group: u32,
@@ -41,21 +42,18 @@ impl LeaseCopies {
             .chain([crate::wal::MAIN]);
         for other in groups.filter(|other| *other != group) {
             let range = view.map.group(other);
-            let is_empty = range.is_some_and(|range| view.awaits_keys(range));
-            if is_empty || range.is_some_and(|range| view.has_lost_majority(range)) {
+            let awaits_restore = range.is_some_and(|range| view.awaits_keys(range));
+            if awaits_restore || range.is_some_and(|range| view.has_lost_majority(range)) {
                 copies.unavailable.push(other);
             }
-            if !is_empty {
+            if !awaits_restore {
                 copies.leases.extend(leases_of(other).await);
             }
         }
         copies
     }
 
-    /// Returns the `saved` leases of `group`, each linked with its copies in other groups.
-    ///
-    /// A lease with keys in several groups has a copy in each. Linked copies have the same ID (the
-    /// *mark*), and each lists one key (an *anchor*) that routes to every group with a copy.
+    /// Returns the `saved` leases of `group`, updated to list their copies in other groups.
     #[must_use]
     pub fn relink(&self, map: &RangeMap, group: u32, saved: Vec<Lease>) -> Vec<Lease> {
         let mut leases = NewLeases::new(map, group, self);
@@ -87,6 +85,7 @@ impl<'a> NewLeases<'a> {
     pub fn new(map: &'a RangeMap, group: u32, copies: &'a LeaseCopies) -> Self {
         let mut by_id = BTreeMap::<i64, Candidates>::new();
         for lease in &copies.leases {
+            // A lease lists each group that has a copy by one key of that group (an anchor).
             if lease.anchors().iter().any(|key| map.group_of(key) == group) {
                 by_id
                     .entry(lease.id)
@@ -107,11 +106,11 @@ impl<'a> NewLeases<'a> {
         self.by_id.entry(lease.id).or_default().saved.push(lease);
     }
 
-    /// Adds the leases that belong with the keys that the recovered group takes from a saved
-    /// `store`, just as a migration of those keys would have copied them.
+    /// The recovered group takes some keys from a saved `store`. This adds the leases that a
+    /// migration of those keys would have copied along with them.
     ///
-    /// The store holds `store_intervals`, of which the group takes `taken_intervals`. `renewal_key`
-    /// routes to the group in which the store's clients now renew their leases.
+    /// The store holds `store_intervals`, of which the group takes `taken_intervals`. The store's
+    /// clients now renew their leases in the group that owns `renewal_key`.
     pub fn add_migrated(
         &mut self,
         store: &dyn SavedStore,
@@ -137,14 +136,15 @@ impl<'a> NewLeases<'a> {
             Ok(())
         })?;
         let renewal_group = renewal_key.as_ref().map(|key| map.group_of(key));
-        // A lease with keys in several groups has a copy in each, and all copies need the same ID
-        // (the mark). It is derived from the store, so that separately recovered groups agree on
-        // it.
+        // A lease with keys in several groups has a copy in each. The copies recognize each other
+        // by a common number, the mark. Groups that are recovered separately from this store must
+        // choose the same mark, so it is derived from the store instead of being random.
         let hash = Sha256::digest(&renewal_key.unwrap_or_default()[..]);
         let mark = u64::from_le_bytes(std::array::from_fn(|index| hash[index])) ^ store.revision();
         for lease in leases {
-            // This group needs a lease if a taken key is attached to it, if the lease lists a copy
-            // in the taken intervals, or if its clients now renew it here.
+            // Skip a lease that this group does not need. It needs one if a taken key is attached
+            // to it, if other copies look for it at a key in the taken intervals (an anchor), or if
+            // its clients now renew it in this group.
             if !leases_of_taken_keys.contains(&lease.id)
                 && !lease.is_anchored_in(taken_intervals)
                 && renewal_group != Some(self.group)
@@ -153,17 +153,16 @@ impl<'a> NewLeases<'a> {
             }
             // Another group that is down will get a copy too, if it is recovered from the same
             // backup and either owns one of the lease's keys or receives its renewals.
-            let has_copy = |group: &&u32| {
+            let will_get_copy = |group: &&u32| {
                 renewal_group == Some(**group) || lease_groups.contains(&(lease.id, **group))
             };
             let groups = self
                 .copies
                 .unavailable
                 .iter()
-                .filter(has_copy)
+                .filter(will_get_copy)
                 .chain([&self.group]);
-            // The copies find each other through anchors: one key that routes to each of the
-            // groups.
+            // List each group with a copy by one key that the group owns.
             let anchors = Vec::from_iter(groups.map(|group| map.key_of(*group)));
             let candidates = self.by_id.entry(lease.id).or_default();
             // A lease is shared only if more than one group has a copy of it.
@@ -188,8 +187,8 @@ impl Candidates {
     /// Merges all known leases with this ID into one.
     ///
     /// They are usually copies of one lease, but the same ID may also have been granted more than
-    /// once. At most one of those survived the migration that brought their keys together.
-    /// A backup does not show which, so the result gets the longest TTL.
+    /// once, for example by two groups. A migration that brought their keys together left at most
+    /// one of those leases. A backup does not show which, so the result gets the longest TTL.
     fn merge(self, id: i64) -> Lease {
         let saved = &self.saved;
         let running_copies = &self.running_copies;
@@ -198,9 +197,10 @@ impl Candidates {
             .chain(running_copies)
             .map(|lease| lease.seconds);
         let mut lease = Lease::new(id, seconds.fold(0, u64::max));
-        // Copies of one lease have the same mark (a shared ID). `link` adopts the first mark that
-        // it sees, and ignores copies with any other. So start with the running groups' copies
-        // whose mark is also in the saved data.
+        // Now collect the groups that have a copy. Copies of one lease have a common number, the
+        // mark. `link` adopts the mark of the first copy that it is given, and ignores copies with
+        // another mark. So the order below is one of preference: first the running groups' copies
+        // whose mark is also in the saved data, then their other copies, then the saved leases.
         let matching_copies = running_copies.iter().filter(|copy| {
             saved
                 .iter()
@@ -209,8 +209,8 @@ impl Candidates {
         matching_copies
             .chain(running_copies)
             .for_each(|copy| lease.link(copy));
-        // If the saved leases disagree about the mark and no running group has a copy, nothing
-        // shows which mark is right, so none of their links are kept.
+        // If the saved leases have different marks and no running group has a copy, nothing shows
+        // which mark is right, so the saved lists of copies are dropped.
         if !running_copies.is_empty()
             || saved
                 .iter()
@@ -218,7 +218,8 @@ impl Candidates {
         {
             saved.iter().for_each(|copy| lease.link(copy));
         }
-        // Add the links to groups that are down too, under the mark that was chosen above, if any.
+        // Finally add the groups that are down too, and will get a copy when they are recovered. If
+        // a mark was chosen above, use it for them, or `link` would ignore them.
         for mut copies in self.inferred {
             copies.mark = lease.mark().unwrap_or(copies.mark);
             lease.link(&Lease {

@@ -170,8 +170,9 @@ impl<'a, S: SavedStore> Planner<'a, S> {
         self.add(role, migration.intervals(), store);
     }
 
-    /// Returns the incoming migration, if the group's own store lacks its keys or has older
-    /// versions of them.
+    /// Returns the migration into this group, if its keys must be taken from the source. That is so
+    /// if the own store may lack some of them, or has a lower revision than the source had reached,
+    /// in which case its values may be outdated.
     #[must_use]
     pub fn pending_migration(&self) -> Option<&'a KeyMigration> {
         let revision = self
@@ -196,39 +197,44 @@ impl<'a, S: SavedStore> Planner<'a, S> {
     #[must_use]
     pub fn plan(&self) -> Plan<'_, S> {
         let owned_intervals = owned_keys(self.map, self.group);
-        // A migration's source that has made its keys read-only (sealed them) has their final
-        // values, so it supplies those keys even if the own store has them too.
+        // Step 1: find the intervals that the group owns, but for which its own saved store is not
+        // enough. That includes the keys of an incoming migration if its source had frozen (sealed)
+        // them, because that source has their final values.
         let sealed_source = self
             .sources
             .iter()
             .find(|source| source.role == Role::Sealed);
         let sealed_intervals: &[Keys] = sealed_source.map_or(&[], |source| &source.keys);
         let complete_intervals = subtract(&self.complete_intervals, sealed_intervals);
-        let mut uncovered = subtract(&owned_intervals, &complete_intervals);
-        // The own store supplies all its keys, except those that now belong to another group. That
-        // includes keys that were never within the range's bounds, which a client can write by
-        // selecting the range explicitly.
+        let mut needed = subtract(&owned_intervals, &complete_intervals);
+        // Step 2: the own store supplies all its keys, except those that now belong to another
+        // group. It even keeps keys that were never within the range's bounds, which a client can
+        // write by selecting the range explicitly.
         let moved_out = self.map.group(self.group).map(KeyRange::fenced_keys);
         let given_away = [
+            // Keys that a split has moved out, according to the map.
             moved_out.unwrap_or_default(),
+            // Keys that the group owned when its store was saved, but no longer owns.
             subtract(&complete_intervals, &owned_intervals),
         ]
         .concat();
         let mut from_own_store = subtract(&[Keys::all()], &given_away);
         let mut assignments = Vec::new();
         let mut missing = Vec::new();
+        // Step 3: each other store (a donor), best first, supplies what it has of `needed`.
         for donor in self
             .sources
             .iter()
             .filter(|source| source.role != Role::Own)
         {
-            let still_uncovered = subtract(&uncovered, &donor.keys);
-            let from_donor = subtract(&uncovered, &still_uncovered);
-            uncovered = still_uncovered;
+            let still_needed = subtract(&needed, &donor.keys);
+            let from_donor = subtract(&needed, &still_needed);
+            needed = still_needed;
             from_own_store = subtract(&from_own_store, &from_donor);
             for interval in from_donor {
-                // This donor may be incomplete, so prefer any keys that a migration has already
-                // copied to the own store. It copies in ascending order, so those come first.
+                // This donor may lack keys or have outdated ones. A migration copies in ascending
+                // order, so use the keys that have already reached the own store, and the donor
+                // only for the keys after those.
                 if donor.role == Role::Partial {
                     assignments.extend(self.own_source().map(|source| (interval.clone(), source)));
                     missing.push(interval.clone());
@@ -242,7 +248,7 @@ impl<'a, S: SavedStore> Planner<'a, S> {
                 .filter_map(|interval| Some((interval, self.own_source()?))),
         );
         assignments.sort_by_key(|(interval, _)| interval.first().clone());
-        missing.append(&mut uncovered);
+        missing.append(&mut needed);
         Plan {
             planner: self,
             assignments,
@@ -319,9 +325,9 @@ impl<S: SavedStore> Plan<'_, S> {
 }
 
 impl<S> Source<'_, S> {
-    /// A key that routes to the group in which this store's clients now renew their leases. The
-    /// store's group may since have been split or merged, so a key identifies it better than its
-    /// ID.
+    /// Identifies the group in which this store's clients now renew their leases. The store's group
+    /// may have been split or merged since it was saved, so its ID is of no use. One of its keys is
+    /// returned instead, and the renewals go to that key's current owner. `None` means unknown.
     fn renewal_key(&self) -> Option<Payload> {
         // The DNS prefix always stays in `main`, so a store that holds it is a store of `main`.
         let dns = DNS_PREFIX.as_bytes();
@@ -349,8 +355,8 @@ pub fn owned_keys(map: &RangeMap, group: u32) -> Vec<Keys> {
     }
 }
 
-/// The key intervals of a group in which a replica lacks no keys because of a migration. The
-/// replica has finished the migrations up to ID `last_finished`.
+/// The intervals that a group owns, without those that migrated into it after a replica stopped.
+/// That replica has finished the migrations up to ID `last_finished`.
 #[must_use]
 pub fn complete_keys(map: &RangeMap, group: u32, last_finished: u64) -> Vec<Keys> {
     // `received` is the ID of the last completed migration into the range. The map no longer has

@@ -10,6 +10,13 @@ use raftwerk_wire::ranges::{
     KeyMigration, KeyRange, MigrationEvent, MigrationPhase, RangeMap, range_keys,
 };
 
+// The group IDs of the two ranges in `split_map`.
+const SOURCE: u32 = 1;
+const TARGET: u32 = 2;
+
+/// An arbitrary mark: the number that all copies of one lease have in common.
+const MARK: u64 = 5;
+
 fn record(map: &mut RangeMap, progress: MigrationEvent) {
     map.apply(&map.migration_decision(progress).unwrap());
 }
@@ -39,30 +46,31 @@ fn store_after(commands: &[Command]) -> Store {
     store
 }
 
-/// A map in which range 1 migrates the keys from `m` on to the new range 2. `None` means that the
-/// migration has finished.
-fn map(phase: Option<MigrationPhase>) -> RangeMap {
+/// The range map during a split. `SOURCE` owns the keys from `a` on, and migrates those from `m` on
+/// to the new range `TARGET`. They belong to `TARGET` once the phase is `Switched`. A `phase` of
+/// `None` means that the migration has finished.
+fn split_map(phase: Option<MigrationPhase>) -> RangeMap {
     let range = |group, from: &str| KeyRange {
         group,
         from: from.into(),
         ..KeyRange::default()
     };
     let mut map = RangeMap {
-        ranges: vec![range(1, "a")],
+        ranges: vec![range(SOURCE, "a")],
         ..RangeMap::default()
     };
     let migration = KeyMigration {
         id: 1,
-        source: 1,
-        target: 2,
+        source: SOURCE,
+        target: TARGET,
         from: "m".into(),
-        // The range that the split creates. It owns no keys until the switch.
-        unrouted_range: Some(range(2, "m")),
+        // The range that the split creates. It owns no keys while they are being copied.
+        unrouted_range: Some(range(TARGET, "m")),
         ..KeyMigration::default()
     };
     record(&mut map, MigrationEvent::Begin(migration.into()));
     if phase != Some(MigrationPhase::Copying) {
-        // The source had sealed one key, at revision 9.
+        // Make the target the owner. The source had one key to migrate, and was at revision 9.
         record(
             &mut map,
             MigrationEvent::Switch {
@@ -77,22 +85,24 @@ fn map(phase: Option<MigrationPhase>) -> RangeMap {
     map
 }
 
-/// A target that aborted the migration but has keys of its own has not taken over the source's.
+/// The target has aborted the migration, but holds an unrelated key. That key must not be taken as
+/// a sign that the migration succeeded, so `n` stays in the source.
 #[test]
 fn unrelated_keys_in_target_do_not_imply_switch() {
     let step = MigrationStep::Drop { fence: false };
     let mut target = store_after(&[Command::put("o", "own"), Command::Migration { id: 1, step }]);
-    let mut map = map(Some(MigrationPhase::Copying));
+    let mut map = split_map(Some(MigrationPhase::Copying));
     let mut source = store_after(&[Command::put("n", "v")]);
-    reconcile_stores(&mut map, [(1, &mut source), (2, &mut target)]);
-    assert_eq!((map.group_of(b"n"), source.keys()), (1, 1));
+    reconcile_stores(&mut map, [(SOURCE, &mut source), (TARGET, &mut target)]);
+    assert_eq!((map.group_of(b"n"), source.keys()), (SOURCE, 1));
 }
 
+/// The source is lost, but the map records that it had reached revision 9.
 #[test]
 fn target_continues_above_revision_of_lost_source() {
-    let mut map = map(Some(MigrationPhase::Switched));
+    let mut map = split_map(Some(MigrationPhase::Switched));
     let mut target = Store::new();
-    reconcile_stores(&mut map, [(2, &mut target)]);
+    reconcile_stores(&mut map, [(TARGET, &mut target)]);
     assert!(target.revision() >= 9);
 }
 
@@ -100,7 +110,8 @@ fn target_continues_above_revision_of_lost_source() {
 #[test]
 fn migrated_keys_are_kept_or_reported_missing() {
     let step = |step| Command::Migration { id: 1, step };
-    // The source's log, replayed up to each step.
+    // The source's log, replayed up to each step. `Seal` blocks access to the migrating keys.
+    // `Drop` deletes them, and `fence` makes the source reject them as moved from then on.
     let parts = range_keys("m", "");
     let steps = [
         Command::put("n", "v"),
@@ -112,7 +123,8 @@ fn migrated_keys_are_kept_or_reported_missing() {
         step(MigrationStep::Drop { fence: true }),
     ];
     let [unsealed, sealed, dropped] = [1, 2, 3].map(|count| store_after(&steps[..count]));
-    // The target's log, replayed up to each step.
+    // The target's log, replayed up to each step. It starts to receive, stores a copy of the key,
+    // and finally serves it.
     let parts = range_keys("m", "");
     let items = unsealed.range(b"", None, 1).items;
     let leases = Vec::new();
@@ -125,64 +137,67 @@ fn migrated_keys_are_kept_or_reported_missing() {
         [0, 1, 2, 3].map(|count| store_after(&steps[..count]));
     let copying = Some(MigrationPhase::Copying);
     let switched = Some(MigrationPhase::Switched);
-    // Each case has the migration's phase in the map (`None` if it has ended), the source's and the
-    // target's store, a part of the expected warning, and the group that ends up with the key `n`
-    // (1 is the source, 2 the target, and `None` means that the key is lost).
+    // Each case has:
+    // - the migration's phase in the map (`None` if it has ended),
+    // - the source's and the target's store,
+    // - a part of the expected warning: a store is "further" along than the map, or has "missed
+    //   part" of the migration,
+    // - the group that ends up with the key `n` (`None` if the key is lost).
     for (phase, source, target, loss, owner) in [
-        (copying, &sealed, &copied, None, Some(1)),
-        (copying, &sealed, &activated, Some("further"), Some(2)),
-        (copying, &dropped, &copied, Some("further"), Some(2)),
-        (switched, &sealed, &new, None, Some(2)),
-        (switched, &sealed, &receiving, None, Some(2)),
-        (switched, &unsealed, &activated, None, Some(2)),
-        (switched, &dropped, &copied, None, Some(2)),
-        (switched, &unsealed, &new, Some("missed part"), Some(2)),
+        (copying, &sealed, &copied, None, Some(SOURCE)),
+        (copying, &sealed, &activated, Some("further"), Some(TARGET)),
+        (copying, &dropped, &copied, Some("further"), Some(TARGET)),
+        (switched, &sealed, &new, None, Some(TARGET)),
+        (switched, &sealed, &receiving, None, Some(TARGET)),
+        (switched, &unsealed, &activated, None, Some(TARGET)),
+        (switched, &dropped, &copied, None, Some(TARGET)),
+        (switched, &unsealed, &new, Some("missed part"), Some(TARGET)),
         (switched, &dropped, &receiving, Some("missed part"), None),
-        (None, &unsealed, &activated, None, Some(2)),
-        (None, &dropped, &copied, Some("missed part"), Some(2)),
+        (None, &unsealed, &activated, None, Some(TARGET)),
+        (None, &dropped, &copied, Some("missed part"), Some(TARGET)),
         (None, &dropped, &new, Some("missed part"), None),
     ] {
-        let mut map = map(phase);
+        let mut map = split_map(phase);
         let mut source = source.clone();
         let mut target = target.clone();
-        let lost = reconcile_stores(&mut map, [(1, &mut source), (2, &mut target)]);
+        let lost = reconcile_stores(&mut map, [(SOURCE, &mut source), (TARGET, &mut target)]);
         assert_eq!(lost.len(), usize::from(loss.is_some()), "{lost:?}");
         assert!(loss.is_none_or(|loss| lost[0].contains(loss)), "{lost:?}");
         assert_eq!(map.migration, None);
-        assert_eq!(map.group_of(b"n"), owner.unwrap_or(2));
+        assert_eq!(map.group_of(b"n"), owner.unwrap_or(TARGET));
         // Unless the source kept the key, it must reject requests for it.
-        let is_fenced = source.check_keys(&Keys::prefix(b"n")) == Err(StoreError::Moved);
-        assert_eq!(is_fenced, owner != Some(1));
-        for (group, store) in [(1, source), (2, target)] {
+        let rejects_key = source.check_keys(&Keys::prefix(b"n")) == Err(StoreError::Moved);
+        assert_eq!(rejects_key, owner != Some(SOURCE));
+        for (group, store) in [(SOURCE, source), (TARGET, target)] {
             assert_eq!(store.keys(), usize::from(owner == Some(group)));
             assert_eq!(Store::decode(&store.encode()).as_ref(), Ok(&store));
         }
     }
-    // A store of `main` (group 0) that has finished a migration unknown to the map is reported.
-    assert!(reconcile(&mut RangeMap::default(), &mut [(0, dropped)].into())[0].contains("further"));
+    // A store that has finished a migration unknown to the map is reported.
+    let mut stores = Stores::from([(crate::wal::MAIN, dropped)]);
+    let warnings = reconcile(&mut RangeMap::default(), &mut stores);
+    assert!(warnings[0].contains("further"));
 
     // If the target has no store, the migration continues and the source keeps the key.
     for mut source in [unsealed, sealed] {
-        let mut map = map(switched);
-        reconcile_stores(&mut map, [(1, &mut source)]);
-        assert!(
-            map.incoming_migration(2).is_some()
-                && source
-                    .migration_chunk(1, Default::default(), 0)
-                    .unwrap()
-                    .keys
-                    == 1
-        );
+        let mut map = split_map(switched);
+        reconcile_stores(&mut map, [(SOURCE, &mut source)]);
+        assert!(map.incoming_migration(TARGET).is_some());
+        let migration_id = 1;
+        let max_bytes = 0;
+        let outgoing = source.migration_chunk(migration_id, Default::default(), max_bytes);
+        assert_eq!(outgoing.unwrap().keys, 1);
     }
 }
 
-/// Range 1 now owns `b..m`. Its saved store had other bounds, so other groups' stores (donors) fill
-/// the gaps.
+/// The recovered range now owns `b..m`, and has given `m..p` away in a split. If its own store was
+/// saved with other bounds, the stores of other groups (donors) fill the gaps.
 #[test]
 fn each_key_comes_from_its_previous_owner() {
-    let mut map = map(None);
+    let mut map = split_map(None);
     map.ranges[0].from = "b".into();
     map.ranges[0].former_to = Some("p".into());
+    // All keys of a store get the same value, which shows where a recovered key came from.
     let store = |keys: &str, value| {
         store_after(&Vec::from_iter(
             keys.split(' ').map(|key| Command::put(key, value)),
@@ -191,6 +206,7 @@ fn each_key_comes_from_its_previous_owner() {
     let own = store("a c h n r", "0");
     let partial = store("c d", "1");
     let complete = store("a d h", "2");
+    // Each donor with the bounds that it had. A `Partial` one may lack keys within its bounds.
     let donors = [
         (Role::Partial, "b", "g", &partial),
         (Role::Donor, "a", "x", &complete),
@@ -199,12 +215,17 @@ fn each_key_comes_from_its_previous_owner() {
     // available, the recovered keys, and whether none may be missing. In the recovered keys, `a0`
     // means that the key `a` came from the store with the value 0.
     for (from, to, donor_count, expected, is_complete) in [
+        // `n` has been given away. `a` and `r` never belonged to the range, but a client wrote them
+        // to it explicitly, so they are kept.
         ("b", "m", 0, "a0c0h0r0", true),
+        // `r` was within the saved bounds, and now belongs to another group. No store has `b..g`.
         ("g", "x", 0, "a0c0h0", false),
+        // The partial donor adds the keys of `b..g` that follow the own store's `c`.
         ("g", "m", 1, "a0c0d1h0r0", false),
+        // The complete donor supplies all of `b..g`, so `c` is dropped.
         ("g", "m", 2, "a0d2h0r0", true),
     ] {
-        let mut planner = Planner::new(&map, 1);
+        let mut planner = Planner::new(&map, SOURCE);
         planner.add(Role::Own, range_keys(from, to), &own);
         for (role, from, to, store) in &donors[..donor_count] {
             planner.add(*role, range_keys(from, to), store);
@@ -212,7 +233,6 @@ fn each_key_comes_from_its_previous_owner() {
         let plan = planner.plan();
         let mut found = Vec::new();
         plan.scan(&mut |item| {
-            // Each value is the digit of the store that the key came from.
             found.extend([item.key[0], item.value[0]]);
             Ok(())
         })
@@ -224,8 +244,16 @@ fn each_key_comes_from_its_previous_owner() {
     }
 }
 
+/// Grants lease 7, with a TTL of 9 seconds.
+fn grant_lease() -> Command {
+    Command::GrantLease {
+        lease: 7,
+        seconds: 9,
+    }
+}
+
 /// Grants lease 7, and attaches the key `n`.
-fn leased() -> Vec<Command> {
+fn put_leased_key() -> Vec<Command> {
     let put = Put {
         lease: Some(7),
         ..Put::new("n", "v")
@@ -234,17 +262,12 @@ fn leased() -> Vec<Command> {
         success: vec![Operation::Put(put)],
         ..Transaction::default()
     };
-    vec![
-        Command::GrantLease {
-            lease: 7,
-            seconds: 9,
-        },
-        Command::Transaction(attach),
-    ]
+    vec![grant_lease(), Command::Transaction(attach)]
 }
 
-/// Lease 7, shared between groups. `mark` is the ID that its copies have in common, and `anchors`
-/// has one key of each group, separated by spaces.
+/// Lease 7 with a copy in several groups. All copies of one lease have the same `mark`, which tells
+/// them from an unrelated lease 7. `anchors` says where the copies are: it has one key of each of
+/// those groups, separated by spaces.
 fn shared_lease(mark: u64, anchors: &str) -> Lease {
     let anchors = anchors
         .split(' ')
@@ -258,58 +281,73 @@ fn shared_lease(mark: u64, anchors: &str) -> Lease {
 
 #[test]
 fn saved_leases_are_linked_with_current_copies() {
-    let plain = || Lease::new(7, 9);
-    let shared = || shared_lease(5, "a m");
-    // Each case has the saved leases of group 1, the copies in running groups, and the linked
-    // result. In this map, the keys `a` and `b` route to group 1, `m` and `z` to group 2, and `0`
-    // to `main`.
+    let other_mark = 4;
+    let unshared = || Lease::new(7, 9);
+    let shared = || shared_lease(MARK, "a m");
+    // Each case has the saved leases of `SOURCE`, the leases of the running groups, and the lease
+    // that `SOURCE` ends up with. The keys `a` and `b` belong to `SOURCE`, `m` and `z` to `TARGET`,
+    // and `0` to `main`.
     for (saved, leases, expected) in [
-        // The saved lease predates the split, and is linked with the copy that the split made.
-        (vec![plain()], vec![shared()], shared()),
+        // The lease was saved before the split, and learns of the copy that the split made.
+        (vec![unshared()], vec![shared()], shared()),
         // If the marks differ, the running group's copy wins.
-        (vec![shared_lease(4, "a z")], vec![shared()], shared()),
-        // A lease that lists no copy in group 1 is unrelated.
-        (vec![plain()], vec![shared_lease(5, "0 m")], plain()),
+        (
+            vec![shared_lease(other_mark, "a z")],
+            vec![shared()],
+            shared(),
+        ),
+        // The running group's lease lists no copy in `SOURCE`, so it is unrelated.
+        (
+            vec![unshared()],
+            vec![shared_lease(MARK, "0 m")],
+            unshared(),
+        ),
         // Saved copies with the same mark are merged.
         (
-            vec![shared(), shared_lease(5, "b z")],
+            vec![shared(), shared_lease(MARK, "b z")],
             vec![],
-            shared_lease(5, "a b m z"),
+            shared_lease(MARK, "a b m z"),
         ),
-        // Unrelated saved leases lose their links, and the longer TTL wins.
+        // Two unrelated saved leases have the same ID. The result is not shared, and has the longer
+        // TTL.
         (vec![shared(), Lease::new(7, 60)], vec![], Lease::new(7, 60)),
     ] {
         let copies = LeaseCopies {
             leases,
             unavailable: Vec::new(),
         };
-        assert_eq!(copies.relink(&map(None), 1, saved), [expected]);
-        assert_eq!(copies.relink(&map(None), 1, Vec::new()), []);
+        assert_eq!(copies.relink(&split_map(None), SOURCE, saved), [expected]);
+        assert_eq!(copies.relink(&split_map(None), SOURCE, Vec::new()), []);
     }
 }
 
-/// Two ranges that are recovered from one backup from before their split get linked copies of its
-/// lease.
+/// A range is backed up and then split, and both halves are lost. They are recovered separately
+/// from that backup, and must end up with identical leases that list a copy in each half.
 #[test]
 fn both_halves_of_split_share_restored_lease() {
-    let map = map(None);
-    let saved = store_after(&leased());
-    let [low, high] = [(1, Role::Own), (2, Role::Donor)].map(|(group, role)| {
+    let map = split_map(None);
+    let saved = store_after(&put_leased_key());
+    // The backup is the source's own store. For the target, it is another group's store (a donor).
+    let halves = [(SOURCE, Role::Own), (TARGET, Role::Donor)];
+    let [source_leases, target_leases] = halves.map(|(group, role)| {
         let mut planner = Planner::new(&map, group);
         planner.add(role, range_keys("a", ""), &saved);
         let copies = LeaseCopies {
             leases: Vec::new(),
             // The other half of the split.
-            unavailable: vec![if group == 1 { 2 } else { 1 }],
+            unavailable: vec![if group == SOURCE { TARGET } else { SOURCE }],
         };
         planner.plan().leases(&copies).unwrap()
     });
-    assert_eq!(low, [shared_lease(low[0].mark().unwrap(), "a m")]);
-    assert_eq!(low, high);
+    let mark = source_leases[0].mark().unwrap();
+    assert_eq!(source_leases, [shared_lease(mark, "a m")]);
+    assert_eq!(source_leases, target_leases);
 }
 
-/// The source's lease is linked with the target's copy only if the source missed the migration that
-/// made the copy. A lease that was granted again afterward is unrelated.
+/// A migration has copied lease 7 to the target. If the source's store stopped before that
+/// migration, its lease 7 is the original, and must become shared with the target. If the store
+/// took part in the migration, the original would be shared already. An unshared lease 7 was then
+/// granted later, so it is unrelated and must stay unshared.
 #[test]
 fn survivor_links_leases_only_for_missed_migrations() {
     let step = |step| Command::Migration { id: 1, step };
@@ -318,37 +356,41 @@ fn survivor_links_leases_only_for_missed_migrations() {
             parts: range_keys("m", ""),
         }),
         step(MigrationStep::Add {
-            leases: vec![shared_lease(5, "a m")],
+            leases: vec![shared_lease(MARK, "a m")],
             items: Vec::new(),
         }),
         step(MigrationStep::Activate { revision: 9 }),
     ]);
-    let regranted = vec![
-        step(MigrationStep::Drop { fence: true }),
-        leased().remove(0),
-    ];
-    // Each case has the source's log, and the mark of its lease 7 afterwards: `None` if the lease
-    // does not exist, and `Some(None)` if it is not shared.
-    for (commands, mark) in [
-        (vec![], None),
-        (leased(), Some(Some(5))),
-        (regranted, Some(None)),
-    ] {
-        let mut map = map(Some(MigrationPhase::Switched));
-        let mut source = store_after(&commands);
-        reconcile_stores(&mut map, [(1, &mut source), (2, &mut target.clone())]);
-        assert_eq!(source.lease(7).map(|lease| lease.mark()), mark);
-    }
+    // Recovers a source that has applied these commands, and returns its lease 7.
+    let recovered_lease = |source_log: &[Command]| {
+        let mut map = split_map(Some(MigrationPhase::Switched));
+        let mut source = store_after(source_log);
+        let mut target = target.clone();
+        reconcile_stores(&mut map, [(SOURCE, &mut source), (TARGET, &mut target)]);
+        source.lease(7)
+    };
+
+    // A source that never had the lease does not get it.
+    assert!(recovered_lease(&[]).is_none());
+
+    // A shared lease has a mark, which is the same in all its copies.
+    let original = recovered_lease(&put_leased_key()).unwrap();
+    assert_eq!(original.mark(), Some(MARK));
+
+    let finish_migration = step(MigrationStep::Drop { fence: true });
+    let granted_later = recovered_lease(&[finish_migration, grant_lease()]).unwrap();
+    assert_eq!(granted_later.mark(), None);
 }
 
-/// A key that the target had before the migration is not mistaken for progress of the copy.
+/// A migration copies keys in ascending order. The target has an old key `z`, which must not be
+/// taken as a sign that the earlier key `n` was already copied.
 #[test]
 fn old_key_in_target_does_not_hide_unsealed_keys() {
-    let mut source = store_after(&leased());
+    let mut source = store_after(&put_leased_key());
     let mut target = store_after(&[Command::put("z", "old")]);
     reconcile_stores(
-        &mut map(Some(MigrationPhase::Switched)),
-        [(1, &mut source), (2, &mut target)],
+        &mut split_map(Some(MigrationPhase::Switched)),
+        [(SOURCE, &mut source), (TARGET, &mut target)],
     );
     assert_eq!((target.keys(), target.keys_of_lease(7).count()), (2, 1));
 }

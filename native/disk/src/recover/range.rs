@@ -92,7 +92,8 @@ pub trait Driver {
     /// Fails unless the operator accepts the loss.
     fn accept(&mut self, loss: Loss) -> Result<(), Self::Error>;
 
-    /// Saves a node's replica of the range, or of a migration's source, including its log.
+    /// Saves a node's replica to a file, including its log. It is the replica of the recovered
+    /// range, or with `source_of`, of the group that this migration takes its keys from.
     async fn save(
         &mut self,
         node: u64,
@@ -109,7 +110,8 @@ pub trait Driver {
         backup: &'a Self::Backup,
     ) -> Result<(), Self::Error>;
 
-    /// Builds the planned store.
+    /// Builds the range's new store as `plan` says, without changing the cluster yet. `copies` has
+    /// the other groups' leases, some of which the new store shares.
     async fn stage(
         &mut self,
         plan: &Plan<'_, Self::Backup>,
@@ -137,7 +139,7 @@ pub async fn recover<D: Driver>(
 ) -> Result<D::Output, RangeRecoveryError<D::Error>> {
     let survivors = survivors(driver, view, range).await?;
     // Declared before the planner, which borrows them.
-    let (survivor, donor);
+    let (best_survivor_store, migration_source_store);
     let mut planner = Planner::<D::Backup>::new(&view.map, range.group);
     match data {
         RecoverySource::Backup(backup) => driver.add_stores(&mut planner, backup)?,
@@ -153,7 +155,8 @@ pub async fn recover<D: Driver>(
     // Save every surviving replica before its group is replaced.
     let mut saved = Vec::new();
     for node in survivors {
-        match driver.save(node, None).await? {
+        let source_of = None;
+        match driver.save(node, source_of).await? {
             Ok(replica) => saved.push(replica),
             Err(ReplicaUnavailable(reason)) => driver.accept(Loss::Unsaved(node, &reason))?,
         }
@@ -162,15 +165,15 @@ pub async fn recover<D: Driver>(
         let Some((_, best)) = open_best(driver, &saved)? else {
             return Err(no_survivor(range));
         };
-        survivor = best;
-        driver.add_stores(&mut planner, &survivor)?;
+        best_survivor_store = best;
+        driver.add_stores(&mut planner, &best_survivor_store)?;
     }
     // Keys that were migrating into the range may exist only in the migration's source.
     if let Some(migration) = planner.pending_migration()
         && let Some((header, store)) = save_source(driver, view, migration).await?
     {
-        donor = store;
-        planner.add_migration_source(migration, &header, &donor);
+        migration_source_store = store;
+        planner.add_migration_source(migration, &header, &migration_source_store);
     }
     let plan = planner.plan();
     if !plan.missing.is_empty() {
@@ -178,8 +181,9 @@ pub async fn recover<D: Driver>(
     }
     let store = driver.stage(&plan, &copies).await?;
 
-    // A migration may have changed the range's bounds since the keys were chosen. Once the group is
-    // replaced, that can no longer happen, so the bounds are checked only now.
+    // A migration may have changed the range's bounds since the keys were chosen. No migration can
+    // change them once the group is replaced, so replace it first and compare the bounds
+    // afterwards.
     let map = driver.replace_group().await?;
     if map.named(&range.name).map(KeyRange::keys) != Some(range.keys()) {
         return Err(RangeRecoveryError::BoundsChanged);
@@ -218,7 +222,7 @@ async fn survivors<D: Driver>(
         .filter(|node| range.replica_on(*node).is_some())
         .partition(|node| view.health(*node).is_alive());
     for node in down {
-        // The node that reports this one as down may itself be partitioned, so probe it directly.
+        // The report in `view` may come from a partitioned node, so probe `node` directly.
         if driver.is_running(node).await {
             return Err(RangeRecoveryError::Rejected(format!(
                 "node {node} is running, but some nodes cannot reach it; repair the network or \
@@ -237,6 +241,7 @@ async fn save_source<D: Driver>(
     view: &RangesView,
     migration: &KeyMigration,
 ) -> Result<Option<(BackupHeader, D::Backup)>, D::Error> {
+    // `None` means that the source is `main`, which has a replica on every member.
     let source = view.map.group(migration.source);
     let mut saved = Vec::new();
     for node in driver.members().await? {

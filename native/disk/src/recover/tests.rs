@@ -76,7 +76,8 @@ fn content(path: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 fn survivor_becomes_single_node_cluster_with_all_data() {
     let temp = tempfile::tempdir().unwrap();
     let path = temp.path();
-    survivor(path, 9);
+    let keys = 9;
+    survivor(path, keys);
     let before = content(path);
     let found = Survivor::read(path).unwrap();
     assert_eq!(
@@ -84,17 +85,14 @@ fn survivor_becomes_single_node_cluster_with_all_data() {
         before,
         "reading must not change the directory"
     );
-    assert_eq!(
-        (
-            found.main.store.keys(),
-            found.main.last,
-            found.losses().len()
-        ),
-        (9, LogId::new(3, 10), 0)
-    );
+    assert_eq!(found.main.store.keys(), 9);
+    // The log has a membership entry, and one entry per key.
+    assert_eq!(found.main.last, LogId::new(3, 10));
+    assert!(found.losses().is_empty());
     assert_eq!(found.members.all(), [1, 2, 3].map(NodeId));
     let mut store = found.main.store.clone();
     let revision = found.create_cluster(ClusterId(7)).unwrap();
+    // The revision jumps far ahead, beyond any that clients of the old cluster have seen.
     assert!(revision > 1_000_000_000);
     store.skip_to(revision);
 
@@ -119,8 +117,8 @@ fn survivor_becomes_single_node_cluster_with_all_data() {
     );
 }
 
-/// Stops the switch after each number of renames. `finish` must then complete it and keep the old
-/// files.
+/// Interrupts the replacement of the old files by the new ones after each number of renames.
+/// `switch::finish` must then complete it and keep the old files.
 #[test]
 fn switch_can_be_interrupted_anywhere() {
     for stop in 0.. {

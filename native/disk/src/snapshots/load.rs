@@ -30,6 +30,7 @@ pub(super) fn load(
         | SnapshotFileError::BadHash => SnapshotError::Corrupt(err.to_string()),
     };
     let length = file.length()?;
+    // Read generously, so that the largest header fits together with the fixed fields before it.
     let mut prefix = vec![0; length.min(2 * MAX_HEADER_BYTES as u64) as usize];
     file.read_at(0, &mut prefix)?;
     let (header, start) = match SnapshotHeader::read(&prefix) {

@@ -202,6 +202,7 @@ fn foreign_or_newer_snapshot_is_not_treated_as_corrupt() {
         (newer_store, "newer version of raftwerk (store format 9)"),
         (unknown_content, "newer version of raftwerk (in its store"),
     ] {
+        // The unusable snapshot is either active, or received and recorded as installed in the WAL.
         for (name, installed) in [
             (active_name(meta.last), None),
             (staged_name(meta.last), Some(meta.last)),
@@ -214,6 +215,8 @@ fn foreign_or_newer_snapshot_is_not_treated_as_corrupt() {
                 files.set_bytes(name, bytes.clone());
             }
             let before = files.names().unwrap();
+            // It is reported whether or not one of the older snapshots reaches the start of the
+            // log.
             for base in [0, 25, 90] {
                 let found = find(&snapshot_dir(&files), &log(base, installed)).unwrap();
                 let (Lookup::Incompatible(message), []) = (&found.0, &found.1[..]) else {
@@ -238,7 +241,8 @@ fn s3_staged_snapshot_is_used_only_if_installed() {
     crate::wal::LogFile::sync(&mut file).unwrap();
     snapshot_dir(&files).stage(meta.last).unwrap();
     for (log, expected) in [
-        // The WAL records no installation, that of another snapshot, or that of the staged one.
+        // The WAL records no installation, that of another snapshot, or that of the received one.
+        // Only in the last case does the node start from the received snapshot, at index 50.
         (log(3, None), Some(9)),
         (log(3, Some(LogId::new(1, 50))), Some(9)),
         (log(50, Some(meta.last)), Some(50)),
@@ -353,8 +357,9 @@ fn lane(term: u64) -> Lane {
 
 impl Harness {
     fn send(&self, term: u64, meta: &SnapshotMeta, offset: usize, bytes: &[u8]) {
+        let sender = 2;
         self.snapshots.chunks().push(
-            2,
+            sender,
             Chunk {
                 group: 0,
                 lane: lane(term),
@@ -394,6 +399,7 @@ fn s7_transfer_resumes_at_received_offset() {
         (0, false),
         "an empty chunk is a probe"
     );
+    // A chunk that leaves a gap is ignored.
     assert_eq!(
         harness.exchange(2, &meta, 100, &state[100..200]),
         (0, false)
@@ -404,6 +410,7 @@ fn s7_transfer_resumes_at_received_offset() {
         (300, false),
         "a duplicate is ignored"
     );
+    // So is a chunk that overlaps the received bytes, or runs past the end of the snapshot.
     assert_eq!(
         harness.exchange(2, &meta, 200, &state[200..500]),
         (300, false)
@@ -500,7 +507,8 @@ fn disk_error_fails_only_the_snapshot() {
             other => panic!("{other:?}"),
         }
     }
-    // Now fail each operation of receiving a snapshot, until one attempt succeeds.
+    // Activating a later snapshot deletes the one just taken. Then fail each operation of receiving
+    // a snapshot, until one attempt succeeds.
     harness.snapshots.set_active(LogId::new(2, 41));
     for call in 0..5 {
         harness.exchange(2, &meta, 0, &[]);

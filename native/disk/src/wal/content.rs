@@ -46,8 +46,9 @@ struct SegmentInfo {
     name: String,
     /// The total size of the segment's records.
     bytes: u64,
-    /// For each group, all entries after this index are in this segment or a newer one. Replicas
-    /// that were created later are absent.
+    /// Each group's *base*: all its entries after this index are in this segment or a newer one. If
+    /// older segments hold entries 1 to 5 and this one starts with 6, the base is 5. A replica that
+    /// was created after this segment was started is absent.
     bases: BTreeMap<u32, Index>,
 }
 
@@ -180,8 +181,9 @@ impl Content {
             size(&group.state.entries)
         };
         // A segment's base is the index after which all of the group's entries are in that segment
-        // or a newer one. A snapshot or a truncation discards entries, and their replacements are
-        // yet to be written, so older segments are no longer needed for those indexes.
+        // or a newer one. Discarded entries no longer count. For example, a base of 5 becomes 3
+        // after a truncation from index 4, because the new entries 4 and 5 will go into the newest
+        // segment.
         if let Some(last) = installed_snapshot {
             self.update_bases(group_id, |_| last.index);
         }
@@ -207,8 +209,10 @@ impl Content {
             return false;
         };
         group.bytes += size(&group.state.entries[..prepended_count]);
-        // The copy is in the newest segment. If a segment's base is within the copy, the copy and
-        // the entries after the base leave no gap, so the base moves back to just before the copy.
+        // The copy is in the newest segment, so older segments are no longer needed for these
+        // entries. For example, a segment that starts with entry 6 has the base 5. After a copy of
+        // entries 3 to 5, its base is 2. A base of 8 would stay, because entries 6 to 8 were not
+        // copied.
         let lowered = |base: Index| match base {
             base if base <= last_copied => base.min(first_copied.prev()),
             base => base,
@@ -235,6 +239,7 @@ impl Content {
             ..
         }) = self.groups.get_mut(&group)
         {
+            // The evicted entries, which are only on disk, end where those in memory begin.
             evicted.retain(covered, state.base);
             let entries = &state.entries;
             *bytes -= size(&entries[..entries.partition_point(|entry| entry.id.index <= covered)]);
@@ -242,9 +247,10 @@ impl Content {
         }
     }
 
-    /// Limits memory use by dropping (evicting) a group's oldest entries, which stay on disk. Just
-    /// over [`COPY_BYTES`] are kept: a longer log is never copied forward, so it need not be in
-    /// memory.
+    /// Limits memory use by dropping (evicting) a group's oldest entries, which stay on disk.
+    ///
+    /// The WAL needs entries in memory only to copy them to a newer segment, and never copies a log
+    /// of more than [`COPY_BYTES`]. So just over that size is kept.
     pub fn evict(&mut self, group: u32) {
         let is_large = |group: &&mut Group| group.bytes > COPY_BYTES + EVICTION_BYTES;
         let Some(group) = self.groups.get_mut(&group).filter(is_large) else {
@@ -281,7 +287,8 @@ impl Content {
     /// Returns a group that keeps (pins) the oldest segment from being deleted, because it has
     /// entries that are neither in a newer segment nor covered by a snapshot.
     fn group_needing_oldest(&self) -> Option<u32> {
-        // A group's entries up to its base in the second segment are only in the oldest one.
+        // A group's base in the second segment is its last index that is only in the oldest
+        // segment. Those entries are needed unless a snapshot covers them.
         let second_oldest = self.segments.get(1)?;
         let mut bases = second_oldest.bases.iter();
         let pinning = bases.find(|(group, base)| **base > self.groups[*group].covered());

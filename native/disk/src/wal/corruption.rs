@@ -32,7 +32,8 @@ pub(super) fn repair<F>(
     intact: &Scan,
     corruption: &Corruption,
 ) -> Option<()> {
-    // If the very first record is corrupt, no group's state is known.
+    // If even the first segment's header is corrupt, no group's state is known. Record number 0
+    // makes every group count as affected.
     let first_lost_record = match intact.content.segment_count() {
         0 => 0,
         _ => corruption.record,
@@ -44,6 +45,7 @@ pub(super) fn repair<F>(
         .filter(|head| head.record >= first_lost_record)
     {
         let state = groups.entry(head.group).or_default();
+        // If the replica was replaced after the corruption, the readable entries are obsolete.
         if state.replica != head.replica {
             *state = State::default();
         }
@@ -53,7 +55,8 @@ pub(super) fn repair<F>(
         state.replica = head.replica;
         state.hard_state = head.hard_state;
         state.suspicion = head.suspicion;
-        // A live replica lacks the entries from the end of its readable log to its real last index.
+        // The entries from the end of the readable log to the real last index (`head.end`) are
+        // lost. That does not matter for a destroyed replica.
         if !head.replica.destroyed {
             state.suspicion = Some(state.suspicion_of(state.last_index().next(), Some(head.end)));
         }
@@ -75,7 +78,7 @@ fn scan_after_corruption<F>(
         intact,
         format: stored_owner.map_or(FORMAT, |stored_owner| stored_owner.format),
         next: corruption.record,
-        first_uncovered_loss: Some(first_lost_record),
+        first_unresolved_loss: Some(first_lost_record),
         heads: intact
             .content
             .heads()
@@ -100,9 +103,10 @@ fn scan_after_corruption<F>(
         let has_next_segment = index + 1 < segments.len();
         tail.read(&segment.bytes, offset, has_next_segment)?;
     }
-    // The heads are final only if the scan got past the last record that is known to be synced, and
-    // every lost record is followed by one that repeats the term and vote that it may have changed.
-    (tail.next > intact.last_synced && tail.first_uncovered_loss.is_none()).then_some(tail.heads)
+    // The terms and votes in `heads` are the latest ones only if two things hold. The scan must
+    // have passed the last record that is known to be synced. And each lost record must be followed
+    // by a readable one that repeats the terms and votes that it may have changed.
+    (tail.next > intact.last_synced && tail.first_unresolved_loss.is_none()).then_some(tail.heads)
 }
 
 /// The state of the scan after the corruption.
@@ -112,10 +116,12 @@ struct TailScan<'a> {
     format: u16,
     /// The number of the next expected record.
     next: u64,
-    /// The number of the first lost record that is not *covered* yet. A lost record is covered by a
-    /// later seal or segment header that repeats the head of every group that it may have changed.
-    first_uncovered_loss: Option<u64>,
-    /// Each group's latest head. These may be stale until all lost records are covered.
+    /// The number of the first lost record that may still hide a term or vote. The loss is resolved
+    /// by a later seal (the record that ends a batch) or segment header, if that repeats the term
+    /// and vote of every group that the lost records may have changed.
+    first_unresolved_loss: Option<u64>,
+    /// Each group's latest known term, vote and last index (its head). They may be outdated while a
+    /// loss is unresolved.
     heads: BTreeMap<u32, GroupState>,
 }
 
@@ -123,7 +129,7 @@ impl TailScan<'_> {
     /// Marks the unread records before number `next` as lost.
     fn skip_to(&mut self, next: u64) {
         if next > self.next {
-            self.first_uncovered_loss.get_or_insert(self.next);
+            self.first_unresolved_loss.get_or_insert(self.next);
             self.next = next;
         }
     }
@@ -150,8 +156,8 @@ impl TailScan<'_> {
                 self.skip_to(number);
                 offset = found_at;
             } else {
-                // The rest of this segment is unreadable, but a later segment's header may cover
-                // it.
+                // The rest of this segment is unreadable, but a later segment's header may still
+                // supply the terms and votes.
                 self.skip_to(self.next.checked_add(1)?);
                 return Some(());
             }
@@ -160,11 +166,12 @@ impl TailScan<'_> {
     }
 
     /// Takes each group's term, vote and last index (its head) from an intact record. If the record
-    /// has the heads of all groups that the lost records may have changed, those are now covered.
+    /// has the heads of all groups that the lost records may have changed, the loss is resolved.
+    /// Returns `None` if the record cannot be decoded, or belongs to another WAL.
     fn read_heads(&mut self, kind: RecordKind, body: &[u8]) -> Option<()> {
-        // `heads` includes every group that record number `covers_from` or a later one changed.
-        // With 0, that is every group.
-        let (covers_from, heads) = match kind {
+        // `heads` lists every group that was changed by record number `complete_from` or a later
+        // one. With 0, it lists all groups.
+        let (complete_from, heads) = match kind {
             RecordKind::Open => {
                 let start = read_start(self.next, body)?;
                 if !is_same_wal(start.identity, self.intact.owner) {
@@ -174,6 +181,7 @@ impl TailScan<'_> {
                 (0, start.heads)
             }
             RecordKind::Record => match record::read_body(body)? {
+                // A seal ends a batch, and lists the recently changed groups.
                 Record::Seal { from, heads } => (from, heads),
                 other => {
                     self.track_record(other);
@@ -187,15 +195,16 @@ impl TailScan<'_> {
                 (0, Vec::from_iter(head))
             }
         };
-        if heads.is_empty() && covers_from == 0 {
+        if heads.is_empty() && complete_from == 0 {
             // The record should list every group, but lists none, as in format 1. The latest term
             // and vote are then unknown, as if all records so far were lost.
-            self.first_uncovered_loss = Some(0);
+            self.first_unresolved_loss = Some(0);
         } else {
-            // A lost record before `covers_from` may have changed a group that `heads` omits.
-            self.first_uncovered_loss = self
-                .first_uncovered_loss
-                .filter(|lost_record| *lost_record < covers_from);
+            // The loss is resolved, unless it began before `complete_from`. Such an early record
+            // may have changed a group that `heads` omits.
+            self.first_unresolved_loss = self
+                .first_unresolved_loss
+                .filter(|lost_record| *lost_record < complete_from);
         }
         let heads = heads.into_iter().map(|head| (head.group, head));
         self.heads.extend(heads);

@@ -65,7 +65,8 @@ impl Direct {
         let end = offset + bytes.len() as u64;
         let mut prefix_len = (offset % BLOCK as u64) as usize;
         let mut chunk_offset = offset - prefix_len as u64;
-        // Unless this continues a successful write, reload the partial last block from the file.
+        // The cached bytes are valid only if this write starts where a successful one ended.
+        // Otherwise, read them from the file.
         if self.end.take() != Some(offset) {
             self.disable(file)?;
             self.buffer = vec![0; CHUNK + BLOCK];
@@ -81,6 +82,8 @@ impl Direct {
         let mut last_block = [0; BLOCK];
         let padded_end = until.max(end).next_multiple_of(BLOCK as u64);
         while chunk_offset < padded_end {
+            // A chunk holds the cached prefix (only the first chunk does), then new bytes, then
+            // zeros.
             let chunk = &mut buffer[..(padded_end - chunk_offset).min(CHUNK as u64) as usize];
             let (new_bytes, remaining) = bytes.split_at(bytes.len().min(chunk.len() - prefix_len));
             let filled = prefix_len + new_bytes.len();

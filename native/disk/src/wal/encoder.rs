@@ -29,7 +29,8 @@ pub(super) struct Encoder {
     pub next: u64,
     /// The number of the last durable record.
     pub synced: u64,
-    /// The next seal must cover all records from this number on. 0 means every group.
+    /// A seal is the record that ends a batch and repeats terms and votes. The next one must list
+    /// every group that this record number or a later one has changed. 0 means all groups.
     first_unsealed: u64,
 }
 
@@ -48,7 +49,7 @@ impl Encoder {
     }
 
     /// Whether the active segment's format supports multiple groups and seals.
-    pub fn is_sealed_format(&self) -> bool {
+    pub fn format_has_seals(&self) -> bool {
         self.format >= record::SHARED_FORMAT
     }
 
@@ -60,8 +61,8 @@ impl Encoder {
             self.content.add_segment(name, &start.heads),
             "a segment header must match the current state"
         );
-        // If this header is corrupted, the next seal is the only other record of idle groups'
-        // votes.
+        // Make the next seal list all groups. Once older segments are deleted, an idle group's vote
+        // would otherwise be stored only in this header, which could get corrupted.
         self.first_unsealed = 0;
     }
 
@@ -132,7 +133,8 @@ impl Encoder {
         let end = offset + self.buffer.len() as u64;
         let padding = u32::try_from(end.next_multiple_of(block) - end).expect("blocks are small");
         record::pad(&mut self.buffer, self.last_offset, padding);
-        // Cover every record since the previous seal, and at least the last `SEAL_REACH` records.
+        // List the groups that have changed since the previous seal, and also those that the last
+        // `SEAL_REACH` records have changed. A vote is then repeated even if its own seal is lost.
         let first_record = self
             .first_unsealed
             .min(self.next.saturating_sub(SEAL_REACH));
@@ -144,23 +146,24 @@ impl Encoder {
     }
 
     /// Builds a seal with the term, vote and last index (the head) of each group that record number
-    /// `first_record` or a later one changed.
+    /// `first_record` or a later one changed. If such a record is corrupted later, recovery takes
+    /// the term and vote from the seal instead.
     ///
-    /// The seal also says from which record number on it lists every changed group. If one of those
-    /// records is corrupted later, recovery can take the term and vote from this seal instead.
+    /// The seal's `from` says which records it can stand in for. For example, if the seal omits
+    /// only a group that was last changed by record 3, then `from` is 4.
     fn seal_since(&self, first_record: u64) -> Record {
-        let mut covers_from = 0;
+        let mut complete_from = 0;
         let mut heads = Vec::<GroupState>::new();
         for head in self.content.heads() {
             // `head.record` is the last record that changed the group.
             if head.record >= first_record {
                 heads.push(head);
             } else {
-                covers_from = covers_from.max(head.record + 1);
+                complete_from = complete_from.max(head.record + 1);
             }
         }
         Record::Seal {
-            from: covers_from,
+            from: complete_from,
             heads,
         }
     }

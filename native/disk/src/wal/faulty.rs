@@ -133,6 +133,7 @@ impl MemFiles {
                 Crash::Garble { block, .. } => garbled(&content, block, &mut rng),
             };
             let mut content = content.clone();
+            // After a power failure, the page cache is gone, and what survived is on the disk.
             if !matches!(mode, Crash::Process) {
                 content.durable = bytes.clone();
                 content.dirty = Vec::new();

@@ -60,11 +60,11 @@ impl<F: Files> Wal<F> {
             end,
             ..
         } = recovered;
-        // Corruption right after a repair means that the disk cannot be trusted.
+        // `open` has already repaired any corruption. If there is more, the disk cannot be trusted.
         let end = end.map_err(|corruption| corruption.to_error())?;
         if !replaced.is_empty() {
-            // Sync the replacement's directory entry first, in case the process died before doing
-            // so.
+            // A repair has rewritten these segments into a new one. Its directory entry must be
+            // durable before they are deleted, and the process may have died before syncing it.
             sync_dir(&files)?;
         }
         // Segments after the last record were still being created.
@@ -103,7 +103,10 @@ impl<F: Files> Wal<F> {
         };
         // Records that survived from an incomplete batch are now part of the log, so they need a
         // seal: the record that ends a batch and repeats its terms and votes.
-        if offset == 0 || (wal.encoder.is_sealed_format() && !scan.ends_with_seal) {
+        let lacks_seal = wal.encoder.format_has_seals() && !scan.ends_with_seal;
+        // A new segment's header record is still only in the buffer.
+        let is_new_segment = offset == 0;
+        if is_new_segment || lacks_seal {
             wal.flush()?;
         } else {
             // Record that the log is durable, except for a trailing seal: the next batch rewrites

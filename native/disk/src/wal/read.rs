@@ -34,7 +34,8 @@ pub(super) struct RecoveredWal<F> {
     pub scan: Scan,
     /// The end of the log (`None` if it has no records), or the first corruption.
     pub end: Result<Option<LogEnd>, Corruption>,
-    /// An older version's `suspect` file.
+    /// The file named `suspect`, in which version 0.1.0 records the entries that it has lost to
+    /// corruption.
     pub suspect_file: Option<SuspectFile>,
 }
 
@@ -46,9 +47,11 @@ pub(super) fn read<F: Files>(
     let names = names(files)?;
     let last_synced = watermark::read(files, &names)?;
     let old_suspect_file = SuspectFile::read(files, &names)?;
-    // The newest rewrite supersedes all segments before it.
-    let mut replaced = read_segments(files, names)?;
-    let segments = replaced.split_off(replaced.iter().rposition(is_rewrite).unwrap_or(0));
+    // A repair rewrites the whole WAL as one new segment, which replaces all segments before it.
+    let mut all_segments = read_segments(files, names)?;
+    let first_live = all_segments.iter().rposition(is_rewrite).unwrap_or(0);
+    let segments = all_segments.split_off(first_live);
+    let replaced = all_segments;
     let mut headers = segments
         .iter()
         .filter_map(|segment| first_record(&segment.bytes));
@@ -86,15 +89,15 @@ fn is_rewrite<F>(segment: &Segment<F>) -> bool {
 }
 
 impl<F> RecoveredWal<F> {
-    /// Returns the recovered groups. Those that have lost entries are marked as suspect.
+    /// Returns the recovered groups. A group that has lost entries has their range in `suspicion`.
     ///
     /// # Errors
     /// A term or vote may have been lost.
     pub fn groups(&self) -> Result<Groups, WalError> {
         let mut groups = self.scan.content.to_groups();
         // After corruption, the latest term and vote normally have to be found in a later record.
-        // That is unnecessary if version 0.1.0 began a repair, and saved them in its `suspect`
-        // file.
+        // But version 0.1.0 saves them in a separate file before it truncates a corrupt log. If it
+        // crashed during that repair, the file has them. That version's WAL holds only one group.
         let has_saved_vote =
             groups.len() == 1 && self.suspect_file.is_some_and(SuspectFile::has_latest_vote);
         if let Err(corruption) = &self.end

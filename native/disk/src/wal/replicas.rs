@@ -45,8 +45,8 @@ impl<F: Files> Wal<F> {
         self.write_replica(group, replica, None, Change::default())
     }
 
-    /// Repairs a group's log and returns its new state. If that discards entries, the group becomes
-    /// suspect, and the segments are first saved as `damaged-*` files.
+    /// Repairs a group's log and returns its new state. If that loses entries, their range is
+    /// recorded in the group's `suspicion`, and the segments are first saved as `damaged-*` files.
     pub fn repair(&mut self, group: u32, repair: Repair) -> Result<State, WalError> {
         let state = self.group(group);
         let mut change = Change::default();
@@ -56,6 +56,7 @@ impl<F: Files> Wal<F> {
                 state.suspicion
             }
             Repair::DiscardAll => {
+                // Installing an empty snapshot at index 0 discards all entries.
                 change.after = Some(LogId::ORIGIN);
                 self.save_segments()?;
                 Some(state.suspicion_of(Index(1), Some(state.last_index())))
@@ -82,7 +83,8 @@ impl<F: Files> Wal<F> {
         suspicion: Option<Suspicion>,
         change: Change,
     ) -> Result<(), WalError> {
-        self.batch(true, |encoder| {
+        let has_records = true;
+        self.batch(has_records, |encoder| {
             encoder.record(Record::Replica {
                 group,
                 replica,

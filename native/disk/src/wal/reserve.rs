@@ -41,7 +41,7 @@ impl<F: Files> Wal<F> {
     pub fn ensure_reserve(&mut self, bytes: u64) {
         self.is_low_on_space = match bytes {
             0 => {
-                self.drop_reserve();
+                self.remove_leftover_reserve();
                 false
             }
             _ => !self.create_reserve(bytes),
@@ -69,6 +69,7 @@ impl<F: Files> Wal<F> {
                 return false;
             }
         }
+        // Leave as much space as the reserve takes, or the next writes would fill the disk again.
         if self
             .files
             .free_space()
@@ -80,7 +81,8 @@ impl<F: Files> Wal<F> {
             let mut offset = 0;
             let mut chunk = incompressible_bytes(bytes.min(CHUNK as u64) as usize);
             while offset < bytes {
-                chunk.truncate(usize::try_from(bytes - offset).unwrap_or(CHUNK));
+                // Only the last chunk can be shorter.
+                chunk.truncate((bytes - offset).min(CHUNK as u64) as usize);
                 file.write_at(offset, &chunk)?;
                 offset += chunk.len() as u64;
             }
@@ -93,7 +95,7 @@ impl<F: Files> Wal<F> {
     }
 
     /// Deletes a reserve that a previous run left behind.
-    fn drop_reserve(&self) {
+    fn remove_leftover_reserve(&self) {
         let names = self.files.names().unwrap_or_default();
         if names.iter().any(|name| name == RESERVE) {
             free_reserve(&self.files);

@@ -22,8 +22,8 @@ pub(crate) fn rewrite<F: Files>(
 ) -> Result<(), WalError> {
     let names = names(files)?;
     let last_synced = watermark::read(files, &names)?;
-    // Continue after the highest record number in use. `u64::MAX` is an older version's marker
-    // file.
+    // Continue after the highest number in a segment name or the watermark. `checked_add` skips
+    // version 0.1.0's marker file, which is named like a segment with the number `u64::MAX`.
     let used = names.iter().filter_map(|name| segment_number(name));
     let first = used
         .chain([last_synced])
@@ -48,6 +48,7 @@ pub(crate) fn rewrite<F: Files>(
 /// Encodes the new segment: a header with each group's term, vote and empty log, then the entries.
 fn encode(name: &str, first: u64, identity: FileIdentity, groups: &Groups) -> Encoder {
     let heads = groups.iter().map(|(group, state)| GroupState {
+        // The header describes the log before the entries below are replayed, so it is empty.
         end: state.base,
         ..state.head(*group, first)
     });

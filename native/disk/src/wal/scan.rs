@@ -115,8 +115,9 @@ impl Scan {
             //
             // The header of the oldest segment cannot be torn unless it is record 1, because
             // earlier segments are deleted only after that header is durable.
-            let may_be_torn = has_header || index > 0 || self.next == 1;
-            let must_be_complete = index + 1 < segments.len() || !may_be_torn;
+            let is_durable_header = !has_header && index == 0 && self.next != 1;
+            let is_last_segment = index + 1 == segments.len();
+            let must_be_complete = !is_last_segment || is_durable_header;
             let was_synced =
                 is_known_synced(&segment.bytes, found.offset, self.next, self.last_synced);
             if was_synced || must_be_complete {
@@ -171,6 +172,7 @@ impl Scan {
                 ));
             }
             unsynced.push_back((self.next, offset));
+            // Each record's header says up to which number the log was synced when it was written.
             let synced = self.last_synced.max(header.synced);
             while unsynced
                 .front()

@@ -76,8 +76,9 @@ impl State {
             from = from.min(earlier.from);
             to = to.zip(earlier.to).map(|(new, old)| new.max(old));
         }
-        // `to` precedes `from` if a lost record had truncated the log. The range must not be empty,
-        // so it then starts at `to`, but never before the first index.
+        // `to` precedes `from` if a lost record had truncated the log, for example if entries up to
+        // 9 are readable but the log really ended at 7. The range must not be empty, so it becomes
+        // `7..=7`. It never starts before index 1.
         from = from.min(to.unwrap_or(from)).max(Index(1));
         Suspicion {
             from,
@@ -89,8 +90,11 @@ impl State {
     /// Replays a copy of old entries, which was written so that their original segment could be
     /// deleted. Prepends those that the log lacks, and returns their number. Returns `None` if they
     /// do not connect to the log.
+    ///
+    /// For example, the log has entries 6 to 9, so `self.base` is 5. A copy of entries 3 to 7 adds
+    /// 3 to 5, and `self.base` becomes 2.
     pub(super) fn prepend(&mut self, mut copy: Vec<Entry>) -> Option<usize> {
-        let base = Index(copy.first()?.id.index.0.checked_sub(1)?);
+        let new_base = Index(copy.first()?.id.index.0.checked_sub(1)?);
         if copy.last()?.id.index < self.base {
             return None;
         }
@@ -108,13 +112,13 @@ impl State {
         let Some(last) = copy.last() else {
             return Some(0);
         };
-        let connects = copy[0].id.index == base.next() && last.id.index == self.base;
+        let connects = copy[0].id.index == new_base.next() && last.id.index == self.base;
         if !connects || !joined().zip(joined().skip(1)).all(follows) {
             return None;
         }
         let count = copy.len();
         self.entries.splice(..0, copy);
-        self.base = base;
+        self.base = new_base;
         Some(count)
     }
 
@@ -126,6 +130,7 @@ impl State {
             }
             self.hard_state = hard_state;
         }
+        // A snapshot that ends with `last` was installed, and replaces the whole log.
         if let Some(last) = change.after {
             self.entries.clear();
             self.base = last.index;

@@ -48,12 +48,28 @@ fn write(term: Option<u64>, cut: Option<u64>, append: Vec<Entry>) -> Write {
     }
 }
 
+/// A write that votes in `term`, then appends entries.
+fn vote_and_append(term: u64, entries: Vec<Entry>) -> Write {
+    write(Some(term), None, entries)
+}
+
+/// A write that only votes in `term`.
+fn vote_in(term: u64) -> Write {
+    vote_and_append(term, Vec::new())
+}
+
+/// A write that changes nothing.
+fn empty_write() -> Write {
+    write(None, None, Vec::new())
+}
+
 /// A deterministic sequence of valid writes, with occasional truncations and term changes.
 fn script(count: u64) -> Vec<Write> {
     let mut last = 0;
     let mut term = 1;
-    let mut writes = vec![write(Some(1), None, Vec::new())];
+    let mut writes = vec![vote_in(1)];
     for step in 1..count {
+        // Every seventh step, a new leader truncates the last two entries.
         let cut = (step % 7 == 5 && last > 2).then(|| last - 1);
         if cut.is_some() {
             last -= 2;
@@ -147,7 +163,7 @@ fn large_write_is_split_into_records() {
         id: LogId::new(1, 7),
         body: EntryBody::Command(vec![1; 2 << 20].into()),
     });
-    append(&mut wal, &[write(Some(1), None, entries.clone())]).unwrap();
+    append(&mut wal, &[vote_and_append(1, entries.clone())]).unwrap();
     let (_, found) = open(&files, Sizes::default()).unwrap();
     assert_eq!(found.state.entries, entries);
 }
@@ -199,7 +215,9 @@ fn torn_last_record_is_truncated() {
             files.set_bytes(&name, bytes);
             files.set_bytes(WATERMARK, watermark.clone());
             let (_, found) = open(&files, ONE_FILE).expect("a torn write should be recoverable");
-            // Before the seal, the last write is incomplete. Within the seal, it is complete.
+            // The seal is the record that follows the write and ends its batch. If the file ends
+            // before the seal, the write is incomplete. If it ends within the seal, the write is
+            // complete.
             if length < seal_offset - 8 {
                 assert_eq!(
                     found.state,
@@ -266,7 +284,7 @@ fn corruption_never_yields_wrong_data() {
             append(&mut wal, batch).unwrap();
         }
         let expected_states = states(&writes);
-        let mut suspects = 0;
+        let mut reported_losses = 0;
         let mut bytes = 0;
         for name in log_files(&files) {
             let original = files.bytes(&name);
@@ -280,7 +298,7 @@ fn corruption_never_yields_wrong_data() {
                 match open(&copy, sizes) {
                     Ok((_, found)) if found.state.suspicion.is_some() => {
                         corruption::assert_loss_reported(&found, &expected_states);
-                        suspects += 1;
+                        reported_losses += 1;
                     }
                     Ok((_, found)) => {
                         assert!(expected_states.contains(&found.state), "{name} at {offset}")
@@ -290,8 +308,9 @@ fn corruption_never_yields_wrong_data() {
                 }
             }
         }
-        // Corruption in any record body before the last batch is reported as lost entries.
-        assert!(suspects * 8 > bytes, "{suspects} of {bytes}");
+        // Corruption in any record body before the last batch is reported as lost entries. Check
+        // that this happened for more than an eighth of the bytes.
+        assert!(reported_losses * 8 > bytes, "{reported_losses} of {bytes}");
     }
 }
 

@@ -122,9 +122,11 @@ impl<R: Read + Seek> Database<R> {
         // The page header has the kind at offset 8, and the element count at offset 10.
         let kind = uint::<2>(node, 8)?;
         let count = uint::<2>(node, 10)? as usize;
+        // The offset of each element. They follow the page header, and have the same size as it.
         let elements = (1..=count).map(|index| index * HEADER);
         if kind == u64::from(BRANCH) {
             for position in elements {
+                // A branch element has its child's page ID at offset 8.
                 self.walk_page(uint::<8>(node, position + 8)?, depth + 1, visit)?;
             }
             return Ok(());

@@ -19,6 +19,11 @@ const SIZES: Sizes = Sizes {
     block: 8,
 };
 
+// Positions in the array that `directory` returns.
+const DATA_DIR: usize = 0;
+const LOG_DIR: usize = 1;
+const NESTED_DIR: usize = 2;
+
 /// A replica with three entries after index `base`, and a vote in term `id + 1`.
 fn state(id: u64, base: u64) -> State {
     let entry = |index| Entry {
@@ -41,7 +46,8 @@ fn state(id: u64, base: u64) -> State {
     }
 }
 
-/// The nested log items for a full copy of a group.
+/// The two items in which version 0.1.0 stores a full copy of a group: one with its term and vote,
+/// and one with its entries. The first entry counts as applied.
 fn copy(group: u32, state: &State) -> [Item; 2] {
     let head = Body::Copy {
         replica: state.replica,
@@ -75,24 +81,27 @@ fn log_of(hard_state: HardState, entries: Vec<Entry>) -> MemFiles {
     records::fixture(IDENTITY, &[write])
 }
 
-/// Returns the data directory, `log` and `ranges/log` of an old node, and the expected groups. The
-/// nested log ends with an interrupted copy. Unless `main` has moved there, it also has an outdated
-/// copy of `main`.
+/// Builds the files of a version 0.1.0 node with `main` and the ranges 1 and 5. That version keeps
+/// ranges in a separate WAL, the nested log. With `main_is_nested`, it has moved `main` there too.
+///
+/// Returns the data directory, `log` and `ranges/log`, and the groups that a conversion must yield.
 fn directory(main_is_nested: bool) -> ([MemFiles; 3], Groups) {
     let groups = Groups::from([(MAIN, state(0, 0)), (1, state(2, 0)), (5, state(3, 40))]);
     let outdated = State::default();
-    // `main` is the state of `main` in the nested log, and `ordinary` its state in `log`.
-    let (main, ordinary) = match main_is_nested {
+    // Both logs have a state of `main`, but only one of them is current.
+    let (main_in_nested_log, main_in_log) = match main_is_nested {
         true => (&groups[&MAIN], &outdated),
         false => (&outdated, &groups[&MAIN]),
     };
     let copies = [
         copy(SENTINEL, &outdated),
         copy(1, &groups[&1]),
-        copy(NESTED_MAIN, main),
+        copy(NESTED_MAIN, main_in_nested_log),
         copy(5, &groups[&5]),
+        // This copy is cut short below, so the conversion must ignore it.
         copy(1, &state(9, 0)),
     ];
+    // Encodes an item as an entry, by writing a record and stripping its header.
     let entry = |(index, item): (u64, Item)| {
         let mut bytes = Vec::new();
         record::push(&mut bytes, RecordKind::Change, 1, 0, &item);
@@ -102,11 +111,12 @@ fn directory(main_is_nested: bool) -> ([MemFiles; 3], Groups) {
             body: EntryBody::Command(bytes[HEADER_BYTES..][..length].into()),
         }
     };
-    // Nine of the ten items: the last copy lacks its entries, as after a crash.
+    // Each copy has two items. Keep nine of the ten, so that the last copy lacks its entries, as
+    // after a crash.
     let items = (1..10).zip(copies.into_iter().flatten());
     let nested = log_of(HardState::default(), items.map(entry).collect());
     let root = MemFiles::default();
-    let log = log_of(ordinary.hard_state, ordinary.entries.clone());
+    let log = log_of(main_in_log.hard_state, main_in_log.entries.clone());
     root.create(NESTED_LOG_FLAG).unwrap();
     if main_is_nested {
         log.create(&segment_name(MARKER)).unwrap();
@@ -125,12 +135,12 @@ fn opened(log: &MemFiles) -> Groups {
 #[test]
 fn conversion_resumes_after_any_failure() {
     for main_is_nested in [false, true] {
-        // Fail each operation in the data directory (0) and in `log` (1).
-        for failing in 0..2 {
+        for failing in [DATA_DIR, LOG_DIR] {
             for call in 0.. {
                 let (dirs, groups) = directory(main_is_nested);
                 dirs[failing].fail_after(call);
-                let succeeded = merge(&dirs[0], &dirs[1], &dirs[2], IDENTITY).is_ok();
+                let succeeded =
+                    merge(&dirs[DATA_DIR], &dirs[LOG_DIR], &dirs[NESTED_DIR], IDENTITY).is_ok();
                 for mode in [Crash::Process, Crash::Lose, Crash::Tear(call)] {
                     let [root, log, nested] = dirs.each_ref().map(|files| files.crash(mode));
                     // After a successful merge, `convert` deletes the nested log and does not merge
@@ -142,6 +152,7 @@ fn conversion_resumes_after_any_failure() {
                     assert_eq!(root.names().unwrap(), [applied::APPLIED]);
                     let text = root.open(applied::APPLIED).and_then(|mut file| file.read());
                     let found = applied::decode(&text.unwrap());
+                    // Range 5 had applied its first entry, which has index 41.
                     assert_eq!(found.get(&5), Some(&LogId::new(1, 41)));
                 }
                 if succeeded {
@@ -165,19 +176,18 @@ fn d7_conversion_needs_space_for_one_copy() {
         let calls = log.calls() - before;
         for call in 0..calls {
             for mode in [Crash::Process, Crash::Lose, Crash::Tear(call)] {
-                // `dirs` holds the data directory, `log` and the nested log, in this order.
                 let (mut dirs, _) = directory(main_is_nested);
-                dirs[1].set_space(Some(space));
+                dirs[LOG_DIR].set_space(Some(space));
                 for _ in 0..2 {
-                    dirs[1].fail_after(call);
+                    dirs[LOG_DIR].fail_after(call);
                     // The second attempt may need fewer calls, and succeed.
-                    let _ = merge(&dirs[0], &dirs[1], &dirs[2], IDENTITY);
+                    let _ = merge(&dirs[DATA_DIR], &dirs[LOG_DIR], &dirs[NESTED_DIR], IDENTITY);
                     dirs = dirs.each_ref().map(|files| files.crash(mode));
                 }
-                let result = merge(&dirs[0], &dirs[1], &dirs[2], IDENTITY);
+                let result = merge(&dirs[DATA_DIR], &dirs[LOG_DIR], &dirs[NESTED_DIR], IDENTITY);
                 result
                     .unwrap_or_else(|err| panic!("{main_is_nested}, call {call}, {mode:?}: {err}"));
-                assert_eq!(opened(&dirs[1]), groups, "call {call}, {mode:?}");
+                assert_eq!(opened(&dirs[LOG_DIR]), groups, "call {call}, {mode:?}");
             }
         }
     }
@@ -190,21 +200,25 @@ fn corrupt_or_incomplete_log_is_not_converted() {
         assert!(has(root, NESTED_LOG_FLAG).unwrap());
         err.to_string()
     };
-    let (dirs, _) = directory(true);
-    let mut bytes = dirs[2].bytes(&segment_name(1));
+    let main_is_nested = true;
+    let (dirs, _) = directory(main_is_nested);
+    let mut bytes = dirs[NESTED_DIR].bytes(&segment_name(1));
     bytes[HEADER_BYTES] ^= 1;
-    dirs[2].set_bytes(&segment_name(1), bytes);
+    dirs[NESTED_DIR].set_bytes(&segment_name(1), bytes);
     assert!(error_message(&dirs).contains("the log is damaged"));
-    // Delete the content of `log` (directory 1), then that of the nested log (directory 2).
-    for (deleted, expected) in [(1, "the log of main is empty"), (2, "were deleted")] {
-        let (mut dirs, _) = directory(true);
+    // Delete all files of one directory.
+    for (deleted, expected) in [
+        (LOG_DIR, "the log of main is empty"),
+        (NESTED_DIR, "were deleted"),
+    ] {
+        let (mut dirs, _) = directory(main_is_nested);
         dirs[deleted] = MemFiles::default();
         assert!(error_message(&dirs).contains(expected));
     }
 }
 
-/// The fixture is the nested log of a single node after `put a main`, `range add low b..f` and `put
-/// c range`.
+/// `e3c4c09.rwl` is a real range log of version 0.1.0, from a single node after the commands `put a
+/// main`, `range add low b..f` and `put c range`.
 #[test]
 fn released_nested_log_is_converted_once() {
     let temp = tempfile::tempdir().unwrap();
@@ -218,11 +232,11 @@ fn released_nested_log_is_converted_once() {
         std::fs::write(dir.join(segment_name(first)), bytes).unwrap();
     }
     let before = inspect(data).unwrap().log.groups;
-    let ends: Vec<_> = before
+    let last_indexes: Vec<_> = before
         .iter()
         .map(|(group, log)| (*group, log.last_index().0))
         .collect();
-    assert_eq!(ends, [(MAIN, 4), (1, 3)]);
+    assert_eq!(last_indexes, [(MAIN, 4), (1, 3)]);
     assert!(
         before
             .values()

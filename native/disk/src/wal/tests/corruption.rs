@@ -49,7 +49,8 @@ fn corruption_is_reported_until_cleared() {
             let original = files.bytes(name);
             let mut candidates = records(&original);
             if Some(name) == names.last() {
-                // The last seal is not covered by the watermark.
+                // The very last record only repeats the vote, and is not known to be synced.
+                // Corruption in it counts as a torn write.
                 candidates.pop();
             }
             for (offset, _) in candidates {
@@ -72,7 +73,7 @@ fn corruption_is_reported_until_cleared() {
                 let term = vote.term.0 + 1;
                 append(
                     &mut wal,
-                    &[write(Some(term), None, vec![entry(term, next, "again")])],
+                    &[vote_and_append(term, vec![entry(term, next, "again")])],
                 )
                 .unwrap();
                 drop(wal);
@@ -152,15 +153,17 @@ fn d7_failed_repairs_do_not_fill_disk() {
     panic!("the repair should succeed once the copies and the new log fit");
 }
 
-/// A second corruption occurs before the group has recovered from the first.
+/// A second corruption occurs before the group has recovered the entries that it lost in the first.
+/// The range of lost entries (`suspicion`) must then include both losses.
 #[test]
 fn second_corruption_widens_suspicion() {
     let writes = script(14);
     let files = written(ONE_FILE, &writes);
-    let corrupt_record = |number: usize| {
+    // Flips a bit in the record at this position of the only segment.
+    let corrupt_record = |position: usize| {
         let name = &log_files(&files)[0];
         let mut corrupt = files.bytes(name);
-        let offset = records(&corrupt)[number].0;
+        let offset = records(&corrupt)[position].0;
         corrupt[offset + record::HEADER_BYTES] ^= 1;
         files.set_bytes(name, corrupt);
     };
@@ -171,7 +174,7 @@ fn second_corruption_widens_suspicion() {
     for n in next..next + 3 {
         append(
             &mut wal,
-            &[write(Some(20), None, vec![entry(20, n, "again")])],
+            &[vote_and_append(20, vec![entry(20, n, "again")])],
         )
         .unwrap();
     }
@@ -218,10 +221,10 @@ fn forged_records_in_values_are_ignored() {
             body: EntryBody::Command(value.into()),
         };
         for followed in [false, true] {
-            let mut writes = vec![write(Some(1), None, Vec::new())];
+            let mut writes = vec![vote_in(1)];
             writes.push(write(None, None, vec![forged_entry.clone()]));
             if followed {
-                writes.push(write(Some(2), None, vec![entry(2, 2, "x")]));
+                writes.push(vote_and_append(2, vec![entry(2, 2, "x")]));
             }
             let files = MemFiles::default();
             let (mut wal, _) = open(&files, ONE_FILE).unwrap();
@@ -277,9 +280,10 @@ fn discarding_entries_is_crash_safe() {
             lost.to
         };
         assert_eq!(assert_truncated(&expected), Some(Index(end)));
-        // The first discarded command and all segments are saved for manual analysis.
+        // The first discarded command and all segments are saved for manual analysis. The command
+        // counts as corrupt because the script's entries are plain text, without a valid checksum.
         let (_, corrupt_command) =
-            entries::first_corrupt_with_bytes(&last.entries[end as usize / 2 - 1..]).unwrap();
+            entries::first_corrupt_with_bytes(&last.entries[from.0 as usize - 1..]).unwrap();
         assert_eq!(
             fault_free.bytes(&format!("damaged-1-entry-{}", from.0)),
             corrupt_command

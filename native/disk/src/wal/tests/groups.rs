@@ -28,8 +28,9 @@ const NO_COMPACTION: bool = false;
 /// A random workload, with the expected state of all groups after each record.
 struct Workload {
     steps: Vec<Batch>,
+    /// The state of all groups at the start, and after each write. A step can have several writes.
     history: Vec<Groups>,
-    /// The position in `history` after each number of steps.
+    /// `history[step_ends[n]]` is the state after the first `n` steps.
     step_ends: Vec<usize>,
 }
 
@@ -118,10 +119,10 @@ impl Workload {
         files
     }
 
-    /// Whether `found` equals the expected state at `position`, apart from entries that the first
-    /// `steps` steps allowed to be compacted.
+    /// Whether `found` equals `history[position]`. It may lack a group's oldest entries, but only
+    /// those that a write in the first `steps` steps allowed to be compacted.
     fn matches_at(&self, found: &Groups, position: usize, steps: usize) -> bool {
-        let covered = |group: u32| {
+        let max_compacted = |group: u32| {
             let batches = self.steps[..steps].iter().filter_map(|step| match step {
                 Batch::Writes(writes) => Some(writes),
                 Batch::Replica(..) => None,
@@ -134,7 +135,7 @@ impl Workload {
             && found.iter().all(|(group, state)| {
                 let mut expected = expected_groups[group].clone();
                 expected.compact_to(state.base);
-                *state == expected && state.base <= covered(*group).unwrap_or_default()
+                *state == expected && state.base <= max_compacted(*group).unwrap_or_default()
             })
     }
 }
@@ -148,8 +149,9 @@ fn next_write(state: &State, rng: &mut Rng, may_trim: bool) -> Write {
     let truncates = starts_term && end > 2;
     let first = if truncates { end } else { end + 1 };
     let count = if starts_term { rng.below(2) } else { 2 };
-    let append =
-        (first..first + count.max(u64::from(truncates))).map(|index| entry(term, index, "value"));
+    // A truncated entry is always replaced.
+    let count = count.max(u64::from(truncates));
+    let append = (first..first + count).map(|index| entry(term, index, "value"));
     Write {
         trim_to: (may_trim && end > 3 && rng.below(4) == 0).then(|| Index(end - 3)),
         ..write(
@@ -167,8 +169,8 @@ fn groups(files: &MemFiles, sizes: Sizes) -> Result<Groups, WalError> {
 }
 
 /// Replaces a segment's content with `bytes` and recovers. Asserts that every group keeps its
-/// replica, term and vote, and either has all its entries or is suspect for the missing ones.
-/// Returns the number of suspect groups.
+/// replica, term and vote, and either has all its entries or reports the missing ones as lost (in
+/// `suspicion`). Returns the number of groups that report a loss.
 fn assert_repaired(
     workload: &Workload,
     files: &MemFiles,
@@ -235,9 +237,9 @@ fn d3_any_bit_flip_is_repaired() {
                     outcomes.push(assert_repaired(&workload, &files, sizes, &name, corrupt));
                 }
             }
-            // Each outcome is the number of groups that became suspect.
-            // Early corruption affects all groups, late corruption spares the idle one, and
-            // corruption in unused space affects none.
+            // Each outcome is the number of groups that report a loss. Early corruption affects all
+            // groups, late corruption spares the idle one, and corruption in unused space affects
+            // none.
             let all = ranges as usize + 1;
             assert!(
                 [0, all - 1, all]
@@ -248,7 +250,8 @@ fn d3_any_bit_flip_is_repaired() {
     }
 }
 
-/// The workload is long enough that most seals omit the idle group.
+/// Overwrites each disk block in turn. The workload is so long that most seals (the records that
+/// repeat recent votes after a batch) no longer list the idle group.
 #[test]
 fn d3_any_corrupt_block_is_repaired() {
     let sizes = Sizes {
@@ -274,10 +277,14 @@ fn d3_any_corrupt_block_is_repaired() {
     }
 }
 
-/// Corrupts the idle group's vote together with every seal that repeats it.
+/// Corrupts the record with an idle group's vote, and every later record that repeats the vote. The
+/// node could then vote twice, so it must not start.
 #[test]
 fn d3_lost_vote_prevents_startup() {
-    let workload = Workload::new(3, 1, 200, NO_COMPACTION);
+    let seed = 3;
+    let ranges = 1;
+    let rounds = 200;
+    let workload = Workload::new(seed, ranges, rounds, NO_COMPACTION);
     let files = workload.written(ONE_FILE);
     let name = only_file(&files);
     // Corrupt records 6 to 99. Later batches no longer repeat the idle group's vote.
@@ -301,7 +308,10 @@ fn d3_lost_vote_prevents_startup() {
 /// includes copying the idle group's entries and deleting segments.
 #[test]
 fn torn_block_loses_no_acknowledged_write() {
-    let workload = Workload::new(4, 3, 40, WITH_COMPACTION);
+    let seed = 4;
+    let ranges = 3;
+    let rounds = 40;
+    let workload = Workload::new(seed, ranges, rounds, WITH_COMPACTION);
     let all = workload.steps.len();
     let fault_free = workload.written(SMALL);
     assert!(!log_files(&fault_free).contains(&crate::wal::segment_name(1)));
@@ -331,9 +341,10 @@ fn is_loss_reported(
     found: &Groups,
     positions: std::ops::RangeInclusive<usize>,
 ) -> bool {
-    let covers = |state: &State, expected: &State| match state.suspicion {
-        // The corruption destroyed a copy of the group's oldest entries. No snapshot covers them,
-        // so `boot` will mark the whole log as suspect.
+    let hides_no_loss = |state: &State, expected: &State| match state.suspicion {
+        // The corruption destroyed a copy of the group's oldest entries, so its log starts too
+        // late. That is not hidden either: no snapshot covers the gap, so `boot` will report the
+        // whole log as lost.
         None if state.base > expected.base => {
             let mut rest = expected.clone();
             rest.compact_to(state.base);
@@ -348,7 +359,9 @@ fn is_loss_reported(
     };
     workload.history[positions].iter().any(|expected| {
         found.keys().eq(expected.keys())
-            && found.iter().all(|(id, state)| covers(state, &expected[id]))
+            && found
+                .iter()
+                .all(|(id, state)| hides_no_loss(state, &expected[id]))
     })
 }
 
@@ -365,7 +378,10 @@ fn d3_corruption_with_torn_block_hides_no_loss() {
             segment: [600, u64::MAX][rng.below(2) as usize],
             ..SMALL
         };
-        let workload = Workload::new(seed, 3, 8, NO_COMPACTION);
+        let ranges = 3;
+        let rounds = 8;
+        let workload = Workload::new(seed, ranges, rounds, NO_COMPACTION);
+        // At least two steps succeed, and at least one is left to fail.
         let acknowledged = 2 + rng.below(workload.steps.len() as u64 - 2) as usize;
         let files = MemFiles::default();
         let (mut wal, _) = open(&files, sizes).unwrap();
@@ -396,10 +412,12 @@ fn d3_corruption_with_torn_block_hides_no_loss() {
         let lag = rng.below(3).min(acknowledged as u64 - 1) as usize;
         after.set_bytes(WATERMARK, watermarks[acknowledged - 1 - lag].clone());
 
-        // If the last batch is corrupt and the watermark is stale, it cannot be told from a torn
-        // write, so losing it is allowed.
+        // If the flipped bit is in the last acknowledged batch and the watermark is out of date,
+        // nothing shows that this batch was synced. It looks like a torn write, so losing it is
+        // allowed. The batch starts at the seal of the step before it.
         let last_batch_start = &seals[acknowledged - 2];
-        let may_lose_last_batch = lag > 0 && (name, offset) >= *last_batch_start;
+        let is_flip_in_last_batch = (name, offset) >= *last_batch_start;
+        let may_lose_last_batch = lag > 0 && is_flip_in_last_batch;
         let min_steps = acknowledged - usize::from(may_lose_last_batch);
         // The failed step may have reached the disk too.
         let positions = workload.step_ends[min_steps]..=workload.step_ends[acknowledged + 1];
@@ -421,7 +439,10 @@ fn d3_corruption_with_torn_block_hides_no_loss() {
 /// A control experiment that shows why batches are padded to whole blocks.
 #[test]
 fn torn_block_loses_acknowledged_writes_without_padding() {
-    let workload = Workload::new(4, 0, 20, NO_COMPACTION);
+    let seed = 4;
+    let ranges = 0;
+    let rounds = 20;
+    let workload = Workload::new(seed, ranges, rounds, NO_COMPACTION);
     let all = workload.steps.len();
     // `ONE_FILE` does not pad to 512 bytes, so a failed write can garble a block that it shares
     // with the previous batch. Returns whether acknowledged entries were lost that way.
@@ -430,19 +451,22 @@ fn torn_block_loses_acknowledged_writes_without_padding() {
         workload.run(&files, ONE_FILE, 0..all - 1);
         let (mut wal, _) = open(&files, ONE_FILE).unwrap();
         files.fail_after(1);
-        append(&mut wal, &[write(Some(99), None, vec![])]).expect_err("the sync fails");
+        append(&mut wal, &[vote_in(99)]).expect_err("the sync fails");
         let found = groups(&files.crash(Crash::Garble { seed, block: 512 }), ONE_FILE);
         !found.is_ok_and(|found| found[&MAIN].entries == workload.history[all - 1][&MAIN].entries)
     };
     assert!((0..20).any(is_lost));
 }
 
-/// Restarts every 25 steps, which discards the compaction state and recovers the idle group from
-/// copies.
+/// Old segments must be deleted although one group is idle and a replica is destroyed. The WAL is
+/// reopened every 25 steps, which makes it forget how far each log was compacted, and read the idle
+/// group's entries from the copies in newer segments.
 #[test]
 fn idle_group_and_destroyed_replica_do_not_pin_segments() {
     for seed in 0..5 {
-        let workload = Workload::new(seed, 3, 300, WITH_COMPACTION);
+        let ranges = 3;
+        let rounds = 300;
+        let workload = Workload::new(seed, ranges, rounds, WITH_COMPACTION);
         let files = MemFiles::default();
         for from in (0..workload.steps.len()).step_by(25) {
             let to = workload.steps.len().min(from + 25);
@@ -469,20 +493,20 @@ fn large_idle_group_is_asked_for_snapshot() {
     // Group 1 writes 64 MiB and goes idle, while `main` keeps writing and compacting.
     let text = "x".repeat(1 << 20);
     let idle_entries = (1..=64).map(|index| entry(1, index, &text)).collect();
-    wal.append(&[(1, write(Some(1), None, idle_entries))])
+    wal.append(&[(1, vote_and_append(1, idle_entries))])
         .unwrap();
     for index in 1..=66 {
         // No snapshot is requested while the WAL is well below twice the size of its live entries.
         assert!(index > 60 || wal.needs_snapshot().is_none());
         let next = Write {
             trim_to: Some(Index(index - 1)),
-            ..write(Some(1), None, vec![entry(1, index, &text)])
+            ..vote_and_append(1, vec![entry(1, index, &text)])
         };
         append(&mut wal, &[next]).unwrap();
     }
     let last = Write {
         trim_to: Some(Index(66)),
-        ..write(None, None, Vec::new())
+        ..empty_write()
     };
     append(&mut wal, &[last]).unwrap();
     assert_eq!(wal.needs_snapshot(), Some(1));
@@ -500,15 +524,16 @@ fn d7_copy_forward_waits_for_disk_space() {
     let text = "x".repeat(600_000);
     let idle_entries: Vec<Entry> = (1..=3).map(|index| entry(1, index, &text)).collect();
     wal.set_replica(1, Replica::default(), vec![]).unwrap();
-    wal.append(&[(1, write(Some(1), None, idle_entries.clone()))])
+    wal.append(&[(1, vote_and_append(1, idle_entries.clone()))])
         .unwrap();
-    // The first segment can only be deleted after the copy, which fits from round 21 on.
+    // Group 1 is now idle, with 1.8 MB of entries in the first segment. Copying them requires twice
+    // that much free space, which the disk has only from index 21 on.
     for index in 1..=22 {
         let free_bytes = if index <= 20 { 2 << 20 } else { 8 << 20 };
         files.set_space(Some(files.used() + free_bytes));
         let next = Write {
             trim_to: Some(Index(index - 1)),
-            ..write(Some(1), None, vec![entry(1, index, &text)])
+            ..vote_and_append(1, vec![entry(1, index, &text)])
         };
         append(&mut wal, &[next]).unwrap();
         let has_first = log_files(&files).contains(&crate::wal::segment_name(1));

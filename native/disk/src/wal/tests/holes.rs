@@ -96,8 +96,9 @@ fn d3_record_after_gap_is_discarded() {
     }
 }
 
-/// The missing record is rewritten byte for byte, so the discarded record after it would fit again,
-/// including its number. It must stay discarded.
+/// A crash loses one record of a batch but keeps a later one, which recovery discards. The lost
+/// write is then repeated, and fills the gap exactly. The discarded record would now have the right
+/// offset and number again, but must not come back.
 #[test]
 fn d3_record_after_gap_does_not_reappear() {
     for sizes in [ONE_FILE, GROWING] {

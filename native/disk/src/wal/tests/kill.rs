@@ -1,6 +1,6 @@
 //! Kills a real process while it writes a WAL on the real file system.
 
-use super::{OWNER, append, entry, write};
+use super::{OWNER, append, entry, vote_and_append};
 use crate::wal::{DirFiles, MAIN, Sizes, Wal};
 
 /// The child process of [`acknowledged_writes_survive_sigkill`]. Appends in a loop, and prints each
@@ -24,7 +24,7 @@ fn writer_to_be_killed() {
         let entries = (1..=last % 5 + 1)
             .map(|n| entry(1, last + n, &text))
             .collect();
-        append(&mut wal, &[write(Some(1), None, entries)]).unwrap();
+        append(&mut wal, &[vote_and_append(1, entries)]).unwrap();
         last += last % 5 + 1;
         println!("acknowledged {last}");
     }

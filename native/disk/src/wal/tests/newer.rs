@@ -13,7 +13,7 @@ fn written() -> (MemFiles, String, u64) {
     let (mut wal, _) = open(&files, ONE_FILE).unwrap();
     for index in 1..=2 {
         let entries = vec![entry(1, index, "known")];
-        append(&mut wal, &[write(Some(1), None, entries)]).unwrap();
+        append(&mut wal, &[vote_and_append(1, entries)]).unwrap();
     }
     (files, super::super::segment_name(1), 7)
 }
@@ -47,6 +47,14 @@ fn change<T>(append: Vec<(LogId, Body)>, extra: T) -> Change<T> {
     }
 }
 
+/// An intact record with this number and body.
+fn record_with_body(number: u64, body: &impl Serialize) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    let last_synced = number - 1;
+    record::push(&mut bytes, RecordKind::Record, number, last_synced, body);
+    bytes
+}
+
 /// An intact record of an unknown kind.
 fn unknown_kind(number: u64) -> Vec<u8> {
     let mut bytes = Vec::new();
@@ -61,37 +69,17 @@ fn unknown_kind(number: u64) -> Vec<u8> {
 
 #[test]
 fn unknown_records_are_not_treated_as_corruption() {
-    let record = |body: &dyn Fn(&mut Vec<u8>)| {
-        let mut bytes = Vec::new();
-        body(&mut bytes);
-        bytes
-    };
     let (_, _, next) = written();
     let unknown_entry = change(vec![(LogId::new(1, 3), Body::Unknown(7))], ());
     let more_fields = change(vec![], 5u8);
-    // An unknown header kind, entry variant, change field and record variant, in that order.
-    // A record body starts with its variant number: 0 is `Record::Change`, and 9 does not exist.
+    // A record's body starts with the number of its `Record` variant.
+    let change_variant = 0u8;
+    let unknown_variant = 9u8;
     let records = [
         unknown_kind(next),
-        record(&|out| {
-            record::push(
-                out,
-                RecordKind::Record,
-                next,
-                next - 1,
-                &(0u8, MAIN, &unknown_entry),
-            )
-        }),
-        record(&|out| {
-            record::push(
-                out,
-                RecordKind::Record,
-                next,
-                next - 1,
-                &(0u8, MAIN, &more_fields),
-            )
-        }),
-        record(&|out| record::push(out, RecordKind::Record, next, next - 1, &9u8)),
+        record_with_body(next, &(change_variant, MAIN, &unknown_entry)),
+        record_with_body(next, &(change_variant, MAIN, &more_fields)),
+        record_with_body(next, &unknown_variant),
     ];
     for record in records {
         let (files, name, _) = written();
@@ -113,6 +101,7 @@ fn wal_with_newer_segment_is_not_repaired() {
         replaces: false,
         heads: Vec::new(),
     };
+    // Add a segment whose header record has a newer format, and an extra field.
     let mut file = Vec::new();
     record::push(
         &mut file,

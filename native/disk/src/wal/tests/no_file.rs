@@ -37,7 +37,7 @@ fn snapshot_installs_without_new_segment() {
     };
     let install = Write {
         install: Some(meta.into()),
-        ..write(Some(1), None, Vec::new())
+        ..vote_in(1)
     };
     files.exhaust_descriptors(2);
     append(&mut wal, &[install]).unwrap();

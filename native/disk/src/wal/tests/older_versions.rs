@@ -22,7 +22,7 @@ fn formats(files: &MemFiles) -> Vec<u16> {
     formats
 }
 
-// Values for the `cut` argument of `suspect_record`.
+// Values for the `is_truncated` argument of `suspect_record`.
 const TRUNCATED: bool = true;
 const NOT_TRUNCATED: bool = false;
 
@@ -44,7 +44,8 @@ fn format_2_continues_in_current_format() {
     assert_eq!(Some(&found.state), states(&writes).last());
 }
 
-/// Format 2 has no seals, so corruption of its last record cannot be repaired.
+/// Format 2 does not repeat the vote after a batch, so corruption of its last record cannot be
+/// repaired.
 #[test]
 fn d3_format_2_bit_flip_is_repaired_except_in_last_record() {
     let writes = script(14);
@@ -73,24 +74,26 @@ fn d3_format_2_bit_flip_is_repaired_except_in_last_record() {
     }
 }
 
-/// An older version's `suspect` file. `cut` says whether that version finished truncating the log.
-fn suspect_record(term: u64, cut: bool) -> SuspectRecord {
+/// The `suspect` file, in which version 0.1.0 saves its vote in `term` and the range of lost
+/// entries before it truncates a corrupt log. `is_truncated` says whether it finished that repair.
+fn suspect_record(term: u64, is_truncated: bool) -> SuspectRecord {
     SuspectRecord {
         suspicion: Suspicion {
             from: Index(1),
             to: Some(Index(9)),
             since: Term(term),
         },
-        hard_state: write(Some(term), None, vec![]).hard_state.unwrap(),
-        is_truncated: cut,
+        hard_state: vote_in(term).hard_state.unwrap(),
+        is_truncated,
     }
 }
 
-/// An older version truncated a corrupt log, and crashed before lowering the watermark. The
-/// `suspect` file has the vote, and must be merged into the WAL even if any operation fails.
+/// Version 0.1.0 truncated a corrupt log, and crashed before lowering the watermark (the number of
+/// the last synced record). Acknowledged records therefore seem to be missing, and only the
+/// `suspect` file has the vote. It must be merged into the WAL even if any file operation fails.
 #[test]
 fn d3_suspect_file_is_merged_crash_safely() {
-    let files = written(&[write(Some(4), None, vec![]), write(Some(5), None, vec![])]);
+    let files = written(&[vote_in(4), vote_in(5)]);
     let name = segment_name(1);
     let bytes = files.bytes(&segment_name(1));
     // Keep only the segment's first record.
@@ -133,21 +136,25 @@ fn d3_suspect_file_is_merged_crash_safely() {
 /// unreadable file means that an unknown number of entries was lost.
 #[test]
 fn d3_suspect_file_is_used_unless_corrupt_or_foreign() {
+    // Opens a log in term 5 that has this `suspect` file, and returns the range of lost entries.
     let open_with_suspect_file = |bytes: &[u8]| {
-        let files = written(&[write(Some(5), None, vec![])]);
+        let files = written(&[vote_in(5)]);
         write_file(&files, SUSPECT_FILE, bytes);
         let inspect_reports_error = inspect_log(&files).unwrap().suspect_file_error.is_some();
         let opened = open(&files, SMALL).map(|(_, found)| found.state.suspicion.unwrap());
         assert_eq!(inspect_reports_error, opened.is_err());
         opened
     };
+    // After a finished repair, the log may have moved on to a later term than the file's.
     assert_eq!(
         open_with_suspect_file(&suspect_record(4, TRUNCATED).encode()).ok(),
         Some(suspect_record(4, TRUNCATED).suspicion)
     );
+    // During a repair nothing else is written, so the file's term cannot be behind the log's.
     assert!(open_with_suspect_file(&suspect_record(5, NOT_TRUNCATED).encode()).is_ok());
     let foreign = open_with_suspect_file(&suspect_record(4, NOT_TRUNCATED).encode());
     assert!(matches!(foreign, Err(WalError::ForeignSuspectFile { .. })));
+    // If the file is unreadable, the end of the lost range is unknown.
     let unknown = open_with_suspect_file(b"damaged").unwrap();
     assert_eq!((unknown.to, unknown.since), (None, Term(5)));
 }
@@ -184,7 +191,7 @@ fn format_1_continues_in_current_format() {
     let end = found.state.last_index();
     let trim = Write {
         trim_to: Some(end),
-        ..write(None, None, Vec::new())
+        ..empty_write()
     };
     append(&mut wal, &[trim]).unwrap();
     assert!(!files.names().unwrap().contains(&first.to_string()));

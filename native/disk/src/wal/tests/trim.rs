@@ -17,14 +17,14 @@ fn install(term: u64, index: u64, append: Vec<Entry>) -> Write {
     };
     Write {
         install: Some(meta.into()),
-        ..write(Some(term), None, append)
+        ..vote_and_append(term, append)
     }
 }
 
 /// The writes of a node that compacts its log regularly, installs two snapshots, and occasionally
 /// truncates.
 fn writes() -> Vec<Write> {
-    let mut writes = vec![write(Some(1), None, Vec::new())];
+    let mut writes = vec![vote_in(1)];
     let mut last = 0;
     let mut term = 1;
     let mut covered = 0;
@@ -38,6 +38,7 @@ fn writes() -> Vec<Write> {
             last += 1;
             continue;
         }
+        // Every seventh step, a new leader truncates two entries, unless a snapshot is too close.
         let cut = (step % 7 == 5 && last > covered + 2).then(|| last - 1);
         if cut.is_some() {
             last -= 2;
@@ -48,13 +49,14 @@ fn writes() -> Vec<Write> {
             .collect();
         last += append.len() as u64;
         let mut next = write(cut.map(|_| term), cut, append);
+        // Every fifth step, take a snapshot four entries behind the end, and compact the log.
         if step % 5 == 0 && last > covered + 6 {
             covered = last - 4;
             next = trimmed(next, covered - 1);
         }
         writes.push(next);
     }
-    writes.push(trimmed(write(None, None, Vec::new()), covered));
+    writes.push(trimmed(empty_write(), covered));
     writes
 }
 
@@ -150,7 +152,9 @@ fn d3_corrupt_start_of_compacted_log_is_detected() {
             files.set_bytes(WATERMARK, Vec::new());
         }
         let Ok((mut wal, found)) = open(&files, SMALL) else {
-            // Without the watermark, later records cannot be told from forgeries.
+            // Without the watermark (the number of the last synced record), recovery cannot tell
+            // later records from bytes in a client's value that look like records, so it may refuse
+            // to start.
             assert!(erase_watermark);
             continue;
         };
@@ -161,6 +165,7 @@ fn d3_corrupt_start_of_compacted_log_is_detected() {
         assert_eq!(suspicion.to, Some(last.last_index()));
         assert_eq!(found.state.hard_state, last.hard_state);
         assert_eq!((found.state.base, found.state.entries.len()), (Index(0), 0));
+        // The lost range stays recorded across a snapshot installation and a restart.
         let term = last.hard_state.term.0;
         append(
             &mut wal,
