@@ -7,9 +7,9 @@
 use super::leases::LeaseCopies;
 use super::plan::{Planner, Role, complete_keys};
 use crate::wal::MAIN;
-use raftwerk_kv::{KeyValue, Keys, Store, StoreError};
+use raftwerk_kv::{ChunkCursor, KeyValue, Keys, Payload, Store, StoreError};
 use raftwerk_wire::ranges::{MigrationEvent, MigrationPhase, RangeMap};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The surviving stores, by group ID.
 pub type Stores = BTreeMap<u32, Store>;
@@ -113,6 +113,8 @@ fn rebuild(
     if has_staged_all_keys && let Some(migration) = incoming {
         complete_intervals.extend(migration.intervals());
     }
+    // Read this before `clear_migrations`, after which copied keys look like any others.
+    let last_copied_key = incoming.and_then(|migration| last_staged_key(&own_store, migration.id));
     if !keeps_outgoing_keys {
         // End the store's migration. Its staged keys are kept only if the map assigns them here.
         own_store.clear_migrations(|key| map.group_of(key) == group);
@@ -124,36 +126,28 @@ fn rebuild(
     };
     store.clone_from(&own_store);
     if let Some(migration) = incoming {
-        // Replace the migrating intervals with the keys that the plan selects.
-        let migrating_intervals = migration.intervals();
+        // Replace the migrating intervals with the recovered keys.
         let mut items = Vec::<KeyValue>::new();
-        let scanned = plan.scan(&mut |item| {
-            if migrating_intervals
-                .iter()
-                .any(|part| part.contains(&item.key))
-            {
-                items.push(item.clone());
-            }
-            Ok(())
-        });
-        // A migration copies keys in ascending order, so the plan takes only those keys from an
-        // incomplete donor that follow this store's last key. That is wrong if this store never
-        // started the migration. For example, an old key `z` in this store would hide the donor's
-        // key `n`, which was never copied. So add every donor key that the plan did not select.
         if let Some((Role::Partial, source)) = donor
             && !has_staged_all_keys
-            && staged_key_count(store, migration.id).is_none()
         {
-            let planned_keys = BTreeSet::from_iter(items.iter().map(|item| item.key.clone()));
-            let donor_items = source.range(b"", None, usize::MAX).items.into_iter();
-            items.extend(donor_items.filter(|item| {
-                migrating_intervals
-                    .iter()
-                    .any(|part| part.contains(&item.key))
-                    && !planned_keys.contains(&item.key)
-            }));
+            // The plan takes this store's last key in each interval for the end of the copy. That
+            // may be an old key that was never copied, or the copy may end in a later interval.
+            items = complete_copy(&own_store, source, last_copied_key.as_ref());
+        } else {
+            let scanned = plan.scan(&mut |item| {
+                items.push(item.clone());
+                Ok(())
+            });
+            scanned.expect("the stores are in memory");
         }
-        let leases = scanned.and_then(|()| plan.leases(&LeaseCopies::default()));
+        let migrating_intervals = migration.intervals();
+        items.retain(|item| {
+            migrating_intervals
+                .iter()
+                .any(|part| part.contains(&item.key))
+        });
+        let leases = plan.leases(&LeaseCopies::default());
         store.discard(&migrating_intervals);
         // Clients have seen these keys at the source's revisions, so continue above those.
         store.skip_to(plan.revision().max(migration.revision) + 1);
@@ -165,6 +159,28 @@ fn rebuild(
         store.recover_migrations(map.migration_count, range.fenced_keys());
     }
     plan.missing
+}
+
+/// Returns all keys of `target`, and the keys of a lagging `source` that the migration had not
+/// reached. If both stores have a key, the target's value is kept.
+///
+/// A migration copies in ascending order, so a key up to `last_copied_key` that only the source has
+/// was deleted before the migration began.
+fn complete_copy(
+    target: &Store,
+    source: &Store,
+    last_copied_key: Option<&Payload>,
+) -> Vec<KeyValue> {
+    let mut items = BTreeMap::new();
+    for item in source.range(b"", None, usize::MAX).items {
+        if last_copied_key.is_none_or(|last| item.key > *last) {
+            items.insert(item.key.clone(), item);
+        }
+    }
+    for item in target.range(b"", None, usize::MAX).items {
+        items.insert(item.key.clone(), item);
+    }
+    items.into_values().collect()
 }
 
 /// Handles a surviving range map that is older than the surviving stores. If the map says that a
@@ -257,4 +273,16 @@ fn staged_key_count(store: &Store, id: u64) -> Option<u64> {
     store
         .migration_chunk(id, Default::default(), max_bytes)
         .map(|chunk| chunk.keys)
+}
+
+/// The highest key that a store has staged for a migration, if any.
+fn last_staged_key(store: &Store, id: u64) -> Option<Payload> {
+    let cursor = ChunkCursor {
+        keys: staged_key_count(store, id)?.checked_sub(1)?,
+        lease: None,
+    };
+    // A chunk has at least one key, whatever its size limit.
+    let max_bytes = 0;
+    let mut chunk = store.migration_chunk(id, cursor, max_bytes)?;
+    chunk.items.pop().map(|item| item.key)
 }

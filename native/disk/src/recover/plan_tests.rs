@@ -394,3 +394,43 @@ fn old_key_in_target_does_not_hide_unsealed_keys() {
     );
     assert_eq!((target.keys(), target.keys_of_lease(7).count()), (2, 1));
 }
+
+/// The source's store stopped before `n` and `p` were deleted and the other keys were updated. It
+/// supplies only the keys that follow the last one copied to the target.
+#[test]
+fn lagging_source_does_not_restore_deleted_keys() {
+    let source = store_after(&["n", "o", "p", "q", "r"].map(|key| Command::put(key, "0")));
+    let sealed = store_after(&["o", "q", "r"].map(|key| Command::put(key, "1")));
+    let step = |step| Command::Migration { id: 1, step };
+    // The target's log, up to a chunk with this many keys.
+    let copy = |count: usize| {
+        let parts = range_keys("m", "");
+        let leases = Vec::new();
+        let mut items = sealed.range(b"", None, usize::MAX).items;
+        items.truncate(count);
+        vec![
+            step(MigrationStep::Receive { parts }),
+            step(MigrationStep::Add { leases, items }),
+        ]
+    };
+    // In the expected keys, `n0` means that `n` has the value 0.
+    for (target_log, expected) in [
+        // Without a copied key, nothing shows that a key was deleted.
+        (vec![Command::put("q", "2")], "n0o0p0q2r0"),
+        (copy(0), "n0o0p0q0r0"),
+        (copy(1), "o1p0q0r0"),
+        (copy(2), "o1q1r0"),
+        (copy(3), "o1q1r1"),
+    ] {
+        let mut map = split_map(Some(MigrationPhase::Copying));
+        let keys = 3;
+        let revision = 20;
+        record(&mut map, MigrationEvent::Switch { keys, revision });
+        let mut source = source.clone();
+        let mut target = store_after(&target_log);
+        reconcile_stores(&mut map, [(SOURCE, &mut source), (TARGET, &mut target)]);
+        let items = target.range(b"", None, usize::MAX).items;
+        let found = Vec::from_iter(items.iter().flat_map(|item| [item.key[0], item.value[0]]));
+        assert_eq!(str::from_utf8(&found), Ok(expected));
+    }
+}
