@@ -147,9 +147,8 @@ impl Component for App {
             lock: Lock::default(),
             overlays: Overlays::default(),
         };
-        // If `cargo xtask play` serves the page but has no cluster, show a notice with the reason,
-        // such as a build that is still running or has failed.
-        app.overlays.host_notice = !host.has_live() && host != Host::StaticSite;
+        // The notice says why there is no cluster, such as a build that is still running.
+        app.overlays.host_notice = host.is_play_without_cluster();
         app.subscribe(ctx);
         app.open_url_state(ctx, UrlState::read(), url_state::was_playing());
         app
@@ -181,7 +180,7 @@ impl Component for App {
             Msg::Undo(undo) => {
                 self.overlays.toast = None;
                 self.shared.borrow_mut().playback_mut().undo(undo);
-                self.after_seek();
+                self.refresh_all_views();
             }
             Msg::SyncUrl => return self.sync_url(ctx),
             Msg::UrlChanged => self.open_url_state(ctx, UrlState::read(), url_state::was_playing()),
@@ -217,7 +216,8 @@ impl App {
         url_state::watch(link.callback(|()| Msg::UrlChanged));
         host::watch(link.callback(Msg::Host));
         files::accept(&self.callbacks.file);
-        // Poll faster than the rate limit, or an update could be delayed by two intervals.
+        // URL updates are rate-limited. A timer with the same period could fire just too early and
+        // then have to wait for another full period, so this timer fires four times as often.
         Interval::new(url_state::MIN_UPDATE_INTERVAL_MS / 4, move || {
             link.send_message(Msg::SyncUrl)
         })
@@ -233,7 +233,8 @@ impl App {
     fn faults(&self) -> FaultSupport {
         let shared = self.shared.borrow();
         match &shared.live {
-            // The buttons also work during a replay, which they close.
+            // Ask the live cluster even while a slow-motion replay is shown in its place. The fault
+            // buttons stay enabled then, and pressing one closes the replay.
             Some(live) => live.supported_faults(),
             None => shared.cluster().supported_faults(),
         }

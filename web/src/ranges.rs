@@ -197,7 +197,8 @@ impl Scene {
         node.filter(|node| !self.nodes.contains(&(*node, NodeCondition::Crashed)))
     }
 
-    /// The class for the color of a group's term. The term of `main` is not reported.
+    /// The CSS class for the color of a group's term. The main group does not report its term, so
+    /// it gets the color of term 0.
     fn color(&self, owner: Owner) -> &'static str {
         crate::widgets::palette::term_class(self.term(owner).unwrap_or(0))
     }
@@ -212,18 +213,19 @@ impl Scene {
             Some(range) => {
                 let replica = range.replica_on(node)?;
                 let report = self.view.report(range.group);
-                // A replica that is arriving on a node is a learner until its group reports it as a voter.
-                let is_voter = report.is_some_and(|report| report.voters.contains(&replica.id));
-                (is_voter || !replica.arriving, replica.leaving)
+                // While a range moves between nodes, the new replica is `arriving` and the old one
+                // is `leaving`. An arriving replica is a learner until its group reports it as a
+                // voter.
+                let is_reported_voter =
+                    report.is_some_and(|report| report.voters.contains(&replica.id));
+                (is_reported_voter || !replica.arriving, replica.leaving)
             }
-            None => (
-                self.view
-                    .nodes
-                    .iter()
-                    .find(|member| member.id == node)?
-                    .voter,
-                false,
-            ),
+            // The members of the main group are the nodes themselves, which never move.
+            None => {
+                let member = self.view.nodes.iter().find(|member| member.id == node)?;
+                let is_leaving = false;
+                (member.voter, is_leaving)
+            }
         };
         Some(match (is_voter, is_leaving) {
             _ if self.leader(owner) == Some(node) => ReplicaRole::Leader,
@@ -257,7 +259,7 @@ impl RangesProps {
 /// The Ranges view.
 #[function_component]
 pub fn Ranges(props: &RangesProps) -> Html {
-    // The focused button may have been removed along with the stage.
+    // The button that opened this view may be gone, along with the playground. Focus the view.
     use_effect_with(props.section, |section| {
         if *section == Section::All {
             crate::app::focus("#ranges");

@@ -41,7 +41,8 @@ impl FaultSupport {
     }
 }
 
-/// A navigation target. Behavior depends on [`crate::app::cluster::Capabilities`] instead.
+/// Which cluster the user has chosen in the top bar. Use this only for navigation. To find out what
+/// the cluster supports, use [`crate::app::cluster::Capabilities`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
     /// The simulator in this page.
@@ -66,7 +67,7 @@ pub enum LivePage {
 /// What a user does with replays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplayAction {
-    /// Replays the election that was won at this position.
+    /// Replays the election that was won at this position on the timeline.
     Election(u64),
     /// Shows the last replay again.
     Repeat,
@@ -157,9 +158,9 @@ pub enum Action {
     Start,
     /// Seeks to the latest event.
     End,
-    /// Steps back 10 ms of simulated time.
+    /// Steps back by a fixed time, such as 10 ms in the playground.
     BackTime,
-    /// Steps forward 10 ms of simulated time.
+    /// Steps forward by the same fixed time.
     ForwardTime,
     /// Sets the playback speed level. Level 0 is the default, 1/40 of real time.
     Speed(i32),

@@ -28,7 +28,8 @@ pub trait Cluster {
     /// Whether the moment shown advances by itself.
     fn is_running(&self) -> bool;
 
-    /// Whether the moment shown is over and cannot be changed. A simulation branches instead.
+    /// Whether a real cluster is shown at an earlier time, and so is read-only. Always false for a
+    /// simulation, where an action at an earlier time starts a new branch of the run.
     fn is_past(&self) -> bool;
 
     /// Whether this is a saved recording of real nodes.
@@ -57,10 +58,10 @@ pub trait Cluster {
 
     fn find_event(&self, id: u64) -> Option<EventView>;
 
-    /// The position for [`Action::Seek`] of the last event at or before a time.
+    /// The argument for [`Action::Seek`] that shows the last event at or before `time`.
     fn position_at(&self, time: u64) -> u64;
 
-    /// Whether the event is narrated.
+    /// Whether the narration feed has a line for the event.
     fn is_notable(&self, event: &EventView) -> bool;
 
     /// Injects a fault or sends a request. Returns how to undo it if it started a branch.

@@ -101,6 +101,9 @@ fn stress_setup(nodes: u64, messages: u64) -> Setup {
     // of the response to each.
     let per_round = 6 * setup.nodes.saturating_sub(1).max(1);
     let mean_delay = (setup.network.delay_min + setup.network.delay_max) / 2;
+    // Each message is in flight for `mean_delay`, so on average the number in flight is
+    // `per_round * mean_delay / heartbeat`. Solve that for the heartbeat interval, but keep the
+    // interval at 1 ms or more.
     setup.timing.heartbeat = Span((mean_delay * per_round / messages.max(1)).max(1_000));
     setup
 }

@@ -40,7 +40,8 @@ impl DisplayMode {
         }
     }
 
-    /// The mode's CSS classes. `show` selects the layout that presentations and embeds share.
+    /// The mode's CSS classes. `show` selects the layout that presentations and embeds share, and
+    /// the second class tells the two apart.
     #[must_use]
     pub fn class(self) -> &'static str {
         match self {

@@ -13,21 +13,23 @@ use raftwerk_sim::{Action as SimAction, Setup};
 use std::rc::Rc;
 use yew::prelude::*;
 
-/// The number of acknowledged fsyncs that a faulty disk loses in a crash: one client write and one more.
+/// The number of acknowledged fsyncs that a faulty disk loses in a crash. Two cover a client's
+/// write even if another fsync has followed it.
 const VOLATILE_SYNCS: u32 = 2;
 
 impl App {
     /// Carries out an action that has passed the lock in [`App::perform`].
     pub(super) fn execute(&mut self, ctx: &Context<Self>, action: Action) {
         match action {
-            // The sharded cluster handles its own actions.
-            _ if self.act_on_ranges(ctx, &action) => {}
+            // This guard has a side effect: it performs the action if it is for the sharded
+            // cluster.
+            _ if self.try_ranges_action(ctx, &action) => {}
             Action::Mode(mode) => self.visit_mode(ctx, mode),
             Action::OpenPage(page) => self.visit(ctx, page),
             Action::Language(code) => {
                 text::choose(code);
                 self.shared.borrow_mut().driver.refresh();
-                self.after_seek();
+                self.refresh_all_views();
             }
             Action::Select(selection) => self.select(selection),
             Action::Intervene(action) => self.intervene(ctx, &action),
@@ -46,6 +48,7 @@ impl App {
                     setup.disk.volatile_syncs = current.disk.volatile_syncs;
                     setup.paper_log = current.paper_log;
                     setup = setup.with_autopilot(current.autopilot.map(|policy| policy.target));
+                    // Custom node positions only fit a cluster of the same size.
                     if current.nodes != nodes {
                         self.stage.layout = Rc::default();
                     }
@@ -68,7 +71,7 @@ impl App {
                 // The rules cannot change during a run, so restart with the same seed.
                 self.start_run(ctx, setup);
                 self.shared.borrow_mut().driver.skip_first_election();
-                self.after_seek();
+                self.refresh_all_views();
             }
             Action::Unlock(true) => self.lock.unlocked = true,
             Action::Unlock(false) => self.lock.relock(),
@@ -82,7 +85,7 @@ impl App {
             Action::Theme(theme) => self.prefs.set_theme(theme),
             Action::SetCharacterKeys(on) => {
                 self.prefs.set_character_keys(on);
-                self.after_seek();
+                self.refresh_all_views();
             }
             Action::SpaceTime => self.toggle_spacetime(),
             Action::Ranges(open) => self.show_ranges(ctx, open),
@@ -122,7 +125,8 @@ impl App {
         if let Action::SeekTime(time) = action
             && self.caps().is_simulated()
         {
-            // Replaying is expensive, so scrubbing seeks once per frame.
+            // Dragging the timeline sends many seeks, and each one simulates events again. Store
+            // the target, so that the frame loop performs only the latest seek.
             self.shared.borrow_mut().pending_seek = Some(time);
             return;
         }
@@ -135,7 +139,7 @@ impl App {
             SeekOutcome::Moved => {}
             SeekOutcome::NotHandled => return,
         }
-        self.after_seek();
+        self.refresh_all_views();
     }
 
     /// Selects an object and opens the panel that describes it.
@@ -172,7 +176,7 @@ impl App {
     fn run_lesson_command(&mut self, ctx: &Context<Self>, command: LessonCommand) {
         match command {
             LessonCommand::Start(_) => {
-                self.before_run_change(ctx);
+                self.start_browser_history_entry(ctx);
                 // Lessons normally open on the simplified `Guided` page. A user who has switched a
                 // lesson to the full workspace stays there for the next one.
                 let stays_in_workspace = self.router.page == Page::Workspace
@@ -207,7 +211,7 @@ impl App {
         if let Err(err) = outcome {
             self.show_toast(ctx, err.to_string(), None);
         }
-        self.after_seek();
+        self.refresh_all_views();
     }
 
     /// Injects a fault or sends a client request. A live cluster may then replay it in slow motion.
@@ -237,13 +241,14 @@ impl App {
             Ok(None) => {}
             Err(err) => self.show_toast(ctx, err.to_string(), None),
         }
-        self.after_seek();
+        self.refresh_all_views();
     }
 
     /// Replaces the simulation with a new run, and clears the UI state that referred to the old one.
     pub(super) fn start_run(&mut self, ctx: &Context<Self>, setup: Setup) {
-        self.before_run_change(ctx);
-        // The settings stay open, so that several can be changed.
+        self.start_browser_history_entry(ctx);
+        // `show_page` closes the Settings popover. Skip it in the workspace, so that the user can
+        // change several settings in a row.
         if self.router.page != Page::Workspace {
             self.show_page(ctx, Page::Workspace);
         }
@@ -252,7 +257,7 @@ impl App {
         self.shared.borrow_mut().driver.restart(setup);
         self.stage.selection = Selection::Nothing;
         self.overlays.toast = None;
-        self.after_seek();
+        self.refresh_all_views();
     }
 
     /// Handles Escape. Each press closes one overlay or mode, topmost first.
@@ -278,8 +283,9 @@ impl App {
         }
     }
 
-    /// Rebuilds all cached views after the position changed other than by playback.
-    pub fn after_seek(&mut self) {
+    /// Rebuilds all cached views at once, without waiting for their refresh intervals. Call this
+    /// after any change other than normal playback, such as a seek, an action or a new page.
+    pub fn refresh_all_views(&mut self) {
         self.feed.invalidate();
         {
             let mut shared = self.shared.borrow_mut();

@@ -28,6 +28,7 @@ impl App {
             ),
             Export::Text | Export::Json | Export::ShiViz => {
                 let events = self.shared.borrow().cluster().recent_events(MAX_EVENTS);
+                // Exported events read the same in every UI language, and name nodes, not replicas.
                 crate::text::in_english(|| {
                     export::save_events(
                         format,
@@ -55,6 +56,7 @@ impl App {
     /// The caption of an exported image: the user's note on the current event, else the lesson's
     /// caption, else the latest event.
     fn caption(&self) -> String {
+        // The Ranges view has no notes.
         if let Some(newest) = self.latest_range_event() {
             return self.lesson_view().map_or(newest, |lesson| lesson.text);
         }

@@ -16,7 +16,9 @@ use yew::AttrValue;
 
 /// The time between snapshots during playback. All intervals are in milliseconds.
 const SNAPSHOT_INTERVAL: f64 = 160.0;
-/// The time between snapshots while the logs or the headline would contradict the stage.
+/// The node diagram updates after every event, but the logs and the headline only with each
+/// snapshot. This shorter interval applies while the last snapshot visibly differs from the
+/// diagram.
 const FAST_SNAPSHOT_INTERVAL: f64 = 40.0;
 /// The time between snapshots of a live cluster. It is longer because under load, each snapshot
 /// replaces every cell of the Logs panel.
@@ -69,6 +71,7 @@ impl Feed {
 
     /// Updates the stage's view, and the snapshot and timeline if their intervals have elapsed.
     pub fn refresh(&mut self, shared: &mut Shared) {
+        // If one range's Raft group is shown, `replicas` translates its replica IDs to node IDs.
         let replicas = replicas::current_replicas();
         let cluster = shared.cluster();
         let now = real_now();
@@ -90,13 +93,17 @@ impl Feed {
         if now - self.snapshot_at >= interval {
             let is_timeline_due =
                 interval == 0.0 || roles_changed || now - self.timeline_at >= TIMELINE_INTERVAL;
-            self.snapshot(shared, now);
+            self.take_snapshot(shared, now);
             self.update_timeline(shared, now, is_timeline_due);
         }
-        // The snapshot must catch up even if no further event arrives.
-        let is_stale = shared
-            .simulation()
-            .is_some_and(|driver| self.position.0 != driver.status().position.0);
+        // A refresh normally follows an event. If the interval has held back the snapshot of the
+        // latest event, schedule a refresh, so that the panels catch up even if no further event
+        // arrives.
+        let (snapshot_event, _) = self.position;
+        let is_stale = shared.simulation().is_some_and(|driver| {
+            let (current_event, _) = driver.status().position;
+            current_event != snapshot_event
+        });
         shared.refresh_at = if is_stale {
             self.snapshot_at + interval
         } else {
@@ -105,14 +112,15 @@ impl Feed {
     }
 
     /// Rebuilds the timeline of whichever source is shown: a replay, a live cluster or the
-    /// simulator.
+    /// simulator. `is_due` limits the rate for the last two. A live timeline is also rebuilt when
+    /// its `age` changes, which is the time since the last report once the nodes have gone silent.
     fn update_timeline(&mut self, shared: &mut Shared, now: f64, is_due: bool) {
         let replicas = replicas::current_replicas();
         self.periods = None;
         if let Some(player) = &shared.replay {
             let (timeline, periods) = player.replay().timeline();
-            shared.origin = 0;
-            shared.horizon = timeline.end_time;
+            shared.timeline_start = 0;
+            shared.timeline_duration = timeline.end_time;
             self.timeline = Rc::new(timeline);
             self.periods = Some(Rc::new(periods));
         } else if let Some(live) = shared
@@ -123,8 +131,8 @@ impl Feed {
             self.timeline_at = now;
             self.live_timeline = Rc::new(replicas.live_timeline(live.timeline_data()));
             self.timeline = Rc::new(self.live_timeline.timeline());
-            shared.origin = self.live_timeline.overview.from;
-            shared.horizon = self.timeline.end_time;
+            shared.timeline_start = self.live_timeline.overview.from;
+            shared.timeline_duration = self.timeline.end_time;
             shared.request_redraw();
         } else if let Some(driver) = shared.simulation().filter(|_| is_due) {
             self.timeline_at = now;
@@ -136,14 +144,14 @@ impl Feed {
             timeline.marks.sort_by_key(|mark| mark.position);
             self.timeline = Rc::new(replicas.timeline(timeline));
             self.branches = Rc::new(driver.branches());
-            shared.origin = 0;
-            shared.horizon = timeline::horizon(self.timeline.end_time);
+            shared.timeline_start = 0;
+            shared.timeline_duration = timeline::axis_end(self.timeline.end_time);
             shared.request_redraw();
         }
     }
 
     /// Takes a complete snapshot, and updates the narration and the screen reader's announcement.
-    fn snapshot(&mut self, shared: &Shared, now: f64) {
+    fn take_snapshot(&mut self, shared: &Shared, now: f64) {
         let cluster = shared.cluster();
         let replicas = replicas::current_replicas();
         self.snapshot_at = now;
@@ -158,7 +166,8 @@ impl Feed {
         if let Some(driver) = shared.simulation() {
             self.position = driver.status().position;
             self.hash = debug_api::hex(driver.hash()).into();
-            actions.extend(replicas.marks(driver.requests(self.position.0, LISTED_ACTIONS)));
+            let (current_event, _) = self.position;
+            actions.extend(replicas.marks(driver.requests(current_event, LISTED_ACTIONS)));
             writes = driver.recent_writes();
             hide_scripted_messages(shared, &mut actions);
         }

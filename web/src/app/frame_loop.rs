@@ -115,15 +115,16 @@ pub struct Shared {
     /// The latest scrubbing target. It is applied once per frame.
     pub pending_seek: Option<u64>,
     /// The time at the left edge of the timeline.
-    pub origin: u64,
+    pub timeline_start: u64,
     /// The duration from the left to the right edge of the timeline.
-    pub horizon: u64,
+    pub timeline_duration: u64,
     /// Whether the live cluster has sent an update since the last frame.
     pub live_changed: bool,
     /// When to refresh the panels even if no event happens, on the clock of `real_now`.
     pub refresh_at: f64,
-    /// Whether the page shows no cluster. The loop then idles instead of keeping the browser awake.
-    pub is_hidden: bool,
+    /// Whether the page has no cluster to animate. The loop then idles instead of keeping the
+    /// browser awake.
+    pub is_text_page: bool,
     /// The cluster time that was last drawn, or [`NOT_DRAWN`].
     drawn_time: f64,
     /// The timestamps of the last frame and of the last late frame, in milliseconds.
@@ -149,11 +150,11 @@ impl Shared {
             stats: Stats::new(),
             animated: AnimatedElements::default(),
             pending_seek: None,
-            origin: 0,
-            horizon: 1,
+            timeline_start: 0,
+            timeline_duration: 1,
             live_changed: false,
             refresh_at: f64::INFINITY,
-            is_hidden: false,
+            is_text_page: false,
             drawn_time: NOT_DRAWN,
             last_frame: None,
             last_late_frame: f64::MIN,
@@ -213,7 +214,7 @@ impl Shared {
     }
 
     pub fn sharded_mut(&mut self) -> &mut Driver<Sharded> {
-        // Initialize the cell if this is its first use.
+        // `sharded` creates the simulation on first use, so that `get_mut` finds it.
         self.sharded();
         self.sharded.get_mut().expect("it was just initialized")
     }
@@ -275,6 +276,7 @@ impl Shared {
         let had_late_frame = self
             .last_frame
             .is_some_and(|last| last - self.last_late_frame < THROTTLE_DURATION_MS);
+        // `now` and `drawn_time` are on the cluster's clock, in microseconds.
         let was_just_drawn =
             (self.drawn_time..self.drawn_time + THROTTLED_FRAME_MS * 1_000.0).contains(&now);
         let is_throttled =
@@ -301,7 +303,8 @@ impl Shared {
         }
         if let Some(playhead) = self.animated.playhead.cast::<HtmlElement>() {
             self.text_buffer.clear();
-            let fraction = ((now - self.origin as f64) / self.horizon as f64).clamp(0.0, 1.0);
+            let fraction = ((now - self.timeline_start as f64) / self.timeline_duration as f64)
+                .clamp(0.0, 1.0);
             let _ = write!(self.text_buffer, "translateX({:.3}%)", 100.0 * fraction);
             let _ = playhead
                 .style()
@@ -310,11 +313,11 @@ impl Shared {
         if let Some(skip) = self.animated.skip.cast::<Element>() {
             let _ = skip
                 .class_list()
-                .toggle_with_force("on", self.playback().status().skipping);
+                .toggle_with_force("on", self.playback().status().is_skipping_idle);
         }
     }
 
-    /// Draws the space-time diagram and records the frame time.
+    /// Ends a frame that began at `start`: draws the space-time diagram and records the frame time.
     fn finish(&mut self, start: f64) {
         let work_ms = real_now() - start;
         self.diagram.frame(&self.driver, work_ms);
@@ -334,7 +337,7 @@ pub fn start(shared: Rc<RefCell<Shared>>, on_change: Callback<()>) {
     let slot: Slot = Rc::default();
     let next_frame = slot.clone();
     *slot.borrow_mut() = Some(Closure::new(move |timestamp: f64| {
-        if shared.borrow().is_hidden {
+        if shared.borrow().is_text_page {
             let next_frame = next_frame.clone();
             Timeout::new(HIDDEN_POLL_MS, move || request(&next_frame)).forget();
             return;

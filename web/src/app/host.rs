@@ -16,7 +16,8 @@ const POLL_INTERVAL_MS: u32 = 1_000;
 /// The kind of server that hosts the web UI.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Host {
-    /// The tag is missing. The server may proxy requests to a cluster, as `trunk serve` does.
+    /// The page has no `raftwerk-mode` meta tag. The server may still proxy requests to a cluster,
+    /// as `trunk serve` does.
     Unknown,
     /// A cluster's server, which forbids embedding the UI in other pages.
     Cluster,
@@ -75,7 +76,8 @@ impl Host {
         found.map_or(Host::Unknown, |(host, _)| *host)
     }
 
-    /// Extracts the tag from a page's HTML.
+    /// Reads the `raftwerk-mode` meta tag, with which the server identifies itself, from a page's
+    /// HTML.
     fn from_html(page: &str) -> Host {
         let tag = page.split_once("\"raftwerk-mode\" content=\"");
         let mode = tag.and_then(|(_, rest)| rest.split('"').next());
@@ -84,8 +86,15 @@ impl Host {
 
     /// Whether a live cluster may be reachable.
     #[must_use]
-    pub fn has_live(self) -> bool {
+    pub fn may_have_cluster(self) -> bool {
         matches!(self, Host::Unknown | Host::Cluster)
+    }
+
+    /// Whether `cargo xtask play` serves the page but has no cluster, for example because the build
+    /// is still running or has failed.
+    #[must_use]
+    pub fn is_play_without_cluster(self) -> bool {
+        !self.may_have_cluster() && self != Host::StaticSite
     }
 
     /// Whether this or a later run of `cargo xtask play` may still start a cluster.
@@ -126,9 +135,11 @@ pub fn watch(changed: Callback<Host>) {
             // the status stays unchanged until the next poll.
             Err(_) => Host::Unknown,
         };
-        // Write a changed status to this page's own tag, which `Host::current` reads.
-        let mode = MODES.iter().find(|(candidate, _)| *candidate == host);
-        if let Some(((_, mode), tag)) = mode.zip(tag()).filter(|_| host != Host::current()) {
+        // Write a changed status to this page's own meta tag, which `Host::current` reads.
+        if host != Host::current()
+            && let Some((_, mode)) = MODES.iter().find(|(candidate, _)| *candidate == host)
+            && let Some(tag) = tag()
+        {
             let _ = tag.set_attribute("content", mode);
             changed.emit(host);
         }

@@ -3,7 +3,7 @@
 use super::views::View;
 use super::{App, Tab, panels};
 use crate::app::action::{Action, FaultSupport, LessonCommand, LivePage, Selection};
-use crate::app::shortcuts::resolve::{KeyCommand, KeyContext, read};
+use crate::app::shortcuts::resolve::{KeyCommand, KeyContext, resolve_key};
 use crate::app::shortcuts::{self, dom};
 use crate::text::t;
 use wasm_bindgen::{JsCast, prelude::Closure};
@@ -50,7 +50,7 @@ impl App {
             unlocked: self.lock.unlocked,
             lesson: self.lesson_view().is_some(),
         };
-        let Some(command) = read(&name, context) else {
+        let Some(command) = resolve_key(&name, context) else {
             return false;
         };
         event.prevent_default();
@@ -106,8 +106,9 @@ impl App {
                 self.show_toast(ctx, t!("app.requests-elsewhere").to_string(), None);
             }
             // The Ranges view has its own key field.
-            KeyCommand::FocusRequestForm(_) if self.focus_range_key() => {}
-            // A production cluster has no demo clients, so use the key browser instead.
+            KeyCommand::FocusRequestForm(_) if self.router.shows_ranges => self.focus_range_key(),
+            // A cluster that accepts no faults, such as a production cluster, has no demo clients
+            // either. Open the key browser instead.
             KeyCommand::FocusRequestForm(_) | KeyCommand::ReadMode
                 if self.faults() == FaultSupport::None =>
             {
@@ -143,12 +144,13 @@ impl App {
             // The reader's own actions have left the lesson's script.
             Some(lesson) if !lesson.is_on_branch => LessonCommand::Return,
             Some(lesson) if lesson.status == LessonStatus::Finished => {
-                let next = crate::learn::course::after(&lesson.id)
+                let next = crate::learn::course::lesson_after(&lesson.id)
                     .map(|next| LessonCommand::Start(next.id));
                 let next_rule =
-                    || crate::learn::rules::next(&lesson.id).map(|(.., command)| command);
+                    || crate::learn::rules::next_button(&lesson.id).map(|(.., command)| command);
                 next.or_else(next_rule).unwrap_or(LessonCommand::Continue)
             }
+            // The Ranges view may keep playing while a task is pending. `Skip` does nothing then.
             Some(lesson) if self.router.shows_ranges && lesson.task.is_some() => {
                 LessonCommand::Continue
             }

@@ -1,7 +1,8 @@
 //! Converts the current view to and from URLs and files.
 //!
-//! The URL is updated automatically. Code that starts another run calls [`App::before_run_change`] first,
-//! so that the browser's Back button restores the previous run.
+//! The URL is updated automatically. Code that starts another run calls
+//! [`App::start_browser_history_entry`] first, so that the browser's Back button restores the
+//! previous run.
 
 use super::overlays::Toast;
 use super::{App, Msg, Tab};
@@ -75,7 +76,7 @@ impl App {
         self.remember_page();
         // A URL cannot refer to a local file, so leave it unchanged while one is shown. The
         // exception is the bundled example, which a static site shows in place of a live cluster.
-        let shows_local_file = self.is_recorded() && !self.replays.is_site_example;
+        let shows_local_file = self.shows_recording() && !self.replays.is_site_example;
         if shows_local_file || self.router.is_loading_recording {
             return false;
         }
@@ -89,8 +90,10 @@ impl App {
         became_too_long
     }
 
-    /// Saves the current URL and starts a new history entry. Call before switching runs or clusters.
-    pub(super) fn before_run_change(&mut self, ctx: &Context<Self>) {
+    /// Writes the current view to the URL, and makes the next write add a browser history entry.
+    /// Call this before switching pages, runs or clusters, so that Back returns to the current
+    /// view.
+    pub(super) fn start_browser_history_entry(&mut self, ctx: &Context<Self>) {
         self.write_url(ctx);
         // An embed must not add entries to its parent page's history.
         if self.router.display_mode != DisplayMode::Embed {
@@ -119,7 +122,8 @@ impl App {
             self.shared.borrow_mut().driver.play(playing);
         }
         self.set_mode(ctx, state.mode);
-        // A link to a simulated range also lists the node of each replica.
+        // If the run is one range's Raft group, the link also lists the node of each replica. The
+        // members of that group are replicas, so `setup().nodes` is the number of replicas here.
         if let Some(text) = state.group.as_ref().filter(|_| self.caps().is_simulated()) {
             let driver = &mut self.shared.borrow_mut().driver;
             let count = driver.history().world().setup().nodes;
@@ -136,6 +140,7 @@ impl App {
         if let Some(link) = &state.ranges {
             warning = warning.or(self.open_ranges(link, playing));
         }
+        // A link to a live cluster may name a moment in its past.
         let outcome = state
             .time
             .map(|time| self.shared.borrow().cluster().seek_link_time(time));
@@ -143,10 +148,12 @@ impl App {
             Some(SeekOutcome::Failed(reason)) => Some(reason.to_string()),
             _ => None,
         };
-        // The toast stays open, because it may be the only report of a violation in the opened run.
+        // The warning may be the only report of a safety violation in the opened run, so the toast
+        // stays until the user closes it.
         self.overlays.toast = warning.or(seek_error).map(Toast::sticky);
-        self.after_seek();
-        // A live cluster's nodes may not have reported yet, so its selection is not validated.
+        // Refresh now, because the link's selection is checked against the refreshed view. A live
+        // cluster's nodes may not have reported yet, so any selection is accepted there.
+        self.refresh_all_views();
         let is_valid_selection =
             self.caps().is_live() || url_state::is_known(state.selection, &self.feed.view);
         if is_valid_selection && state.selection != Selection::Nothing {
@@ -158,7 +165,7 @@ impl App {
             Selection::default()
         });
         self.remember_page();
-        self.after_seek();
+        self.refresh_all_views();
     }
 
     /// Loads a run into the playground. Returns a warning or error to show, if any.
@@ -177,6 +184,7 @@ impl App {
                 return result.err().map(String::from);
             }
             RunSource::Recorded(recording) => return driver.open(&recording),
+            // The recording of `raftwerk check` loads separately, so only pause the playground.
             RunSource::Check => driver.play(false),
             RunSource::Unknown(reason) => return Some(reason.to_string()),
             RunSource::InvalidLink(reason) => {
@@ -201,7 +209,8 @@ impl App {
 
     /// Shows the run in a file. An invalid file changes nothing.
     pub(super) fn open_file(&mut self, ctx: &Context<Self>, result: OpenResult) {
-        // A static site fetches the bundled example in place of a live cluster.
+        // A static site has no live cluster and fetches a bundled recording instead. If such a
+        // fetch was pending, this file is that recording.
         self.replays.is_site_example =
             self.router.is_loading_recording && self.host == Host::StaticSite;
         self.router.is_loading_recording = false;
@@ -211,8 +220,9 @@ impl App {
             Ok(OpenedFile::Ranges(link)) if link.in_lesson => (Page::Guided, None, Some(*link)),
             Ok(OpenedFile::Ranges(link)) => (Page::Workspace, None, Some(*link)),
             Ok(OpenedFile::Run(recording)) => {
-                // Stay on the current page if it can show a run. Otherwise, replaying a "Break a
-                // rule" scenario with the rule enabled would navigate away.
+                // Stay on the current page if it can show a run. "Break a rule" depends on this: it
+                // opens the run's recording with the rule enabled again, and the user should stay
+                // on the same page.
                 let page = if self.router.page.has_run() {
                     self.router.page
                 } else {
@@ -221,7 +231,7 @@ impl App {
                 (page, Some(RunSource::Recorded(recording)), None)
             }
         };
-        self.before_run_change(ctx);
+        self.start_browser_history_entry(ctx);
         let state = UrlState {
             page,
             mode: Mode::Playground,
@@ -258,7 +268,7 @@ impl App {
     }
 
     /// Whether a recording is shown.
-    pub(super) fn is_recorded(&self) -> bool {
+    pub(super) fn shows_recording(&self) -> bool {
         let shared = self.shared.borrow();
         shared.live.as_ref().is_some_and(Cluster::is_recording)
     }
@@ -272,7 +282,7 @@ impl App {
                 .borrow_mut()
                 .playback_mut()
                 .navigate(&Action::Play(false));
-            self.after_seek();
+            self.refresh_all_views();
         }
     }
 
@@ -298,7 +308,7 @@ impl App {
         html! {
             <Share link={fits.then(|| AttrValue::from(link))} annotation={annotation.to_string()}
                 moment={format!("{:.3} s", driver.playhead() / 1e6)} caps={self.caps()}
-                recorded={self.is_recorded()} ranges={self.router.shows_ranges} has_run={self.router.page.has_run()}
+                recorded={self.shows_recording()} ranges={self.router.shows_ranges} has_run={self.router.page.has_run()}
                 dispatch={self.callbacks.dispatch.clone()} on_file={self.callbacks.file.clone()} />
         }
     }

@@ -42,7 +42,7 @@ impl App {
     /// the simulated cluster has rejected.
     pub(super) fn refresh_ranges(&mut self) {
         let mut shared = self.shared.borrow_mut();
-        replicas::show(&match &shared.live {
+        replicas::set_current_replicas(&match &shared.live {
             Some(live) => shared.remote.replicas(live.range()),
             None => shared.playback().replicas(),
         });
@@ -58,24 +58,26 @@ impl App {
 
     /// Opens or closes the Ranges view. The playground's run is paused and kept.
     pub(super) fn show_ranges(&mut self, ctx: &Context<Self>, open: bool) {
-        if self.is_recorded() {
+        if self.shows_recording() {
             return self.show_toast(ctx, t!("recording.no_ranges").to_string(), None);
         }
         self.close_replay();
         self.console.shows_metrics = false;
-        self.before_run_change(ctx);
+        self.start_browser_history_entry(ctx);
         self.show_page(ctx, Page::Workspace);
         self.router.shows_ranges = open;
         self.overlays.toast = None;
         self.stage.selection = Selection::Nothing;
         self.shared.borrow_mut().driver.play(false);
         self.show_live_range(ctx, None);
-        self.after_seek();
+        self.refresh_all_views();
     }
 
     /// Loads the sharded run from a link. Returns a warning to show, if any.
     pub(super) fn open_ranges(&mut self, link: &Link, playing: Option<bool>) -> Option<String> {
+        // Pause the playground's single Raft group, which the Ranges view hides.
         self.shared.borrow_mut().driver.play(false);
+        // A live cluster shows its own ranges, so the link's run is ignored.
         if !self.caps().is_simulated() {
             return None;
         }
@@ -86,13 +88,16 @@ impl App {
         warning.map(String::from)
     }
 
-    /// Performs an action and returns true if it concerns the sharded cluster.
-    pub(super) fn act_on_ranges(&mut self, ctx: &Context<Self>, action: &Action) -> bool {
+    /// Performs an action if it concerns the sharded cluster, and returns true. Returns false for
+    /// any other action, which the caller must then perform.
+    pub(super) fn try_ranges_action(&mut self, ctx: &Context<Self>, action: &Action) -> bool {
         let outcome = match action {
             // Starting a lesson about ranges opens the Ranges view from any page.
             Action::Lesson(LessonCommand::Start(id)) if lesson_named(id).is_some() => {
+                // Lessons normally open on the simplified `Guided` page. A user who has switched a
+                // lesson to the full workspace stays there for the next one.
                 let stays_in_workspace = self.router.page == Page::Workspace && self.has_lesson();
-                self.before_run_change(ctx);
+                self.start_browser_history_entry(ctx);
                 self.set_mode(ctx, Mode::Playground);
                 let page = if stays_in_workspace {
                     Page::Workspace
@@ -130,7 +135,7 @@ impl App {
                 self.shared.borrow_mut().sharded_mut().change(event.clone())
             }
             Action::NewCluster => {
-                self.before_run_change(ctx);
+                self.start_browser_history_entry(ctx);
                 self.overlays.toast = None;
                 self.open_ranges(&Link::free_play(), None);
                 Ok(None)
@@ -141,12 +146,9 @@ impl App {
         true
     }
 
-    /// Focuses the key field if the Ranges view is open. Returns whether it is.
-    pub(super) fn focus_range_key(&self) -> bool {
-        if self.router.shows_ranges {
-            panels::focus("#range-key");
-        }
-        self.router.shows_ranges
+    /// Focuses the key field of the Ranges view's write form.
+    pub(super) fn focus_range_key(&self) {
+        panels::focus("#range-key");
     }
 
     /// Shows one range's Raft group in the node diagram. A simulated range opens in the playground
@@ -156,14 +158,20 @@ impl App {
             self.show_ranges(ctx, false);
             return self.show_live_range(ctx, Some(name));
         }
-        let (recording, replicas) = self.shared.borrow().sharded().state().group(&name);
+        let (recording, replicas) = self
+            .shared
+            .borrow()
+            .sharded()
+            .state()
+            .group_recording(&name);
+        // Load the group's run into the playground in the same way as a saved file.
         self.open_file(ctx, Ok(OpenedFile::Run(Box::new(recording))));
         if self.router.display_mode == DisplayMode::Normal {
             self.show_page(ctx, Page::Workspace);
         }
         self.overlays.toast = None;
         self.shared.borrow_mut().driver.replicas = replicas;
-        self.after_seek();
+        self.refresh_all_views();
     }
 
     /// A notice that the playground shows a copy of a range's run, if it does.
@@ -197,6 +205,7 @@ impl App {
             self.console.background_connection = Some(old);
         }
         self.forget_replays();
+        // When returning to the main group, reuse the connection that was kept open for it.
         let main_connection = self
             .console
             .background_connection
@@ -205,7 +214,7 @@ impl App {
             Some(main_connection.unwrap_or_else(|| connect(ctx, range)));
         self.stage.selection = Selection::Nothing;
         self.lock.relock();
-        self.after_seek();
+        self.refresh_all_views();
     }
 }
 

@@ -16,14 +16,15 @@ use wasm_bindgen_futures::spawn_local;
 use yew::prelude::*;
 
 const STORED_SETTING: &str = "raftwerk-auto-replay";
-/// Made by `cargo xtask failover`.
+/// A recording of a real failover that is bundled with the UI. `cargo xtask failover` creates it.
 const EXAMPLE: &str = "failover.json";
 
 pub struct Replays {
     /// Whether actions are replayed automatically, if the user has chosen.
     automatic: Option<bool>,
-    /// Counts replay requests. A response to an earlier request is ignored.
-    request: u64,
+    /// The number of the latest replay request. A response to an earlier request is ignored.
+    latest_request: u64,
+    /// The last replay shown, which the user can repeat or save.
     last: Option<Rc<Replay>>,
     /// Whether the last opened file is the bundled recording that a static site shows in Live mode.
     pub is_site_example: bool,
@@ -34,7 +35,7 @@ impl Replays {
         let stored = storage().and_then(|storage| storage.get_item(STORED_SETTING).ok()?);
         Replays {
             automatic: stored.and_then(|value| value.parse().ok()),
-            request: 0,
+            latest_request: 0,
             last: None,
             is_site_example: false,
         }
@@ -56,7 +57,7 @@ impl App {
                 }
             }
             ReplayAction::Example => {
-                self.before_run_change(ctx);
+                self.start_browser_history_entry(ctx);
                 self.open_example();
             }
             ReplayAction::Close => self.close_replay(),
@@ -86,8 +87,8 @@ impl App {
             return self.show_toast(ctx, t!("replay.only_main").to_string(), None);
         };
         self.open_live_page(ctx, LivePage::Cluster);
-        self.replays.request += 1;
-        let request = self.replays.request;
+        self.replays.latest_request += 1;
+        let request = self.replays.latest_request;
         let link = ctx.link().clone();
         spawn_local(async move {
             let replay = live.replay_election(position).await;
@@ -95,22 +96,24 @@ impl App {
         });
     }
 
-    /// Whether each action is replayed in slow motion. By default only `raftwerk play` does that,
-    /// because an operator needs to see the current state.
+    /// Whether each of the user's actions is replayed in slow motion. Unless the user has chosen,
+    /// this is on only for the demo cluster of `raftwerk play`, the only live cluster that supports
+    /// all faults. On any other cluster, a replay would hide the current state from an operator.
     fn replays_automatically(&self) -> bool {
         self.replays
             .automatic
             .unwrap_or(self.faults() == FaultSupport::All)
     }
 
-    /// Call this when an action has been sent to the cluster.
+    /// Loads and plays the slow-motion replay of an action that was just sent to the live cluster,
+    /// if automatic replays are on.
     pub(super) fn replay_automatically(&mut self, ctx: &Context<Self>, action: &SimAction) {
         let is_wanted = self.replays_automatically() && is_replayed(action) && self.shows_cluster();
         let Some(live) = self.live().filter(|_| is_wanted) else {
             return;
         };
-        self.replays.request += 1;
-        let request = self.replays.request;
+        self.replays.latest_request += 1;
+        let request = self.replays.latest_request;
         let link = ctx.link().clone();
         let action = action.clone();
         spawn_local(async move {
@@ -120,7 +123,7 @@ impl App {
         });
     }
 
-    /// Handles a loaded replay. Automatic replays are those with `AtEnd::Close`.
+    /// Shows a replay that has finished loading, or reports why it failed to load.
     pub(super) fn on_replay(
         &mut self,
         ctx: &Context<Self>,
@@ -128,15 +131,18 @@ impl App {
         at_end: AtEnd,
         replay: Result<Rc<Replay>, ReplayError>,
     ) {
+        // Only an automatic replay closes itself at its end.
+        let is_automatic = at_end == AtEnd::Close;
+        let is_superseded = request != self.replays.latest_request;
         // An automatic replay must not interrupt a user who has gone to the past.
-        if request != self.replays.request || at_end == AtEnd::Close && self.is_past() {
+        if is_superseded || is_automatic && self.is_past() {
             return;
         }
         match replay {
             Ok(replay) => self.show_replay(replay, at_end),
             // Do not report that an automatic replay failed, because the user's action succeeded.
-            // This is expected for requests to a range or to a busy node, which are not recorded.
-            Err(_) if at_end == AtEnd::Close => {}
+            // Such failures are normal: requests to a range or to a busy node are not recorded.
+            Err(_) if is_automatic => {}
             Err(err) => self.show_toast(ctx, err.to_string(), None),
         }
     }
@@ -145,7 +151,8 @@ impl App {
     pub(super) fn show_replay(&mut self, replay: Rc<Replay>, at_end: AtEnd) {
         let mut clients = Vec::new();
         if let Some(live) = self.live().filter(|live| live.recorded_at().is_none()) {
-            // Closing the replay returns to the present.
+            // Move the live view to the present now, so that the user is there once the replay
+            // closes.
             let _ = live.seek(&Action::End);
             clients = live.clients();
         }
@@ -153,23 +160,23 @@ impl App {
         self.stage.selection = Selection::Nothing;
         self.panels.tab = Tab::Feed;
         self.shared.borrow_mut().replay = Some(Player::new(replay, at_end, clients));
-        self.after_seek();
+        self.refresh_all_views();
     }
 
     /// Closes the replay and cancels any that is loading. A replay opened from a file stays open.
     pub(super) fn close_replay(&mut self) {
         // A new request number makes `on_replay` ignore a replay that is still loading.
-        self.replays.request += 1;
+        self.replays.latest_request += 1;
         let is_saved = self.live().is_some_and(|live| live.is_saved_replay());
         let closed = self.shared.borrow_mut().replay.take_if(|_| !is_saved);
         if closed.is_some() {
-            self.after_seek();
+            self.refresh_all_views();
         }
     }
 
     /// Drops the current, last and pending replays. Call this when switching to another cluster.
     pub(super) fn forget_replays(&mut self) {
-        self.replays.request += 1;
+        self.replays.latest_request += 1;
         self.replays.last = None;
         self.shared.borrow_mut().replay = None;
     }

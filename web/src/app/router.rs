@@ -83,7 +83,8 @@ impl App {
             }
             // An embed must not reach a cluster, and some hosts have none.
             Mode::Live
-                if self.router.display_mode == DisplayMode::Embed || !self.host.has_live() => {}
+                if self.router.display_mode == DisplayMode::Embed
+                    || !self.host.may_have_cluster() => {}
             Mode::Live => {
                 // Reuse the connection from an earlier visit if it is still open.
                 let live = self
@@ -98,11 +99,14 @@ impl App {
 
     /// Shows a live cluster or a recording, or the simulator for `None`.
     pub(super) fn set_live_source(&mut self, ctx: &Context<Self>, live: Option<Live>) {
-        // Return to the main Raft group first, so that its connection is the one kept below.
+        // If a range is shown, return to the main Raft group first. The old connection is kept in
+        // the background below, and that must be the main group's connection.
         self.show_live_range(ctx, None);
         self.forget_replays();
         // Reset the UI state that belonged to the previous cluster.
-        self.overlays.host_notice &= live.is_none();
+        if live.is_some() {
+            self.overlays.host_notice = false;
+        }
         self.panels.tab = if live.is_some() {
             Tab::Feed
         } else {
@@ -121,7 +125,7 @@ impl App {
         });
         self.console.background_connection =
             connected.or(self.console.background_connection.take());
-        self.after_seek();
+        self.refresh_all_views();
     }
 
     /// Shows a page. The simulation pauses while the page is text only, such as the list of lessons,
@@ -136,8 +140,9 @@ impl App {
             self.set_mode(ctx, Mode::Playground);
         }
         let mut shared = self.shared.borrow_mut();
-        shared.is_hidden = !page.has_run();
+        shared.is_text_page = !page.has_run();
         let driver = &mut shared.driver;
+        // Pause on a text page, and remember whether to resume when a run is shown again.
         if !page.has_run() {
             self.router.resumes_playback |= driver.playing();
             driver.play(false);
@@ -146,42 +151,48 @@ impl App {
         } else if std::mem::take(&mut self.router.resumes_playback) {
             driver.play(true);
         }
-        self.overlays.host_notice &= page != Page::Story;
+        // Opening the story closes the notice about the local cluster's build.
+        if page == Page::Story {
+            self.overlays.host_notice = false;
+        }
         self.router.page = page;
     }
 
     /// Navigates to a page and adds a browser history entry.
     pub(super) fn visit(&mut self, ctx: &Context<Self>, page: Page) {
         if page != self.router.page {
-            self.before_run_change(ctx);
+            self.start_browser_history_entry(ctx);
             self.show_page(ctx, page);
-            self.after_seek();
+            self.refresh_all_views();
         }
     }
 
     /// Handles the Playground and Live links in the top bar, and adds a browser history entry.
     pub(super) fn visit_mode(&mut self, ctx: &Context<Self>, mode: Mode) {
-        // There is no cluster yet, so show its build status instead.
-        if mode == Mode::Live && !self.host.has_live() && self.host != Host::StaticSite {
+        // If `cargo xtask play` has no cluster to show, a notice gives the reason.
+        if mode == Mode::Live && self.host.is_play_without_cluster() {
             self.overlays.host_notice = true;
             return;
         }
         let leaves_page = self.router.page != Page::Workspace;
         // The user is already in this mode, so the link only closes the Ranges view.
-        if mode == self.mode() && !leaves_page && !self.is_recorded() {
+        if mode == self.mode() && !leaves_page && !self.shows_recording() {
             if self.router.shows_ranges {
                 self.show_ranges(ctx, false);
             }
             return;
         }
-        self.before_run_change(ctx);
+        self.start_browser_history_entry(ctx);
         self.show_page(ctx, Page::Workspace);
         // Close the recording, so that Live connects to the real cluster.
-        if self.is_recorded() {
+        if self.shows_recording() {
             self.set_mode(ctx, Mode::Playground);
         }
-        self.router.shows_ranges &= !leaves_page;
-        // Do not carry a lesson's run into the playground. The lesson has its own button for that.
+        if leaves_page {
+            self.router.shows_ranges = false;
+        }
+        // A user who leaves a lesson through the top bar gets a new run. To keep the lesson's run,
+        // the lesson page has a separate button that opens it in the workspace.
         if leaves_page && self.has_lesson() {
             self.stage.names = Default::default();
             let driver = &mut self.shared.borrow_mut().driver;
@@ -189,7 +200,7 @@ impl App {
             driver.skip_first_election();
         }
         self.set_mode(ctx, mode);
-        self.after_seek();
+        self.refresh_all_views();
     }
 
     /// Whether the run belongs to a lesson or to a "Break a rule" scenario.

@@ -43,7 +43,8 @@ impl App {
         let Some(text) = disabled_rule.filter(|_| self.caps().invariants) else {
             return html! {};
         };
-        // A link may open before the event at which its check fails.
+        // A link to a failed run may open at a position before the violation. The button then seeks
+        // to the violation. Otherwise it replays the run with the rule enabled.
         let is_ahead = |event: &u64| *event > driver.history().position();
         let (id, label, action) = match driver
             .reported_violation()

@@ -13,7 +13,9 @@ pub const MAX_CLIENTS: u64 = 6;
 /// The voter counts that the autopilot can maintain.
 pub const VOTERS: [u64; 3] = [3, 5, 7];
 
-/// The production rules, or those of the Raft paper, which the story uses.
+/// The optional Raft rules of a preset. The production preset enables PreVote, CheckQuorum and
+/// leader stickiness, and keeps the current choice of lease reads. The paper's preset disables all
+/// four.
 #[must_use]
 pub fn preset(current: Switches, production: bool) -> Switches {
     Switches {
@@ -25,12 +27,19 @@ pub fn preset(current: Switches, production: bool) -> Switches {
     }
 }
 
+/// The values from which a new run starts.
+#[derive(Clone, Copy, PartialEq)]
+pub struct RunParameters {
+    pub nodes: u64,
+    pub seed: u64,
+    pub clients: u64,
+}
+
 /// The settings of the simulated run.
 #[derive(Clone, Copy, PartialEq)]
 pub struct RunSettings {
-    /// The number of nodes, the random seed and the number of clients.
-    pub size: (u64, u64, u64),
-    /// The run's optional Raft rules. With `None`, only the size can be changed.
+    pub parameters: RunParameters,
+    /// The run's optional Raft rules. With `None`, only `parameters` can be changed.
     pub switches: Option<Switches>,
     /// Whether disks acknowledge fsync before the data is durable.
     pub volatile_syncs: bool,
@@ -86,7 +95,7 @@ pub fn Settings(props: &SettingsProps) -> Html {
                 <input type="checkbox" id="calm" checked={reduced_motion} onchange={toggle_motion} />
                 <span>{ t!("settings.reduce-motion") }</span></label>
             if let Some(settings) = props.run {
-                { run_section(props, settings.size) }
+                { run_section(props, settings.parameters) }
                 if let Some(switches) = settings.switches {
                     { rules(props, switches) }
                     { autopilot(props, settings.autopilot) }
@@ -161,19 +170,18 @@ fn with_current(offered: impl IntoIterator<Item = u64>, current: Option<u64>) ->
     all
 }
 
-/// A drop-down for a count. `size` is the run's (nodes, seed, clients), and `to_action` builds the
-/// action that restarts the run with the chosen count.
+/// A drop-down for a count. `to_action` builds the action that restarts the run with the chosen
+/// count.
 fn count_select(
     props: &SettingsProps,
-    size: (u64, u64, u64),
     id: &'static str,
     range: RangeInclusive<u64>,
     current: u64,
-    to_action: fn(u64, (u64, u64, u64)) -> Action,
+    to_action: impl Fn(u64) -> Action + 'static,
 ) -> Html {
     let onchange = props.dispatch.reform(move |event: Event| {
         let select = event.target_unchecked_into::<HtmlSelectElement>();
-        to_action(select.value().parse().unwrap_or(current), size)
+        to_action(select.value().parse().unwrap_or(current))
     });
     let option = |n: u64| {
         html! { <option value={n.to_string()} selected={n == current}>{ n }</option> }
@@ -183,8 +191,12 @@ fn count_select(
 }
 
 /// The node count, client count and seed. Each change starts a new run.
-fn run_section(props: &SettingsProps, size: (u64, u64, u64)) -> Html {
-    let (nodes, seed, clients) = size;
+fn run_section(props: &SettingsProps, parameters: RunParameters) -> Html {
+    let RunParameters {
+        nodes,
+        seed,
+        clients,
+    } = parameters;
     let on_seed_change = props.dispatch.reform(move |event: Event| {
         let input = event.target_unchecked_into::<HtmlInputElement>();
         match parse_seed(&input.value()) {
@@ -210,11 +222,11 @@ fn run_section(props: &SettingsProps, size: (u64, u64, u64)) -> Html {
         <h2>{ t!("settings.run") }</h2>
         <div class="fields">
             <label><span>{ t!("settings.nodes") }</span>
-                { count_select(props, size, "set-nodes", 1..=raftwerk_sim::MAX_NODES, nodes,
-                    |nodes, (_, seed, clients)| Action::NewRun { nodes, seed, clients }) }</label>
+                { count_select(props, "set-nodes", 1..=raftwerk_sim::MAX_NODES, nodes,
+                    move |nodes| Action::NewRun { nodes, seed, clients }) }</label>
             <label><span>{ t!("panel.clients") }</span>
-                { count_select(props, size, "set-clients", 1..=MAX_CLIENTS, clients,
-                    |clients, (nodes, seed, _)| Action::NewRun { nodes, seed, clients }) }</label>
+                { count_select(props, "set-clients", 1..=MAX_CLIENTS, clients,
+                    move |clients| Action::NewRun { nodes, seed, clients }) }</label>
             <label><span>{ "Seed" }</span>
                 <input id="set-seed" class="mono" value={format!("{seed:X}")} onchange={on_seed_change}
                     spellcheck="false" autocomplete="off" size="8" /></label>
@@ -302,6 +314,7 @@ pub fn parse_seed(text: &str) -> Option<u64> {
 /// Derives a seed from the clock. This is the only source of entropy; the run itself is deterministic.
 fn random_seed() -> u64 {
     let millis = js_sys::Date::now() as u64;
-    // A multiplicative hash, so that close timestamps give unrelated seeds.
+    // A multiplicative hash, so that close timestamps give unrelated seeds. Its top 24 bits make a
+    // seed of six hexadecimal digits.
     (millis.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) & 0xff_ffff
 }

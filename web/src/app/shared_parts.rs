@@ -5,7 +5,7 @@ use super::views::View;
 use crate::app::action::Action;
 use crate::app::host;
 use crate::app::page::Page;
-use crate::app::settings::{RunSettings, Settings};
+use crate::app::settings::{RunParameters, RunSettings, Settings};
 use crate::app::topbar::TopBar;
 use crate::learn::lessons::LessonStrip;
 use crate::text::{self, t};
@@ -43,8 +43,13 @@ impl App {
         let callbacks = &self.callbacks;
         let setup = shared.driver.history().setup();
         let run = (self.caps().is_simulated() && !self.router.shows_ranges).then(|| RunSettings {
-            size: (setup.nodes, setup.seed, setup.clients),
-            // A lesson's rules are part of the lesson, and may hide a challenge's bug.
+            parameters: RunParameters {
+                nodes: setup.nodes,
+                seed: setup.seed,
+                clients: setup.clients,
+            },
+            // Offer the optional Raft rules only in the playground. A lesson depends on its rules,
+            // and a challenge's rules could give away the bug that the reader must find.
             switches: (self.current_view() == View::Playground).then_some(setup.switches),
             volatile_syncs: setup.disk.volatile_syncs > 0,
             autopilot: setup.autopilot.map(|policy| policy.target),

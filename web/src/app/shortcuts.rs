@@ -114,7 +114,8 @@ impl Shortcut {
     }
 }
 
-/// Whether a key may be handled in the Ranges view. Unbound keys pass.
+/// Whether a key may be handled in the Ranges view. It is false only for a key whose shortcut does
+/// not work there.
 #[must_use]
 pub fn works_on_ranges(name: &str, caps: Capabilities) -> bool {
     lookup(name, caps).is_none_or(Shortcut::is_for_ranges)

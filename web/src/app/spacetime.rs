@@ -30,7 +30,9 @@ impl App {
 
     /// The space-time diagram. `large` enlarges it for a presentation.
     pub(super) fn spacetime(&self, large: bool) -> Html {
-        // The Raft group of a range has one lane per replica, and the main group one per node.
+        // The diagram has one lane per member of the Raft group, labeled with that member's node.
+        // In a range's group the members are replicas, and in the main group they are the nodes
+        // themselves.
         let nodes = crate::ranges::replicas::current_replicas()
             .lanes()
             .unwrap_or_else(|| self.members());

@@ -16,13 +16,15 @@ pub struct StageState {
     pub layout: Rc<Layout>,
     /// Whether dragging moves nodes instead of partitioning them.
     pub move_tool: bool,
-    /// The number of keyboard nudges of the selected node, and the direction of the last one.
+    /// Moves of the selected node with Shift and an arrow key: how many there have been, and the
+    /// last move's steps to the right and down. The stage moves the node whenever the count
+    /// changes.
     pub nudge: (u32, i8, i8),
-    /// Incremented to open the selection's menu.
+    /// The stage opens the selection's context menu whenever this counter changes.
     pub menu_requests: u32,
     /// The nodes on one side of a partition, while the user is choosing.
     pub partition_side: Option<Vec<u64>>,
-    /// Node names from a figure in the paper.
+    /// The node names of the current lesson, if it reenacts a figure in the Raft paper.
     pub names: Rc<Vec<String>>,
 }
 
@@ -35,7 +37,8 @@ impl App {
     /// Renders the diagram of nodes, clients and messages.
     pub(super) fn stage(&self) -> Html {
         let view = self.current_view();
-        // A lesson's own text takes the place of the headline and the action bar.
+        // In free play, the stage has a headline that summarizes the cluster, and a bar of action
+        // buttons. Elsewhere, a caption takes their place.
         let is_free_play = matches!(view, View::Playground | View::Console) || self.in_challenge();
         let summary = is_free_play.then(|| ViewProp(self.feed.snapshot.view.clone()));
         // Recent events and faults tell the headline whether the cluster is recovering.
@@ -65,7 +68,7 @@ impl App {
                     ..basic
                 };
             }
-            // A production cluster has no demo client.
+            // A cluster that accepts no faults, such as a production cluster, has no demo client.
             View::Console => DisplayOptions {
                 clients: self.faults() != FaultSupport::None,
                 ..basic

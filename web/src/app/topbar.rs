@@ -47,7 +47,7 @@ pub fn TopBar(props: &TopBarProps) -> Html {
     let live_unavailable_reason = props
         .host
         .status_message()
-        .filter(|_| !props.host.has_live() && props.host != Host::StaticSite);
+        .filter(|_| props.host.is_play_without_cluster());
     html! {
         <header class="topbar" lang={props.lang}>
             <nav aria-label={t!("bar.pages")}>

@@ -40,11 +40,13 @@ const PARAMETERS: &[&str] = &[
     "break",
     "mode",
     "time",
+    // Custom node positions.
     "at",
     "select",
     "nodes",
     "seed",
     "clients",
+    // The number of acknowledged fsyncs that a faulty disk loses in a crash.
     "lies",
     "autopilot",
     "lesson",
@@ -115,21 +117,22 @@ impl UrlState {
         let recorded = hash
             .strip_prefix(URL_FRAGMENT)
             .map(|token| Recording::from_token(token).map_err(UserError::new));
-        // Without parameters, a node's own UI opens on its cluster. So does a presentation that
-        // `raftwerk play` serves.
+        // A URL without parameters opens Live in two cases: a node serves the page, or a cluster's
+        // server does and the URL requests a display mode, such as a presentation.
         let has_no_parameters =
             recorded.is_none() && !PARAMETERS.iter().any(|name| get(name).is_some());
         let has_display_mode = get(display_mode::PARAMETER).is_some();
         let defaults_to_live = has_no_parameters
             && (Host::is_node() || has_display_mode && Host::current() == Host::Cluster);
-        // `?break=` names a Raft rule to disable, which opens like a lesson. Lessons about ranges
-        // have their own view.
+        // `?break=RULE` opens the scenario that disables this Raft rule, which plays like a lesson.
         let rule = get("break").filter(|rule| rules::scenario_for(rule).is_some());
         let mut lesson = get("lesson").or(rule);
-        let ranges = lesson.take_if(|id| lesson_named(id).is_some());
+        // A lesson about ranges opens in the Ranges view, so it leaves `lesson` empty.
+        let ranges_lesson = lesson.take_if(|id| lesson_named(id).is_some());
         let sharded_run = hash
             .strip_prefix(ranges::URL_FRAGMENT)
             .map(Link::from_token);
+        // A corrupt link to a sharded run is reported in the same way as any other corrupt link.
         let sharded_error = sharded_run.clone().and_then(Result::err).map(Err);
         let run = match (recorded.or(sharded_error), lesson) {
             _ if get("check").is_some() => RunSource::Check,
@@ -137,16 +140,23 @@ impl UrlState {
             (Some(Err(err)), _) => RunSource::InvalidLink(err.to_string()),
             (None, Some(id)) if lessons::find(&id).is_ok() => RunSource::Lesson(id),
             (None, Some(_)) => RunSource::Unknown(t!("app.unknown-lesson")),
-            (None, None) if ranges.is_none() && get("break").is_some_and(|id| !id.is_empty()) => {
+            (None, None)
+                if ranges_lesson.is_none() && get("break").is_some_and(|id| !id.is_empty()) =>
+            {
                 RunSource::Unknown(t!("app.unknown-rule"))
             }
             (None, None) => RunSource::New(Box::new(setup(get))),
         };
         let live = get("mode").map_or(defaults_to_live, |mode| mode == "live");
-        let ranges = ranges.or(get("ranges")).map(|lesson| Link::start(&lesson));
-        let ranges = sharded_run.and_then(Result::ok).or(ranges);
+        // The Ranges view shows the run in the fragment, or else starts a new run. The value of
+        // `?ranges=` is a lesson ID, or empty for a run without a lesson.
+        let new_sharded_run = ranges_lesson
+            .or(get("ranges"))
+            .map(|lesson| Link::start(&lesson));
+        let ranges = sharded_run.and_then(Result::ok).or(new_sharded_run);
         let is_ranges_lesson = ranges.as_ref().is_some_and(|link| link.in_lesson);
-        // A lesson opens on the simplified page, and any other run in the full workspace.
+        // A lesson opens on the simplified page, and any other run in the full workspace. An
+        // explicit `?mode=` always selects the workspace.
         let page = match &run {
             _ if is_ranges_lesson && get("mode").is_none() => Page::Guided,
             _ if live || ranges.is_some() || get("mode").is_some() => Page::Workspace,
@@ -160,6 +170,7 @@ impl UrlState {
             _ if has_no_parameters || get("story").is_some() => Page::Story,
             _ => Page::Workspace,
         };
+        // A text page needs no run. `Unknown` is kept anyway, because it carries an error message.
         let starts_run = page.has_run() || matches!(run, RunSource::Unknown(_));
         UrlState {
             page,
@@ -203,7 +214,8 @@ impl UrlState {
                 (Page::Lessons, _) => params.set("lessons", ""),
                 (Page::Challenges, _) => params.set("challenges", ""),
                 (Page::Rules, _) => params.set("break", ""),
-                // The run in the fragment already implies the lesson page.
+                // A lesson's run in the fragment opens the lesson page without any parameter. The
+                // fragment is left out if the run does not fit in a URL.
                 (Page::Guided, _) if fits => {}
                 (Page::Guided | Page::Workspace, _) => params.set("mode", "playground"),
             }
@@ -322,7 +334,8 @@ impl AddressBar {
         } else {
             history.replace_state_with_url(&state, title, Some(&url))
         };
-        // After a rate-limit error, the state stays unchanged so that a later write is not skipped.
+        // The browser rejects writes that come too often. Remember only a successful write, or the
+        // next attempt with the same URL would be skipped as a duplicate.
         if written.is_ok() {
             self.url = url;
             self.playing = playing;

@@ -36,6 +36,7 @@ pub enum View {
 impl App {
     pub(super) fn current_view(&self) -> View {
         match &self.shared.borrow().live {
+            // The `Check` view also shows the "Loading" notice for any recording.
             _ if self.router.is_loading_recording => View::Check,
             _ if !self.router.page.has_run() => View::Reading,
             // Only recordings of `raftwerk check` have captions.
@@ -62,6 +63,8 @@ impl App {
     /// Wraps a view in the top bar and the overlays. `scope` is the root class of its style sheet.
     fn frame(&self, ctx: &Context<Self>, scope: Classes, content: Html) -> Html {
         let narrow = self.prefs.narrow.then_some("narrow");
+        // Mark a cluster's past with a style. A run of `raftwerk check` has no present to confuse
+        // it with.
         let past = self.is_past() && self.current_view() != View::Check;
         html! {
             <div class={classes!("app", scope, narrow, past.then_some("is-past"))}>

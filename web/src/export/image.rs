@@ -214,7 +214,8 @@ fn copy_element(out: &mut String, window: &Window, element: &Element) {
     if get("visibility") == "hidden" || !is_visible(&fill) && !is_visible(&stroke) {
         return;
     }
-    // Few viewers support `paint-order`, so draw a halo as a separate shape underneath.
+    // With `paint-order: stroke`, the outline is painted under the fill, as a halo. Few SVG viewers
+    // support that, so draw such a shape twice: first only its outline, then only its fill.
     let halo = get("paint-order").starts_with("stroke") && is_visible(&stroke) && is_visible(&fill);
     // Each layer is a pair of flags: whether it is filled, and whether it is stroked.
     let layers: &[(bool, bool)] = if halo {
@@ -272,7 +273,8 @@ fn open_tag(out: &mut String, element: &Element, name: &str) {
             || ["data-", "aria-", "stroke-"]
                 .iter()
                 .any(|start| key.starts_with(start));
-        // The timer ring is drawn with a dash offset.
+        // Keep `stroke-dashoffset`. It sets how much of a node's election timer ring is drawn, and
+        // `copy_element` does not write it.
         if !is_skipped || key == "stroke-dashoffset" {
             attribute(out, &key, &element.get_attribute(&key).unwrap_or_default());
         }

@@ -56,6 +56,8 @@ pub fn draw(
     top: f64,
 ) -> (f64, f64) {
     let nodes = || view.nodes.iter().filter_map(|card| card.view.as_ref());
+    // The columns run from the lowest log index that any node's view includes to the highest, but
+    // only the newest `MAX_COLUMNS` are drawn.
     let last = nodes().map(|node| node.log.last).max().unwrap_or(0).max(1);
     let starts = nodes().filter(|node| !node.log.entries.is_empty());
     let first = starts.map(|node| node.log.first_shown).min().unwrap_or(1);
@@ -94,6 +96,8 @@ pub fn draw(
         {
             cell(out, (x(entry.index), y), entry, status, colors);
         }
+        // Draw a vertical bar just after the node's commitIndex, if that is within the columns
+        // shown.
         let commit = card.view.as_ref().map(|node| node.commit);
         if let Some(commit) =
             commit.filter(|commit| is_running && display.commits && commit + 1 >= first)

@@ -15,7 +15,7 @@ use web_sys::HtmlInputElement;
 use yew::prelude::*;
 
 /// The lesson after this one in the course.
-pub fn after(id: &str) -> Option<Entry> {
+pub fn lesson_after(id: &str) -> Option<Entry> {
     let mut rest = card::lessons()
         .into_iter()
         .skip_while(|entry| entry.id != id);
@@ -124,7 +124,8 @@ fn progress(entries: &[Entry], done: &[String], are_lessons: bool) -> Html {
         .iter()
         .filter(|entry| done.contains(&entry.id))
         .count();
-    // A track also has cards that are not lessons.
+    // A track also shows cards that do not count here, such as the story, so its label says
+    // "lessons".
     let label = if are_lessons {
         t!("course.lessons_done", done, count)
     } else {

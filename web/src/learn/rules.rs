@@ -10,7 +10,7 @@ mod source;
 
 pub use cards::cards;
 pub use lessons::of_lesson;
-pub use result::{ending, next, opening, verdict};
+pub use result::{final_verdict, next_button, opening_diff, verdict};
 pub use source::source;
 
 use crate::learn::lessons::text;
@@ -54,6 +54,7 @@ pub fn find(id: &str) -> Option<Arc<ScenarioFile>> {
 }
 
 /// A recording of the same actions up to the current position, without any mutant (deliberate bug).
+/// It enables all checks again, and drops the violation that the original recording reported.
 #[must_use]
 pub fn without_mutants(recording: &Recording) -> Recording {
     let run = recording.run();

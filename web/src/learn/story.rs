@@ -44,7 +44,7 @@ pub fn figures(lang: &'static str, reduced_motion: bool) -> Html {
         .and_then(|document| document.get_element_by_id("cover"));
     let cover = cover.map(|placeholder| {
         create_portal(
-            html! { <cover::Cover place={placeholder.clone()} {lang} {reduced_motion} /> },
+            html! { <cover::Cover placeholder={placeholder.clone()} {lang} {reduced_motion} /> },
             placeholder,
         )
     });
@@ -62,10 +62,11 @@ pub fn figures(lang: &'static str, reduced_motion: bool) -> Html {
     let figure = |index| {
         let placeholder: Element = placeholders.get(index)?.dyn_into().ok()?;
         let id = placeholder.get_attribute("data-chapter")?;
-        // Skip rule chapters in a build without mutants.
+        // Skip a chapter whose lesson is missing. Chapters that break a Raft rule exist only in a
+        // build with mutants (deliberate bugs).
         lessons::find(&id).ok()?;
         let chapter =
-            html! { <Chapter {id} place={placeholder.clone()} {lang} {reduced_motion} /> };
+            html! { <Chapter {id} placeholder={placeholder.clone()} {lang} {reduced_motion} /> };
         Some(create_portal(chapter, placeholder))
     };
     (0..placeholders.length())
@@ -87,7 +88,7 @@ struct ChapterProps {
     /// The lesson's ID.
     id: String,
     /// The placeholder element in the text.
-    place: Element,
+    placeholder: Element,
     /// The current language.
     lang: &'static str,
     /// Whether the user prefers reduced motion.
@@ -184,6 +185,8 @@ impl Component for Chapter {
             .as_ref()
             .map_or(&self.free_play.lesson, |lesson| &lesson.id);
         let rule = rules::scenario_for(id);
+        // A chapter about a Raft rule shows the rule's source code. The lines appear deleted while
+        // the scenario runs without the rule. Its variant with the rule enabled has a different ID.
         let source_toggle = rule
             .as_ref()
             .map(|rule| self.source_toggle(rule, self.is_started && *id == rule.id));
@@ -217,7 +220,8 @@ impl Component for Chapter {
             names: Rc::default(),
             dispatch: dispatch.clone(),
         };
-        // The story has no keyboard shortcuts, so the stage's `menu` and `nudge` counters stay at 0.
+        // The stage's `menu` and `nudge` props count key presses. The story has no keyboard
+        // shortcuts, so they stay at 0.
         let figure = Figure {
             side_panel: display.logs.then(|| html! { <Logs ..logs /> }),
             stage: html! {
@@ -248,16 +252,20 @@ impl Component for Chapter {
             playing,
             inert: !is_free,
         };
+        // A chapter about breaking a Raft rule shows only the rule's source code until the reader
+        // starts it.
         html! { <>{ source_toggle }if self.is_started || rule.is_none() { { figure.view() } }</> }
     }
 
     fn rendered(&mut self, ctx: &Context<Self>, _: bool) {
-        let place = &ctx.props().place;
+        let placeholder = &ctx.props().placeholder;
         let max_scroll = std::mem::take(&mut self.max_scroll);
-        // If the figure ends below the viewport by less than `max_scroll`, scroll its end into view.
-        let overflow = || place.get_bounding_client_rect().bottom() - screen_height();
+        // A new caption can push the figure's buttons below the viewport. Scroll them into view,
+        // unless that takes more than `max_scroll` pixels, which means that the reader has scrolled
+        // away.
+        let overflow = || placeholder.get_bounding_client_rect().bottom() - screen_height();
         if max_scroll > 0.0 && (1.0..max_scroll).contains(&overflow()) {
-            place.scroll_into_view_with_bool(false);
+            placeholder.scroll_into_view_with_bool(false);
         }
     }
 
@@ -342,7 +350,7 @@ impl Chapter {
     /// Plays one animation frame. Returns whether a re-render is needed.
     fn frame(&mut self, props: &ChapterProps, time: f64) -> bool {
         self.requested_frame = None;
-        if !is_on_screen(&props.place) {
+        if !is_on_screen(&props.placeholder) {
             self.driver.play(false);
             return true;
         }

@@ -42,7 +42,7 @@ pub fn real_now() -> f64 {
 pub trait Model: Sized {
     type State: Simulation;
 
-    /// The length of a time step.
+    /// How far the keys that step back and forward in time move the playhead.
     const TIME_STEP: f64;
 
     /// Runs the next event if it is due by `until`.
@@ -53,7 +53,8 @@ pub trait Model: Sized {
         driver.run_to(driver.playhead + span)
     }
 
-    /// Pauses if the events just played call for it.
+    /// Runs after a frame has played events. It may pause playback, for example at a safety
+    /// violation.
     fn after_playback(_driver: &mut Driver<Self>) {}
 
     /// Goes to the next notable event. Returns false if there is none soon.
@@ -83,14 +84,17 @@ pub trait Model: Sized {
 pub struct Driver<M: Model = Group> {
     history: History<M::State>,
     model: M,
+    /// The simulated time that is shown, in microseconds. It moves smoothly between events.
     playhead: f64,
     playing: bool,
+    /// The position of the speed slider.
     speed: i32,
+    /// The user's setting: whether periods without any activity are fast-forwarded.
     skips_idle: bool,
     /// Whether an idle period is being fast-forwarded right now.
-    skipping: bool,
+    is_skipping_idle: bool,
     /// Whether the lesson is fast-forwarding to its next caption.
-    is_fast_forwarding: bool,
+    is_skipping_to_caption: bool,
     /// Reduced motion: playback jumps between narrated events instead of animating.
     reduced_motion: bool,
     /// Real milliseconds since the last reduced-motion step.
@@ -110,8 +114,8 @@ impl<M: Model> Driver<M> {
             playing: true,
             speed: 0,
             skips_idle: true,
-            skipping: false,
-            is_fast_forwarding: false,
+            is_skipping_idle: false,
+            is_skipping_to_caption: false,
             reduced_motion: false,
             step_wait_ms: 0.0,
             replicas: Replicas::default(),
@@ -147,8 +151,8 @@ impl<M: Model> Driver<M> {
     pub fn play(&mut self, on: bool) {
         self.playing = on;
         self.step_wait_ms = 0.0;
-        self.skipping = self.skipping && on;
-        self.is_fast_forwarding = false;
+        self.is_skipping_idle = self.is_skipping_idle && on;
+        self.is_skipping_to_caption = false;
     }
 
     /// The position of the speed slider.
@@ -174,8 +178,8 @@ impl<M: Model> Driver<M> {
 
     /// Whether an idle period is being fast-forwarded right now.
     #[must_use]
-    pub fn skipping(&self) -> bool {
-        self.skipping
+    pub fn is_skipping_idle(&self) -> bool {
+        self.is_skipping_idle
     }
 
     /// Recomputes the cached view after an event or a seek.

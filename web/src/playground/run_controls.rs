@@ -137,6 +137,8 @@ fn matrix(props: &PanelProps, settings: &RunSettings, nodes: &[u64]) -> Html {
                 { text }</button></td>
         }
     };
+    // A single node has no links. Otherwise, the table is an upper triangle, so the last node needs
+    // no row and the first node no column.
     let Some((last, _)) = nodes.split_last().filter(|(_, rest)| !rest.is_empty()) else {
         return html! {};
     };

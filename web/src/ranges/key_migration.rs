@@ -45,12 +45,14 @@ impl Scene {
     /// The ranges to draw on the ring. A new range appears as soon as keys are being copied to it.
     pub(super) fn ranges_on_ring(&self) -> Vec<KeyRange> {
         let mut map = self.view.map.clone();
-        // Preview the ownership switch on a copy of the map, if the migration creates a new range.
+        // A split's new range enters the map only when ownership of the keys switches to it. To
+        // draw the range earlier, apply that switch to a copy of the map. The counts do not affect
+        // the ring.
         let switch = MigrationEvent::Switch {
             keys: 0,
             revision: 0,
         };
-        // `unrouted_range` is a new range that does not receive requests yet.
+        // While keys are being copied, `unrouted_range` is set only if the target is a new range.
         if self
             .copying()
             .is_some_and(|migration| migration.unrouted_range.is_some())
@@ -78,16 +80,17 @@ impl RangesProps {
             |first: &KeyRange, next: &KeyRange| !first.to.is_empty() && first.to == next.from;
         let mut others = map.ranges.iter();
         let neighbor = others.find(|other| is_adjacent(other, range) || is_adjacent(range, other));
-        // Name the new range after this one. The migration count makes the suffix unique, and the
-        // first split of "carts" gives "carts-2".
+        // A split names its new range after this one, with a suffix that grows with each key
+        // migration and so is unique. Before any migration, splitting "carts" gives "carts-2".
         let stem = name.split('-').next()?;
         let new = format!("{stem}-{}", map.migration_count + 2);
         let remove = Event::Change(RangeChange::Remove { name: name.clone() });
-        let mut buttons = vec![self.change("Split", t!("ranges.split"), split(name, None, &new))];
+        let mut buttons =
+            vec![self.change_button("Split", t!("ranges.split"), split(name, None, &new))];
         if let Some(other) = neighbor {
-            buttons.push(self.change("Merge", t!("ranges.merge"), merge(name, &other.name)));
+            buttons.push(self.change_button("Merge", t!("ranges.merge"), merge(name, &other.name)));
         }
-        buttons.push(self.change("Remove", t!("ranges.remove"), remove));
+        buttons.push(self.change_button("Remove", t!("ranges.remove"), remove));
         let title = t!("ranges.migration-hint");
         Some(html! { <span class="changes" {title}>{ for buttons }</span> })
     }
@@ -108,13 +111,13 @@ impl RangesProps {
                 { format!("{phase_label}: {source} \u{2192} {target}") }
                 <progress aria-label={phase_label} max={migration.keys.max(1).to_string()} value={migration.copied.to_string()} />
                 if self.allows_changes() && migration.phase == MigrationPhase::Copying {
-                    { self.change("Abort", t!("ranges.abort"), Event::Change(RangeChange::Abort {})) }
+                    { self.change_button("Abort", t!("ranges.abort"), Event::Change(RangeChange::Abort {})) }
                 }
             </p>
         })
     }
 
-    fn change(&self, id: &'static str, label: &str, event: Event) -> Html {
+    fn change_button(&self, id: &'static str, label: &str, event: Event) -> Html {
         let title = action_label(&event);
         html! {
             <button class="quiet" data-do={id} {title} onclick={self.click(Action::ChangeRanges(event))}>

@@ -14,19 +14,23 @@ use serde_json::{Value, json};
 
 /// Precedes the encoded run in a URL.
 pub const URL_FRAGMENT: &str = "#ranges=";
-/// Limits for all branches together. They bound the length of a link and the time to open it.
+/// Limits for a whole run, including the branches that start when the user rewinds and acts again.
+/// They bound the length of a link and the time to open it.
 pub const MAX_ACTIONS: u64 = 200;
 pub const MAX_RECORDED_TICKS: u64 = 3 * MAX_TICKS;
-/// The first character of an encoded run. Version 1 tokens begin with `M`.
+/// The format version, which is the first character of a run's token in a URL. Version 1 had no
+/// such prefix, but its tokens all begin with `M`, so the two cannot be confused.
 const VERSION: char = '2';
 const FILE_VERSION: u64 = 2;
 /// Separates the fields of an action. The UI's inputs drop control characters.
 const FIELD_SEPARATOR: &str = "\t";
 
-/// The stored form of [`Link::origin`] and [`Link::in_lesson`].
+/// The stored form of [`Link::initial_lesson`] and [`Link::in_lesson`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Origin {
+    /// The ID of the lesson that the run began with, or an empty string.
     pub lesson: String,
+    /// Whether the reader still follows that lesson.
     pub guided: bool,
 }
 
@@ -34,13 +38,13 @@ pub struct Origin {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Link {
     /// The lesson that the run began with.
-    pub origin: Option<&'static Lesson>,
+    pub initial_lesson: Option<&'static Lesson>,
     /// Whether the reader still follows that lesson.
     pub in_lesson: bool,
     /// The recorded run, or `None` for a link to an initial state.
     pub run: Option<Recording<Origin, Operation>>,
     /// Whether the run was converted from a version 1 link.
-    is_migrated: bool,
+    is_from_version_1: bool,
 }
 
 impl Link {
@@ -53,12 +57,12 @@ impl Link {
     /// A link to the start of a lesson, or of a run without a lesson if the name is unknown.
     #[must_use]
     pub fn start(lesson: &str) -> Link {
-        let origin = lesson_named(lesson);
+        let initial_lesson = lesson_named(lesson);
         Link {
-            origin,
-            in_lesson: origin.is_some(),
+            initial_lesson,
+            in_lesson: initial_lesson.is_some(),
             run: None,
-            is_migrated: false,
+            is_from_version_1: false,
         }
     }
 
@@ -80,7 +84,7 @@ impl Link {
     /// The ID of the active lesson, or an empty string.
     #[must_use]
     pub fn lesson(&self) -> &'static str {
-        self.origin
+        self.initial_lesson
             .filter(|_| self.in_lesson)
             .map_or("", |lesson| lesson.id)
     }
@@ -129,6 +133,8 @@ impl Link {
         let text = decode(bytes)?;
         let text = strip_code_fence(&text);
         if !text.starts_with('{') {
+            // The text is not JSON, so look for a link. A mail client may have wrapped it over
+            // lines.
             let (_, wrapped) = text.split_once(URL_FRAGMENT)?;
             return Some(Link::from_token(&String::from_iter(
                 wrapped.split_whitespace(),
@@ -144,33 +150,38 @@ impl Link {
         })
     }
 
-    /// Checks a decoded run against the limits. `is_migrated` is set if it came from version 1.
-    fn validated(run: Recording<Origin, Operation>, is_migrated: bool) -> Result<Link, UserError> {
+    /// Checks a decoded run against the limits.
+    fn validated(
+        run: Recording<Origin, Operation>,
+        is_from_version_1: bool,
+    ) -> Result<Link, UserError> {
         run.check_limits(MAX_RECORDED_TICKS, MAX_ACTIONS)
             .map_err(UserError::new)?;
-        // The tick limit applies to event numbers. A position or an action that has only a time
-        // (its event number is missing or 0) would bypass the limit.
+        // One event is one tick here, and `check_limits` limits the events, not time. A recording
+        // may also place its position or an action by time alone, with an event number that is
+        // missing or 0. Such a time could be arbitrarily late, so reject it.
         let mut actions = run.branches.iter().flat_map(|branch| &branch.actions);
         if run.position.event.is_none() || actions.any(|action| action.event == 0) {
             return Err(UserError::new(t!("ranges.unnumbered-event")));
         }
         let Origin { lesson, guided } = &run.setup;
-        let origin = lesson_named(lesson);
-        if origin.is_none() && !lesson.is_empty() {
+        let initial_lesson = lesson_named(lesson);
+        if initial_lesson.is_none() && !lesson.is_empty() {
             return Err(UserError::new(t!("ranges.unknown-lesson", lesson)));
         }
         Ok(Link {
-            origin,
-            in_lesson: *guided && origin.is_some(),
+            initial_lesson,
+            in_lesson: *guided && initial_lesson.is_some(),
             run: Some(run),
-            is_migrated,
+            is_from_version_1,
         })
     }
 
-    /// Warns if the replay, which led to this hash, may not be what the link's author saw.
+    /// A warning if the opened run may differ from what the link's author saw. `hash` is the state
+    /// hash after replaying the link, which stores the low 32 bits of the author's hash.
     #[must_use]
     pub fn warning(&self, hash: u64) -> Option<&'static str> {
-        if self.is_migrated {
+        if self.is_from_version_1 {
             return Some(t!("ranges.migrated-link"));
         }
         (self.run.as_ref()?.position.hash != hash as u32).then(|| t!("app.replay-differs"))
@@ -200,7 +211,8 @@ pub(super) fn number(text: &str) -> Option<u64> {
     text.parse().ok()
 }
 
-/// Encodes an action as a letter and its tab-separated arguments.
+/// Encodes an action as a letter and its tab-separated arguments. Released links contain these
+/// letters, so they must not change.
 fn encode_action(event: &Event) -> String {
     let (letter, nodes) = match event {
         Event::Change(RangeChange::Add { name, from, to }) => {
@@ -208,6 +220,7 @@ fn encode_action(event: &Event) -> String {
         }
         Event::Change(RangeChange::Split { name, at, to, new }) => {
             let at = at.as_deref().unwrap_or_default();
+            // Only a split of the main group has an end key, so `k` needs no source name.
             return match to {
                 Some(to) => format!("k\t{new}\t{at}\t{to}"),
                 None => format!("p\t{name}\t{at}\t{new}"),
@@ -215,8 +228,9 @@ fn encode_action(event: &Event) -> String {
         }
         Event::Change(RangeChange::Merge { name, into }) => return format!("m\t{name}\t{into}"),
         Event::Change(RangeChange::Remove { name }) => return format!("r\t{name}"),
-        Event::Change(RangeChange::Abort {}) => ('b', Vec::new()),
         Event::Write { key, .. } => return format!("w\t{key}"),
+        // The arguments of the remaining actions are node IDs.
+        Event::Change(RangeChange::Abort {}) => ('b', Vec::new()),
         Event::Change(RangeChange::Drain { node }) => ('d', vec![*node]),
         Event::Change(RangeChange::Undrain { node }) => ('u', vec![*node]),
         Event::Join => ('j', Vec::new()),

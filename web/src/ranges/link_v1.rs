@@ -36,16 +36,22 @@ pub fn convert(text: &str) -> Option<Recording<Origin, Operation>> {
         return None;
     }
 
-    // Replay the actions in order. `shift` is the total delay so far, which moves all later ticks.
+    // Replay the actions in order. The simulator has changed since version 1, so an action may have
+    // to wait until the cluster is ready for it. `total_delay` sums these waits. For example, if an
+    // action at tick 12 waits 5 ticks, an action at tick 40 runs at tick 45.
     let mut history = History::starting_at(State::new(lesson_named(lesson)));
-    let mut shift = 0;
+    let mut total_delay = 0;
     for (tick, action) in actions {
-        history.run_until((tick + shift) * TICK, MAX_TICKS);
-        let delay = delay(history.world().clone(), &action).min(MAX_TICKS - end - shift);
-        if tick + shift < position {
+        history.run_until((tick + total_delay) * TICK, MAX_TICKS);
+        // The delayed run must still end by `MAX_TICKS`.
+        let max_delay = MAX_TICKS - end - total_delay;
+        let delay = ticks_until_ready(history.world().clone(), &action).min(max_delay);
+        // If the link's saved position comes after this action, it moves by the same delay.
+        if tick + total_delay < position {
             position += delay;
         }
-        shift += delay;
+        total_delay += delay;
+        // Run exactly `delay` ticks, and perform the action in the next tick.
         history.run_until(u64::MAX, delay);
         history.act(Operation(action), history.now() + TICK).ok()?;
     }
@@ -53,7 +59,7 @@ pub fn convert(text: &str) -> Option<Recording<Origin, Operation>> {
         lesson: lesson.to_string(),
         guided: guided == "1",
     });
-    recording.branches[0].end = end + shift;
+    recording.branches[0].end = end + total_delay;
     recording.position.event = Some(position);
     recording.position.at = position * TICK;
     // The stored state hash does not apply to the converted run.
@@ -62,7 +68,7 @@ pub fn convert(text: &str) -> Option<Recording<Origin, Operation>> {
 }
 
 /// The number of ticks until the cluster is ready for an action, or 0 if waiting does not help.
-fn delay(mut state: State, action: &Event) -> u64 {
+fn ticks_until_ready(mut state: State, action: &Event) -> u64 {
     for ticks in 0..=MAX_DELAY {
         if is_ready(&state, action) {
             return ticks;
@@ -72,13 +78,14 @@ fn delay(mut state: State, action: &Event) -> u64 {
     0
 }
 
-/// Whether an action can run now: it is valid, it is not a lesson's next task coming early, and it
-/// does not start a migration during another one.
+/// Whether an action can run now. It must be valid, and it must wait in two cases: it is the task
+/// of a lesson step that has not begun yet, or it would start a key migration while another is
+/// running.
 fn is_ready(state: &State, action: &Event) -> bool {
     let cluster = &state.cluster;
     let progress = state.progress;
     // Whether the lesson's current task is done and its next step has not begun.
-    let is_between_steps = progress.completed_at.is_some() && progress.detour_tick.is_none();
+    let is_between_steps = progress.completed_at.is_some() && progress.left_script_at.is_none();
     let lesson = state.lesson.filter(|_| is_between_steps);
     let next_task = lesson.and_then(|lesson| lesson.task(progress.step + 1, cluster));
     let migrates = matches!(
@@ -121,25 +128,25 @@ mod tests {
 
     #[test]
     fn every_kind_of_action_is_kept_even_if_it_fails() {
-        // One action per code of `decode_action`. The last crashes a node that does not exist.
+        // Every kind of action that `decode_action` knows.
         let actions = [
-            "j",
-            "w\tkiwi",
-            "a\tzoo\tz\t",
-            "k\tyard\ty\tz",
-            "p\tcarts\tc\tgoods",
-            "b",
-            "m\titems\torders",
-            "r\tusers",
-            "d\t1",
-            "u\t1",
-            "z\t2",
-            "s\t2",
-            "i\t1\t4",
-            "i",
-            "l\t4",
-            "x\t3",
-            "x\t9",
+            "j",                  // A node joins.
+            "w\tkiwi",            // Write a key.
+            "a\tzoo\tz\t",        // Add a range.
+            "k\tyard\ty\tz",      // Split a range off the main group.
+            "p\tcarts\tc\tgoods", // Split a range.
+            "b",                  // Abort the key migration.
+            "m\titems\torders",   // Merge two ranges.
+            "r\tusers",           // Remove a range.
+            "d\t1",               // Drain node 1.
+            "u\t1",               // Undrain node 1.
+            "z\t2",               // Freeze node 2.
+            "s\t2",               // Resume node 2.
+            "i\t1\t4",            // Partition off nodes 1 and 4.
+            "i",                  // Heal the partition.
+            "l\t4",               // Node 4 leaves.
+            "x\t3",               // Crash node 3.
+            "x\t9",               // Crash node 9, which does not exist.
         ];
         // The header of a run without a lesson that ends at tick 340. An action follows every 20 ticks.
         let mut text = "1\t\t0\t340\t340\t0".to_string();
@@ -166,7 +173,16 @@ mod tests {
     #[test]
     fn an_early_split_waits_for_the_migration_before_it() {
         // The second split comes at tick 12, while the first is still migrating keys.
-        let driver = open("1\t\t0\t200\t200\t0\n0\tp\tcarts\tc\tgoods\n12\tp\titems\tk\tkits");
+        let header_ending_at_tick_200 = "1\t\t0\t200\t200\t0";
+        let split_goods_at_tick_0 = "0\tp\tcarts\tc\tgoods";
+        let split_kits_at_tick_12 = "12\tp\titems\tk\tkits";
+        let lines = [
+            header_ending_at_tick_200,
+            split_goods_at_tick_0,
+            split_kits_at_tick_12,
+        ];
+        let driver = open(&lines.join("\n"));
+        // Delaying the second split has also delayed the link's position, which was tick 200.
         assert!(driver.history().position() > 200);
         let map = driver.state().cluster.map();
         assert!(map.named("goods").is_some() && map.named("kits").is_some());
@@ -176,7 +192,10 @@ mod tests {
     #[test]
     fn completed_lessons_from_version_1_still_reach_their_last_step() {
         for text in [
+            // Two nodes join (`j`), node 5 leaves (`l`), and node 1 crashes (`x`).
             "1\tscaling\t1\t484\t484\t3018180083\n0\tj\n111\tj\n220\tl\t5\n299\tx\t1",
+            // Two writes (`w`), two new ranges (`a`), a drain (`d`), a split (`p`) and a crash
+            // (`x`).
             "1\tpartitioned-store\t1\t297\t297\t41318682\n0\tw\tzebra\n14\ta\tcarts\ta\tg\n28\tw\tcup\n\
              42\ta\torders\tm\ts\n56\td\t1\n104\tp\tcarts\tc\tgoods\n122\tx\t2",
         ] {

@@ -58,7 +58,7 @@ impl RangesProps {
         (id, label): (&'static str, &'static str),
         event: fn() -> Event,
     ) -> Html {
-        // Longer input could make a run too large for a link.
+        // A simulated run is stored in a link, which longer input could make too large.
         let max_length = (!self.scene.is_live).then_some("32");
         let field = |(id, label): &(&'static str, &'static str)| {
             html! {
@@ -79,7 +79,7 @@ impl RangesProps {
             html! {
                 <li key={*node} class={selected} data-machine={node.to_string()}>
                     <b>{ format!("S{node}") }</b>
-                    <span class="soft grow">{ self.state(*node, *condition) }</span>
+                    <span class="soft grow">{ self.node_summary(*node, *condition) }</span>
                     if self.is_editable { { for self.controls(*node, *condition) } }
                 </li>
             }
@@ -88,7 +88,7 @@ impl RangesProps {
     }
 
     /// A comma-separated summary of a node's role, zone and health.
-    fn state(&self, node: u64, condition: NodeCondition) -> String {
+    fn node_summary(&self, node: u64, condition: NodeCondition) -> String {
         let view = &self.scene.view;
         let label = view.map.label(node);
         let member = view.nodes.iter().find(|state| state.id == node);

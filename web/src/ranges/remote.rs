@@ -78,6 +78,7 @@ impl Remote {
             .stats
             .as_ref()
             .filter(|_| is_following && cached.age_if_stale().is_none());
+        // A live cluster does not report whether a node is running, crashed or frozen.
         let unknown = view
             .nodes
             .iter()
@@ -143,7 +144,8 @@ impl Remote {
         if responses.next_animation <= now && !responses.writes.is_empty() {
             responses.needs_redraw = true;
             responses.next_animation = now + f64::from(ANIMATION_TICK_MS);
-            // The server reports no acknowledgments, so assume one as soon as a write reaches the leader.
+            // Age the animated writes, and drop the finished ones. The server does not report when
+            // a write is acknowledged, so use the moment when its animation reaches the leader.
             responses.writes.retain_mut(|write| {
                 write.age += 1;
                 write.acked_at = (write.age >= REACHES_LEADER_AGE).then_some(REACHES_LEADER_AGE);
@@ -159,12 +161,14 @@ impl Responses {
     fn record(&mut self, now: u64, view: RangesView) {
         self.poll_error.clear();
         self.replicas.record_map(&view.map);
+        // The previous response, unless it is too old to compare with.
         let last = self
             .history
             .back()
             .filter(|(at, _)| now < at + MAX_RESPONSE_AGE)
             .cloned();
-        // A range whose revision has grown was written to.
+        // A range whose revision has grown was written to. The server does not say which key, so
+        // the animation uses the range's first key.
         for range in &view.map.ranges {
             let revision = |view: &RangesView| Some(view.report(range.group)?.revision);
             let before = last.as_ref().and_then(|(_, last)| revision(last));

@@ -31,8 +31,8 @@ const STREAM_OPEN_TIMEOUT: u64 = 15_000_000;
 
 thread_local! {
     static CURRENT: RefCell<Rc<Replicas>> = RefCell::default();
-    /// The highest replica ID in the last view. Higher IDs were created after the time being
-    /// viewed.
+    /// The highest replica ID in the view that [`Replicas::view`] last translated. A mapping covers
+    /// the whole run, so after a rewind it includes higher IDs, whose replicas do not exist yet.
     static NEWEST_REPLICA: Cell<u64> = const { Cell::new(u64::MAX) };
 }
 
@@ -61,7 +61,7 @@ pub fn current_replicas() -> Rc<Replicas> {
 }
 
 /// Sets the mapping that [`current_replicas`] returns.
-pub fn show(replicas: &Replicas) {
+pub fn set_current_replicas(replicas: &Replicas) {
     if *current_replicas() != *replicas {
         CURRENT.set(Rc::new(replicas.clone()));
     }
@@ -88,6 +88,7 @@ impl Replicas {
         let Some(range) = self.range().and_then(|name| map.named(name)) else {
             return;
         };
+        // A new replica gets a higher ID than all earlier ones, so appending keeps `known` sorted.
         for replica in &range.replicas {
             if self.known.last().is_none_or(|last| last.id < replica.id) {
                 self.known.push(Replica {
@@ -100,12 +101,14 @@ impl Replicas {
         for replica in &mut self.known {
             replica.is_retired |= range.has_retired(replica.id);
         }
+        // Forget the oldest replicas beyond the limit.
         self.known
             .drain(..self.known.len().saturating_sub(MAX_REPLICAS));
     }
 
-    /// The URL form: the range's name, then each replica's node, with `-` if the replica is
-    /// retired. In `carts.-1.2.3.4`, the first replica has moved from node 1 to node 4.
+    /// The URL form: the range's name, then the node of each replica in ID order, with `-` if the
+    /// replica is retired. In `carts.-1.2.3.4`, replicas 1 to 4 were created on nodes 1 to 4, and
+    /// replica 1 has since been removed.
     #[must_use]
     pub fn to_text(&self) -> Option<String> {
         let append = |text: String, replica: &Replica| {
@@ -158,7 +161,8 @@ impl Replicas {
         }
     }
 
-    /// The node of each replica created up to the time being viewed, or `None` for `main`.
+    /// The lanes of the space-time diagram: the node of each replica that was created up to the
+    /// time being viewed. `None` for the main group, whose members are the nodes themselves.
     #[must_use]
     pub fn lanes(&self) -> Option<Vec<u64>> {
         let so_far = self
@@ -198,7 +202,8 @@ impl Replicas {
         err.to_string()
     }
 
-    /// The description of a timeline marker, naming nodes. Both arguments use replica IDs.
+    /// The description of a timeline marker, with node IDs in place of replica IDs. `lanes` holds
+    /// each replica's roles over time, and tells which replica won an election.
     #[must_use]
     pub fn mark_text(&self, mark: &TimelineMarker, lanes: &[Lane]) -> String {
         if self.range.is_none() {
@@ -210,7 +215,7 @@ impl Replicas {
                 return mark.text.clone();
             }
             return match leader_at(lanes, mark.position).map(|replica| self.node(replica)) {
-                Some(node @ 1..) => t!("timeline.leads", node),
+                Some(node) if node != NO_ID => t!("timeline.leads", node),
                 _ => t!("timeline.election").to_string(),
             };
         };
@@ -222,7 +227,8 @@ impl Replicas {
         }
         match action {
             _ if !are_known => t!("ranges.gone").to_string(),
-            // The simulator also stops a replica that is deleted or not yet created, while its node runs.
+            // The simulator also uses `Crash` for a replica that is deleted or not created yet. The
+            // node keeps running then, so say that the replica stops, not that the node crashes.
             SimAction::Crash(node) => t!("events.replica_stops", node),
             action => action.to_string(),
         }
@@ -236,11 +242,14 @@ impl Replicas {
             return view;
         }
         let cluster = Rc::make_mut(&mut view);
+        // Remember which replicas exist at the time being viewed. `replica_on` ignores later ones.
         NEWEST_REPLICA.set(cluster.nodes.iter().map(|card| card.id).max().unwrap_or(0));
         let states = cluster.nodes.iter().filter_map(|card| card.view.as_ref());
         // The most up-to-date replica provides the current configuration.
         let newest = states.max_by_key(|state| (state.term, state.commit));
-        // Show each node's newest replica, unless it is retired, stopped and no longer a voter.
+        // A node may have held several replicas of this range in turn. Show only its newest. Hide
+        // that one too once it is gone, which means that it is retired, stopped and no longer a
+        // voter.
         let is_visible = |card: &&NodeCard| {
             let is_listed = |list: &Vec<u64>| list.contains(&card.id);
             let is_member =
@@ -257,9 +266,9 @@ impl Replicas {
             .filter(is_visible)
             .map(|card| card.id)
             .collect();
-        // A browser opens its streams one by one, which takes seconds on a busy machine. To avoid
-        // showing that as lost contact, a live range stays hidden until every reachable node has
-        // reported.
+        // The browser opens one event stream per node in turn, which can take seconds. To avoid
+        // showing that as lost contact, hide all replicas of a live range until every reachable
+        // node has reported or its stream has timed out.
         let is_awaited = |card: &NodeCard| {
             let is_expected =
                 self.reachable.contains(&self.node(card.id)) && card.age < STREAM_OPEN_TIMEOUT;
@@ -285,7 +294,8 @@ impl Replicas {
         events.into_iter().map(|event| self.event(event)).collect()
     }
 
-    /// Translates a run's timeline. Replicas that lived on the same node share its lane.
+    /// Translates a run's timeline, which has one lane (row) per replica, to one with a lane per
+    /// node. The lanes of replicas that lived on the same node are joined.
     #[must_use]
     pub fn timeline(&self, mut timeline: Timeline) -> Timeline {
         if self.range.is_none() {
@@ -345,14 +355,16 @@ impl Replicas {
     /// The action names a node that has no replica of this range.
     pub fn translate_action(&self, action: &SimAction) -> Result<SimAction, UserError> {
         let mut action = action.clone();
-        // The user cannot add a replica to a range directly.
-        let mut has_replicas = !matches!(action, SimAction::Join(_));
+        // The cluster places replicas itself, so the user cannot make a node join a range.
+        let is_join = matches!(action, SimAction::Join(_));
+        let mut all_have_replicas = true;
         for id in ids::node_ids_mut(&mut action) {
             *id = self.replica_on(*id);
-            has_replicas &= *id != NO_ID;
+            all_have_replicas &= *id != NO_ID;
         }
-        let has_replicas = has_replicas || self.range.is_none();
-        has_replicas
+        let is_main_group = self.range.is_none();
+        let is_allowed = is_main_group || all_have_replicas && !is_join;
+        is_allowed
             .then_some(action)
             .ok_or_else(|| UserError::new(t!("stage.no_replica")))
     }
@@ -393,6 +405,7 @@ mod tests {
 
     #[test]
     fn event_descriptions_contain_no_replica_ids() {
+        // More than any run has.
         const ALL_EVENTS: usize = usize::MAX >> 8;
         let (history, replicas) = run_with_moved_replica();
         let events = history.recent_events(ALL_EVENTS);
@@ -418,13 +431,15 @@ mod tests {
         let (mut history, replicas) = run_with_moved_replica();
         let shown = |history: &History| replicas.view(Rc::new(history.view(history.now())));
         let ids = |view: &ClusterView| view.nodes.iter().map(|card| card.id).collect::<Vec<u64>>();
+        // At the end of the run, replica 1 on node 7 is retired, and replica 4 runs on node 6.
         assert_eq!(ids(&shown(&history)), [6, 8, 9]);
         assert_eq!(
             replicas.translate_action(&SimAction::Crash(6)),
             Ok(SimAction::Crash(4))
         );
+        // Node 1 has no replica of this range.
         assert!(replicas.translate_action(&SimAction::Crash(1)).is_err());
-        // At no point in the run may the view contain a replica ID.
+        // The view must never contain a replica ID. Check every seventh event, going backward.
         for position in (0..history.end()).rev().step_by(7) {
             history.seek(position);
             let text = serde_json::to_string(&*shown(&history)).unwrap();
@@ -435,7 +450,8 @@ mod tests {
                 assert!(!text.contains(&format!(" S{replica}")), "{text}");
             }
         }
-        // In the first few events, the replicas have not been created yet.
+        // The loop ended near the start of the run, before the replicas were created. Play on to
+        // the first leader, where the three original replicas are shown.
         while history.world().newest_leader().is_none() && history.forward() {}
         assert_eq!(ids(&shown(&history)), [7, 8, 9]);
     }

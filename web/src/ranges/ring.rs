@@ -25,7 +25,8 @@ pub struct Arc<'a> {
     pub owner: Owner<'a>,
     pub from: f64,
     pub to: f64,
-    /// The first key and the letters that fall within the arc, which are spaced evenly.
+    /// The labels along the arc, evenly spaced: its first key, then each later letter that it
+    /// covers. For the keys from "ca" up to "f", these are "ca", "d" and "e".
     letters: Vec<&'a str>,
 }
 
@@ -102,7 +103,8 @@ impl Arc<'_> {
         self.from + (self.to - self.from) * (letter as f64 + 0.5) / self.letters.len() as f64
     }
 
-    /// The angle of `key`, or `None` if it sorts before this arc.
+    /// The angle of the last label that sorts at or before `key`, or `None` if there is no such
+    /// label.
     pub fn angle_of(&self, key: &str) -> Option<f64> {
         let letter = self.letters.iter().rposition(|letter| *letter <= key)?;
         Some(self.letter_angle(letter))
@@ -110,6 +112,7 @@ impl Arc<'_> {
 
     /// Draws the arc at `radius`, with a small gap at each end.
     fn path(&self, radius: f64, class: &str) -> Html {
+        // In turns: about 1.5 pixels at any radius, but at most a quarter of the arc.
         let gap = (0.25 / radius).min((self.to - self.from) / 4.0);
         let (start_x, start_y) = polar_point(radius, self.from + gap);
         let (end_x, end_y) = polar_point(radius, self.to - gap);
@@ -137,6 +140,7 @@ fn letters(arcs: &[Arc]) -> Vec<Html> {
             }
             occupied_until = angle + half_width;
             let (x, y) = polar_point(LETTER_RADIUS, angle);
+            // A single letter stands upright. A longer label follows the ring.
             let transform = match length {
                 1 => format!("translate({x:.1} {y:.1})"),
                 _ => text_transform(LETTER_RADIUS, angle),
@@ -171,14 +175,15 @@ impl RangesProps {
     fn render_owner(&self, arc: &Arc) -> Html {
         let name = owner_name(arc.owner);
         let max_chars = (((arc.to - arc.from) / CHAR_WIDTH) as usize).min(14);
-        // Omit the name of the main group instead of truncating it.
+        // The main group, which has no `owner`, shows its name in full or not at all.
         let max_chars = if arc.owner.is_none() && max_chars < name.len() {
             0
         } else {
             max_chars
         };
         let written_class = self.is_written(arc.owner).then_some("written");
-        // Highlight the range that starts at the first migrating key, with the CSS class `handed`.
+        // While a split or merge copies keys, highlight the range that starts at the first of those
+        // keys. `handed` is the CSS class for this highlight.
         let migration_class = arc
             .owner
             .zip(self.scene.copying())
@@ -194,6 +199,7 @@ impl RangesProps {
     }
 
     pub(super) fn node_radius(&self) -> f64 {
+        // Nodes shrink once there are more than six, so that they fit side by side.
         (230.0 / self.scene.nodes.len() as f64).min(36.0)
     }
 
@@ -219,9 +225,10 @@ impl RangesProps {
         let down = (!is_reachable).then_some("down");
         let selected = (self.selection == Selection::Node(node)).then_some("selected");
         let has_crashed = self.scene.nodes.contains(&(node, NodeCondition::Crashed));
-        // Draw the node with the role and term of one of its replicas: prefer a leader, and then the
-        // highest term. An unreachable node is drawn as a follower in term 0. The term is not
-        // printed, because leaders of different ranges would seem to share one term.
+        // A node hosts replicas of several ranges, but its symbol has one role and one term color.
+        // Take them from a replica that leads, if any, and then prefer the highest term. An
+        // unreachable node is drawn as a follower in term 0. The term's number is not printed,
+        // because leaders of different ranges would seem to share one term.
         let replicas = arcs.iter().filter_map(|arc| {
             let leads = self.scene.replica_role(arc.owner, node)? == ReplicaRole::Leader;
             Some((leads, self.scene.term(arc.owner).unwrap_or(0)))
@@ -260,10 +267,13 @@ impl RangesProps {
             self.node_center(range.replicas.iter().find(|replica| replica.leaving)?.node)?;
         let (to_x, to_y) =
             self.node_center(range.replicas.iter().find(|replica| replica.arriving)?.node)?;
-        // Curve through the center to avoid the other nodes.
+        // The diagram's center is (0, 0), so scaling a point moves it toward the center. Move both
+        // ends just outside their nodes. The arrow bends toward the center to avoid the other
+        // nodes.
         let scale = 1.0 - (self.node_radius() + 12.0) / NODE_ORBIT_RADIUS;
         let [from_x, from_y, to_x, to_y] = [from_x, from_y, to_x, to_y].map(|value| value * scale);
-        // The arrowhead's two ends lie slightly inward of the tip, one on each side.
+        // One end of the arrowhead: 15% closer to the center than the tip, and offset sideways by
+        // `side` times the tip's distance from the center.
         let barb = |side: f64| {
             format!(
                 "{:.1} {:.1}",
@@ -310,7 +320,9 @@ mod tests {
         };
         // An empty bound means that the range is unbounded on that side.
         assert_eq!(owners(&[]), "- ");
+        // Two ranges cover all keys, so the main group has no arc.
         assert_eq!(owners(&[["", "b"], ["b", ""]]), "+ +b ");
+        // The main group owns the keys before "a", from "b" to "ca", and from "cz" on.
         assert_eq!(owners(&[["a", "b"], ["ca", "cz"]]), "- +a -b +ca -cz ");
     }
 }

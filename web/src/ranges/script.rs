@@ -30,7 +30,7 @@ pub struct Lesson {
 pub struct LessonStep {
     /// The catalog key of the caption.
     pub text: &'static str,
-    /// `None` in the last step.
+    /// Builds the action that the reader must perform to continue. `None` in the last step.
     task: Option<fn(&Cluster) -> Event>,
 }
 
@@ -151,46 +151,51 @@ mod tests {
 
     #[test]
     fn captions_hold_at_any_reading_speed() {
-        // For each step: nodes, voters, nodes with replicas, the maximum replicas per node, and the
-        // minimum number of nodes that lead a range.
-        let claims: [&[[usize; 5]]; 2] = [
-            &[
-                [5, 5, 0, 0, 0],
-                [5, 5, 0, 0, 0],
-                [5, 5, 3, 1, 1],
-                [5, 5, 3, 1, 1],
-                [5, 5, 5, 2, 2],
-                [5, 5, 4, 2, 2],
-                [5, 5, 4, 3, 2],
-                [4, 3, 3, 3, 2],
-            ],
-            &[
-                [3, 3, 3, 4, 2],
-                [4, 3, 4, 3, 2],
-                [5, 5, 5, 3, 2],
-                [4, 3, 4, 3, 2],
-                [3, 3, 3, 4, 2],
-            ],
+        // Each row is the cluster that one step's caption describes. The columns are: nodes, voters
+        // of the main group, nodes with replicas, most replicas on one node, and nodes that lead a
+        // range.
+        let partitioned_store: &[[usize; 5]] = &[
+            [5, 5, 0, 0, 0], // At the start, there are no ranges.
+            [5, 5, 0, 0, 0], // After writing a key.
+            [5, 5, 3, 1, 1], // After adding "carts".
+            [5, 5, 3, 1, 1], // After writing a key to "carts".
+            [5, 5, 5, 2, 2], // After adding "orders".
+            [5, 5, 4, 2, 2], // After draining S1.
+            [5, 5, 4, 3, 2], // While "carts" is being split.
+            [4, 3, 3, 3, 2], // After crashing the leader of "carts".
         ];
-        for (lesson, claims) in LESSONS.iter().zip(claims) {
+        let scaling: &[[usize; 5]] = &[
+            [3, 3, 3, 4, 2], // At the start, every node has all four ranges.
+            [4, 3, 4, 3, 2], // After S4 joins.
+            [5, 5, 5, 3, 2], // After S5 joins.
+            [4, 3, 4, 3, 2], // After S5 leaves.
+            [3, 3, 3, 4, 2], // After S1 crashes.
+        ];
+        for (lesson, claims) in LESSONS.iter().zip([partitioned_store, scaling]) {
             assert_eq!(lesson.steps.len(), claims.len());
             // `pause` is the number of ticks that the reader spends on each caption.
             for pause in [0, 7, 33, 200] {
                 let mut run = Driver::of_link(&Link::start(lesson.id));
                 for (step, claim) in claims.iter().enumerate() {
                     assert_eq!(run.state().progress.step, step, "{}", lesson.id);
-                    let actual = measure(&run);
-                    // The first four numbers must match exactly. The last is a lower bound.
-                    assert_eq!(actual[..4], claim[..4], "{} at {step}", lesson.id);
-                    assert!(actual[4] >= claim[4], "{} at {step}", lesson.id);
+                    let [counts @ .., leading_nodes] = measure(&run);
+                    let [expected_counts @ .., min_leading_nodes] = *claim;
+                    assert_eq!(counts, expected_counts, "{} at {step}", lesson.id);
+                    assert!(
+                        leading_nodes >= min_leading_nodes,
+                        "{} at {step}",
+                        lesson.id
+                    );
                     // Only this step begins while a split is still copying keys.
                     let is_splitting = (lesson.id, step) == ("partitioned-store", 6);
                     assert_eq!(run.scene().copying().is_some(), is_splitting);
 
                     (0..pause).for_each(|_| assert!(run.forward()));
+                    // Perform the step's task, and play until the next caption.
                     run.handle_lesson_command(&LessonCommand::Continue).unwrap();
                     run.handle_lesson_command(&LessonCommand::Skip).unwrap();
                 }
+                // Heal the cluster and run the simulator's final checks.
                 run.state().cluster.clone().finish().unwrap();
             }
         }

@@ -35,8 +35,9 @@ impl Simulation for State {
         self.run_tick(None)
     }
 
-    /// Fails only if the run has ended. An action that the cluster rejects, as can happen in a link
-    /// from an older release, stays in the run, and its timeline marker shows the error.
+    /// Runs one tick that begins with the action. Fails only if the run has ended. A link from an
+    /// older release may contain an action that the cluster now rejects. That action stays in the
+    /// run, and its timeline marker shows the error.
     fn act_at(&mut self, action: &Operation, _: u64) -> Result<(), ActionError> {
         let has_ended = !self.run_tick(Some(&action.0));
         if has_ended {
@@ -71,13 +72,13 @@ impl Simulation for State {
 
 impl State {
     /// Whether no further tick can run.
-    pub fn is_final(&self) -> bool {
+    pub fn has_ended(&self) -> bool {
         self.tick >= MAX_TICKS || self.cluster.violation().is_some()
     }
 
     /// Runs one tick and records its timeline markers. Returns false if the run has ended.
     fn run_tick(&mut self, action: Option<&Event>) -> bool {
-        if self.is_final() {
+        if self.has_ended() {
             return false;
         }
         let before = Counters::of(&self.cluster);
@@ -94,11 +95,11 @@ impl State {
     }
 }
 
-/// Counters that add a timeline marker when they increase.
+/// Counters that are compared before and after a tick. Each increase gets a timeline marker.
 struct Counters {
     /// The range map's version, which each placement decision increments.
     generation: u64,
-    /// Indexed by group.
+    /// The number of elections in each Raft group, indexed by group.
     elections: Vec<u64>,
     /// The highest node ID in the main group.
     newest_member: u64,
@@ -124,7 +125,8 @@ impl Counters {
         let now = Counters::of(cluster);
         let map = cluster.map();
         let mut notes = Vec::new();
-        // Nodes join on their own initiative, so the range map has no decision for a join.
+        // Other changes appear as placement decisions in the range map. A join does not, because
+        // the node itself requests it, so detect it from the members of the main group.
         let newest = now.newest_member;
         if newest > self.newest_member {
             notes.push(Note::new(Commit, move || t!("ranges.joined", newest)));

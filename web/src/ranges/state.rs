@@ -15,11 +15,14 @@ const WORDS: [&str; 19] = [
 ];
 /// Ticks between background writes.
 const WRITE_INTERVAL_TICKS: u64 = 14;
-/// Writes are animated in slow motion. At these ages, in ticks, a write reaches its letter on the
-/// ring, leaves it, and reaches the leader. Replication to the followers takes the last duration.
+/// The diagram draws the key space as a ring of letters, and animates each write in slow motion. At
+/// this age, in ticks, a write reaches its key's letter on the ring.
 pub const REACHES_RING_AGE: u64 = 4;
+/// The age at which a write leaves the ring and moves toward the leader of its range.
 pub const LEAVES_RING_AGE: u64 = 6;
+/// The age at which a write reaches that leader.
 pub const REACHES_LEADER_AGE: u64 = 10;
+/// The ticks that the animation from the leader to the followers takes.
 pub const REPLICATION_TICKS: u64 = 4;
 /// Ticks after which a simulated client has timed out.
 const CLIENT_TIMEOUT_TICKS: u64 = 210;
@@ -63,10 +66,10 @@ pub struct Progress {
     /// The step whose text is shown, and the tick at which it began.
     pub step: usize,
     pub started_at: u64,
-    /// The tick at which its task was done.
+    /// The tick at which the reader performed the action that this step asks for.
     pub completed_at: Option<u64>,
-    /// The tick at which the reader departed from the script.
-    pub detour_tick: Option<u64>,
+    /// The tick at which the reader first performed an action that the lesson did not ask for.
+    pub left_script_at: Option<u64>,
 }
 
 /// The simulated sharded cluster at one tick.
@@ -142,13 +145,14 @@ impl State {
     /// The action that the lesson is waiting for.
     pub fn task(&self) -> Option<Event> {
         let is_waiting =
-            self.progress.completed_at.is_none() && self.progress.detour_tick.is_none();
+            self.progress.completed_at.is_none() && self.progress.left_script_at.is_none();
         self.lesson
             .filter(|_| is_waiting)?
             .task(self.progress.step, &self.cluster)
     }
 
-    /// Runs one tick, which begins with this action. The tick passes even if the action fails.
+    /// Runs one tick. It begins with `action`, or else with a background write if one is due. The
+    /// tick passes even if the action fails.
     pub fn advance(&mut self, action: Option<&Event>) -> Result<(), ActionError> {
         let lesson = self.lesson;
         let step = self.progress.step;
@@ -158,7 +162,7 @@ impl State {
             if self.task().as_ref() == Some(action) {
                 self.progress.completed_at = Some(self.tick);
             } else {
-                self.progress.detour_tick.get_or_insert(self.tick);
+                self.progress.left_script_at.get_or_insert(self.tick);
             }
             outcome = self.apply(action);
         } else if lesson.is_none_or(|lesson| step >= lesson.load_from_step) {
@@ -169,20 +173,21 @@ impl State {
         self.tick += 1;
         self.update_writes();
         // The lesson moves to its next step once the effects of the completed task have played out.
-        let is_step_over = |since| match lesson.and_then(|lesson| lesson.task(step, &self.cluster))
-        {
+        let step_task = || lesson.and_then(|lesson| lesson.task(step, &self.cluster));
+        let is_step_over = |completed_at| match step_task() {
             // After a split, move on as soon as the first key is visibly migrating, because the next
             // step crashes a node during the migration.
             Some(Event::Change(RangeChange::Split { .. })) => self
                 .writes
                 .iter()
                 .any(|write| write.migration.is_some() && write.age > 1),
+            // Otherwise, wait for the length of a write's animation and until the cluster is idle.
             _ => {
-                self.tick >= since + REACHES_LEADER_AGE + REPLICATION_TICKS
+                self.tick >= completed_at + REACHES_LEADER_AGE + REPLICATION_TICKS
                     && self.cluster.is_idle()
             }
         };
-        if self.progress.detour_tick.is_none()
+        if self.progress.left_script_at.is_none()
             && self.progress.completed_at.is_some_and(is_step_over)
         {
             self.progress = Progress {
@@ -194,16 +199,18 @@ impl State {
         outcome
     }
 
-    /// Starts a background write if one is due. Keys of the main group are skipped, because a range
-    /// cannot be added over existing keys. One client stays idle for the reader's own writes.
+    /// Starts a background write if one is due. It only writes keys that belong to a range. All
+    /// other keys belong to the main group, and writing them would keep the reader from adding a
+    /// range there, because a range cannot be added over existing keys.
     fn generate_load(&mut self) {
         let key = WORDS[(self.tick / WRITE_INTERVAL_TICKS) as usize % WORDS.len()];
         let owner = |key: &str| Some(self.cluster.map().range_of(key.as_bytes())?.group);
         let waiting = || self.writes.iter().filter(|write| write.acked_at.is_none());
-        // Limit the load to two unacknowledged writes, in different ranges.
-        let is_free =
+        // Allow at most two unacknowledged writes, in different ranges, so that a client stays idle
+        // for the reader's own writes.
+        let has_capacity =
             waiting().count() < 2 && waiting().all(|other| owner(&other.key) != owner(key));
-        if self.tick.is_multiple_of(WRITE_INTERVAL_TICKS) && owner(key).is_some() && is_free {
+        if self.tick.is_multiple_of(WRITE_INTERVAL_TICKS) && owner(key).is_some() && has_capacity {
             _ = self.apply(&write(key));
         }
     }

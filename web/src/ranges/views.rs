@@ -14,7 +14,7 @@ use std::rc::Rc;
 impl State {
     /// The scene to draw. `tick_ms` is the real duration of a tick in milliseconds, or 0 while
     /// paused.
-    pub fn scene(&self, tick_ms: u32, is_over: bool) -> Scene {
+    pub fn scene(&self, tick_ms: u32, cannot_continue: bool) -> Scene {
         let cluster = &self.cluster;
         let mut view = cluster.view().clone();
         // The map records migration progress only periodically, so use the current counts.
@@ -28,18 +28,18 @@ impl State {
             cut_off: self.cut_off.clone(),
             writes: self.writes.clone(),
             tick_ms,
-            status: self.status(is_over),
+            status: self.status(cannot_continue),
             ..Scene::default()
         }
     }
 
     /// The status line: a violation, or why the cluster cannot make progress. Empty if all is well.
-    /// `is_over` means that the run cannot record another tick.
-    pub(super) fn status(&self, is_over: bool) -> String {
+    /// `cannot_continue` means that the run cannot record another tick.
+    pub(super) fn status(&self, cannot_continue: bool) -> String {
         let cluster = &self.cluster;
         let state = match cluster.violation() {
             Some(violation) => return t!("ranges.violated", violation),
-            None if is_over => t!("ranges.full"),
+            None if cannot_continue => t!("ranges.full"),
             None if cluster.is_out_of_ids() => {
                 t!("ranges.out-of-ids")
             }
@@ -81,8 +81,8 @@ impl State {
         let progress = self.progress;
         let step_number = progress.step + 1;
         let step_count = lesson.steps.len();
-        // `Task` needs an action of a single Raft group, which cannot express a change to the
-        // sharded cluster. `StopFaults` is only a placeholder.
+        // `Task::action` is an action on a single Raft group, and cannot express a change to the
+        // sharded cluster. The UI only uses it to pick a hint, and `StopFaults` has none.
         let to_task = |event| Task {
             text: action_label(&event),
             action: SimAction::StopFaults,
@@ -101,14 +101,16 @@ impl State {
             } else {
                 LessonStatus::Running
             },
-            is_on_branch: progress.detour_tick.is_none() || step_number == step_count,
+            // Whether the run still follows the script. The last step has no task, so any action is
+            // fine.
+            is_on_branch: progress.left_script_at.is_none() || step_number == step_count,
             forks: Vec::new(),
             challenge: None,
         })
     }
 
     /// One range's run so far, with the mapping from its replica IDs to nodes.
-    pub fn group(&self, name: &str) -> (Recording, Replicas) {
+    pub fn group_recording(&self, name: &str) -> (Recording, Replicas) {
         let cluster = &self.cluster;
         let Some(range) = cluster.map().groups().find(|range| range.name == name) else {
             return (cluster.run_of(MAIN_GROUP).into(), Replicas::default());

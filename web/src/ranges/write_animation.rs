@@ -81,12 +81,9 @@ impl RangesProps {
                 .replica_role(owner, *node)
                 .filter(|_| self.scene.is_reachable(*node))?;
             let to = self.inner_edge(*node).filter(|_| leader != Some(*node))?;
-            let position = self.interpolate(
-                end,
-                to,
-                write.age.checked_sub(write.acked_at?)?,
-                REPLICATION_TICKS - 1,
-            );
+            let ticks_since_ack = write.age.checked_sub(write.acked_at?)?;
+            // The write is removed after `REPLICATION_TICKS`, so the dot arrives one tick earlier.
+            let position = self.interpolate(end, to, ticks_since_ack, REPLICATION_TICKS - 1);
             Some(
                 html! { <circle key={*node} class="copy" r="6" style={translate_style(position)} /> },
             )
@@ -102,6 +99,7 @@ impl RangesProps {
             label: label.clone(),
             term: self.scene.term(owner).unwrap_or(0),
         };
+        // `handed` is the CSS class of a key that is migrating between ranges.
         Some(html! {
             <g key={write.key.clone()} class={classes!("trip", self.scene.color(owner), write.migration.map(|_| "handed"))} data-key={label.clone()}
                 data-to={owner_name(owner).to_string()}>
@@ -117,6 +115,8 @@ impl RangesProps {
     /// The point inside the ring at which a write touches a node without covering it.
     fn inner_edge(&self, node: u64) -> Option<Point> {
         let (x, y) = self.node_center(node)?;
+        // The diagram's center is (0, 0), so scaling moves the point from the node toward the
+        // center.
         let fraction = 1.0 - (self.node_radius() + CLEARANCE) / f64::hypot(x, y);
         Some((x * fraction, y * fraction))
     }

@@ -176,11 +176,13 @@ mod tests {
     #[test]
     fn overlapping_markers_are_hidden() {
         let mut row = MarkerRow::default();
-        // Arguments: the marker's kind, its position, and whether it yields to other kinds.
-        assert!(row.try_place('a', 0.1, false));
-        assert!(!row.try_place('a', 0.102, false));
-        assert!(row.try_place('b', 0.102, false));
-        assert!(!row.try_place('a', 0.103, true));
-        assert!(row.try_place('b', 0.2, true));
+        let yields_to_same_kind = false;
+        let yields_to_any_kind = true;
+        // The positions from 0.1 to 0.103 are close enough to overlap.
+        assert!(row.try_place("fault", 0.1, yields_to_same_kind));
+        assert!(!row.try_place("fault", 0.102, yields_to_same_kind));
+        assert!(row.try_place("leader", 0.102, yields_to_same_kind));
+        assert!(!row.try_place("fault", 0.103, yields_to_any_kind));
+        assert!(row.try_place("leader", 0.2, yields_to_any_kind));
     }
 }

@@ -159,6 +159,7 @@ pub fn reveal(pane: Pane) {
         let button = format!(".edge.{} .fold[aria-expanded='false']", pane.id());
         document.query_selector(&button).ok().flatten()
     });
+    // Click the pane's button, so that its `Edge` component updates its own state too.
     if let Some(Ok(button)) = closed.map(JsCast::dyn_into::<HtmlElement>) {
         button.click();
     }
@@ -201,7 +202,9 @@ pub fn Edge(props: &EdgeProps) -> Html {
         Callback::from(move |event: PointerEvent| {
             if let Some((from, size)) = *drag_start.borrow() {
                 let delta = pointer_position(&event) - from;
-                // The logs pane is above its edge, and the side column is to the right of its edge.
+                // The logs pane is above its handle, so it grows when the pointer moves down. The
+                // side column is to the right of its handle, so it shrinks when the pointer moves
+                // right.
                 set_size(
                     pane,
                     Some(size + if pane == Pane::Logs { delta } else { -delta }),

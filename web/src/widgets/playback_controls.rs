@@ -91,8 +91,9 @@ pub struct SpeedMenuProps {
     pub hash: AttrValue,
     pub branches: Rc<Vec<BranchInfo>>,
     pub branch: usize,
-    /// The elements that the frame loop writes the time to, and marks while it skips idle time.
+    /// The element to which the frame loop writes the time.
     pub clock: NodeRef,
+    /// The indicator that the frame loop turns on while idle time is being skipped.
     pub skip: NodeRef,
     /// Whether single-key shortcuts, which tooltips name, are enabled.
     pub character_keys: bool,

@@ -27,9 +27,9 @@ impl SizeWatch {
             }
         });
         measure();
-        // Rendering for a size can change that size slightly: the clients scale with the stage and
-        // take space from it. Inside the observer's callback the browser would report that as a
-        // loop, so defer it.
+        // Reporting a size causes a render, which can resize the element again. For example, the
+        // client buttons grow with the node diagram and take space from it. The browser raises an
+        // error if that happens inside the observer's callback, so report the size from a timer.
         let pending = Cell::new(None);
         let report = Closure::<dyn FnMut()>::new(move || {
             let measure = measure.clone();

@@ -27,13 +27,13 @@ const LABEL_PADDING: f64 = 10.0;
 
 /// The time at the right edge. It grows in steps, so that the timeline does not creep.
 #[must_use]
-pub fn horizon(end: u64) -> u64 {
-    let mut horizon = 400_000_u64;
+pub fn axis_end(end: u64) -> u64 {
+    let mut axis_end = 400_000_u64;
     // Start at 400 ms and grow by 25% until at least 4% of the width is free.
-    while horizon - horizon / 25 < end && horizon < u64::MAX {
-        horizon = horizon.saturating_add(horizon / 4);
+    while axis_end - axis_end / 25 < end && axis_end < u64::MAX {
+        axis_end = axis_end.saturating_add(axis_end / 4);
     }
-    horizon
+    axis_end
 }
 
 #[derive(Properties, PartialEq)]
@@ -44,8 +44,8 @@ pub struct TimelineProps {
     pub now: u64,
     /// Whether nothing is recorded after the playhead.
     pub at_end: bool,
-    /// Whether the run is that of the Ranges view. Only there are commits marked, because they are
-    /// placement decisions.
+    /// Whether the run is that of the Ranges view. Only that view draws `Commit` marks, which stand
+    /// for replica placement decisions and joins there.
     pub shows_ranges: bool,
     /// Whether the data is from a real cluster. It then fills the width, and elections link to
     /// replays.
@@ -65,25 +65,25 @@ pub struct TimelineProps {
 #[function_component]
 pub fn TimelineBar(props: &TimelineProps) -> Html {
     let data = &props.data;
-    let horizon = if props.is_live {
+    let axis_end = if props.is_live {
         data.end_time.max(1)
     } else {
-        horizon(data.end_time)
+        axis_end(data.end_time)
     };
     let scrub = use_scrub(
         props
             .dispatch
-            .reform(move |fraction: f64| Action::SeekTime((fraction * horizon as f64) as u64)),
+            .reform(move |fraction: f64| Action::SeekTime((fraction * axis_end as f64) as u64)),
     );
     let (width, _) = use_size(&scrub.bar);
     let seconds = format!("{:.1}", data.end_time as f64 / 1e6);
     html! {
         <div id="timeline" class={props.at_end.then_some("at-end")} ref={scrub.bar} role="slider" tabindex="0"
-            aria-label={t!("time.timeline", seconds)} aria-valuemin="0" aria-valuemax={(horizon / 1_000).to_string()}
+            aria-label={t!("time.timeline", seconds)} aria-valuemin="0" aria-valuemax={(axis_end / 1_000).to_string()}
             aria-valuenow={(props.now / 1_000).to_string()} aria-valuetext={format!("{:.3} s", props.now as f64 / 1e6)}
             onpointerdown={scrub.down} onpointermove={scrub.moved} onkeydown={key_handler(&props.dispatch)}
             onpointerup={scrub.stop.clone()} onpointercancel={scrub.stop}>
-            <Track data={data.clone()} {width} {horizon} is_live={props.is_live} periods={props.periods.clone()}
+            <Track data={data.clone()} {width} {axis_end} is_live={props.is_live} periods={props.periods.clone()}
                 at_end={props.at_end} shows_ranges={props.shows_ranges} lang={props.lang} dispatch={&props.dispatch} />
             <div class="playhead" ref={&props.playhead} />
         </div>
@@ -111,7 +111,7 @@ fn key_handler(dispatch: &Callback<Action>) -> Callback<KeyboardEvent> {
 struct TrackProps {
     data: Rc<Timeline>,
     width: f64,
-    horizon: u64,
+    axis_end: u64,
     is_live: bool,
     periods: Option<Rc<Vec<Period>>>,
     at_end: bool,
@@ -124,7 +124,7 @@ struct TrackProps {
 #[function_component]
 fn Track(props: &TrackProps) -> Html {
     let data = &props.data;
-    let x = |time: u64| props.width * time as f64 / props.horizon as f64;
+    let x = |time: u64| props.width * time as f64 / props.axis_end as f64;
     let periods = props
         .periods
         .clone()
@@ -142,8 +142,8 @@ fn Track(props: &TrackProps) -> Html {
             width
         };
         let (term, labels) = labels(*phase);
-        // In the Ranges view every range has its own terms, so say that these are the terms of
-        // `main`.
+        // In the Ranges view every range has its own terms. The timeline shows those of the main
+        // Raft group, so its labels say so.
         let in_main = |label| t!("timeline.in_main", label);
         let labels = if props.shows_ranges {
             labels.into_iter().map(in_main).collect()
@@ -178,6 +178,8 @@ fn Track(props: &TrackProps) -> Html {
         } else {
             Rank::Fault
         };
+        // An election's mark offers a replay. Any other mark without a user action gets a caption
+        // only on a live cluster.
         let text = match action_label(mark) {
             _ if mark.kind == TimelineMarkerKind::Leader => t!("replay.play").to_string(),
             None if props.is_live => mark.text.clone(),
@@ -213,8 +215,8 @@ fn Track(props: &TrackProps) -> Html {
     let caption = |(left, text): (f64, String)| {
         html! { <span class="caption" style={format!("left:{left:.1}px")}>{ text }</span> }
     };
-    // Each mark is a clickable dot. Of overlapping dots, only the last and the important ones are
-    // drawn.
+    // Each mark is a clickable dot. A dot that the next one would cover is left out, unless it
+    // marks an election, a commit or a violation.
     let mark = |(index, mark): (usize, &&TimelineMarker)| {
         let left = x(mark.time);
         let is_covered = marks
@@ -303,8 +305,8 @@ mod tests {
     #[test]
     fn the_right_edge_is_ahead_of_the_end() {
         for end in [0, 999_999, 1_000_000, 5_000_000, 3_600_000_000] {
-            assert!(horizon(end) > end);
-            assert!(horizon(end) <= end.max(400_000) * 4 / 3);
+            assert!(axis_end(end) > end);
+            assert!(axis_end(end) <= end.max(400_000) * 4 / 3);
         }
     }
 }

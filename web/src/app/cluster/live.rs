@@ -87,6 +87,7 @@ impl Cluster for Live {
         // The feed has one line for a won election, with a button that replays the election's steps.
         // Only the main Raft group has replays, so the feed of a range lists every step.
         let is_election_step = match kind {
+            // These changes of leadership always keep their own line.
             Kind::BecameLeader { .. }
             | Kind::TransferStarted { .. }
             | Kind::BecameFollower {
@@ -95,7 +96,8 @@ impl Cluster for Live {
             Kind::ElectionPutOff { .. } | Kind::AppendedNoop { .. } => true,
             kind => is_election(kind),
         };
-        is_narrated(kind) && !is_routine(kind) && !(is_election_step && self.range().is_none())
+        let is_left_to_replay = is_election_step && self.range().is_none();
+        is_narrated(kind) && !is_routine(kind) && !is_left_to_replay
     }
 
     fn intervene(&mut self, action: &SimAction) -> Result<Option<Undo>, String> {

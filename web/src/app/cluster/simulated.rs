@@ -27,7 +27,7 @@ pub trait Playback: Cluster {
     fn replicas(&self) -> Replicas;
     /// The last `limit` client requests up to a position, oldest first.
     fn requests(&self, until: u64, limit: usize) -> Vec<TimelineMarker>;
-    /// The last writes, including those that were overwritten.
+    /// The log entries of the last writes, including entries that a later leader overwrote.
     fn recent_writes(&self) -> Vec<EntryView>;
 }
 
@@ -36,7 +36,7 @@ pub struct Status {
     pub speed: i32,
     pub skips_idle: bool,
     /// Whether idle time is being fast-forwarded right now.
-    pub skipping: bool,
+    pub is_skipping_idle: bool,
     pub branch: usize,
     /// The numbers of the current and the last event.
     pub position: (u64, u64),
@@ -56,7 +56,7 @@ impl<M: Model> Playback for Driver<M> {
         Status {
             speed: self.speed(),
             skips_idle: self.skips_idle(),
-            skipping: self.skipping(),
+            is_skipping_idle: self.is_skipping_idle(),
             branch: history.branch(),
             position: (history.position(), history.end()),
         }
@@ -173,8 +173,12 @@ impl<M: Model> Cluster for Driver<M> {
             Back => _ = self.back(),
             Forward => _ = self.forward(),
             PreviousNotableEvent => _ = self.previous_notable_event(),
-            NextNotableEvent if self.next_notable_event() => {}
-            NextNotableEvent => return SeekOutcome::Failed(t!("app.no-landmark")),
+            NextNotableEvent => {
+                let found = self.next_notable_event();
+                if !found {
+                    return SeekOutcome::Failed(t!("app.no-landmark"));
+                }
+            }
             Seek(position) => self.seek(position),
             Start => self.seek(0),
             Action::End => self.seek_end(),

@@ -52,7 +52,7 @@ pub struct KeyContext<'a> {
 
 /// Resolves a key name. Returns `None` if the key does nothing in this context.
 #[must_use]
-pub fn read(name: &str, context: KeyContext<'_>) -> Option<KeyCommand> {
+pub fn resolve_key(name: &str, context: KeyContext<'_>) -> Option<KeyCommand> {
     let shortcut = lookup(name, context.caps)?;
     if context.caps.requires_unlock && !context.unlocked && shortcut.is_fault() {
         return dispatch(Action::Toast(t!("lock.locked").to_string()));
@@ -287,7 +287,7 @@ mod tests {
             unlocked,
             lesson: false,
         };
-        read(key, context)
+        resolve_key(key, context)
     }
 
     fn press(key: &str, selection: Selection) -> Option<KeyCommand> {
@@ -375,7 +375,13 @@ mod tests {
             unlocked: false,
             lesson: true,
         };
-        assert_eq!(read("PageDown", context), Some(KeyCommand::ContinueLesson));
-        assert_eq!(read("PageUp", context), Some(KeyCommand::PreviousCaption));
+        assert_eq!(
+            resolve_key("PageDown", context),
+            Some(KeyCommand::ContinueLesson)
+        );
+        assert_eq!(
+            resolve_key("PageUp", context),
+            Some(KeyCommand::PreviousCaption)
+        );
     }
 }

@@ -27,7 +27,8 @@ pub struct ConsoleState {
 }
 
 impl App {
-    /// The tabs of the side card. A production cluster has no demo clients.
+    /// The tabs of the side card. A cluster that accepts no faults, such as a production cluster,
+    /// has no demo clients and so no Clients tab.
     pub fn console_tabs(&self) -> &'static [Tab] {
         use Tab::{Clients, Events, Feed, Figure2, Inspect};
         match self.faults() {
@@ -40,7 +41,7 @@ impl App {
         match &self.console {
             _ if self.router.shows_ranges => LivePage::Ranges,
             // A recording has no Data or Metrics tab.
-            _ if self.is_recorded() => LivePage::Cluster,
+            _ if self.shows_recording() => LivePage::Cluster,
             ConsoleState {
                 shows_data: true, ..
             } => LivePage::Data,
@@ -64,10 +65,11 @@ impl App {
         }
     }
 
-    /// Closes an automatic replay that has ended. A user without the root role may only see keys,
-    /// and so stays on the Data tab.
+    /// Applies the changes to the live console that need no user action.
     pub(in crate::app) fn refresh_console(&mut self) {
+        // A user without the root role may only see keys, and so stays on the Data tab.
         self.console.shows_data |= self.cached_metrics().access == Access::KeysOnly;
+        // Close an automatic slow-motion replay once it has ended.
         let mut shared = self.shared.borrow_mut();
         if shared.replay.as_ref().is_some_and(Player::should_close) {
             shared.replay = None;
@@ -92,19 +94,21 @@ impl App {
     /// Opens another tab of Live.
     pub fn open_live_page(&mut self, ctx: &Context<Self>, page: LivePage) {
         self.close_replay();
-        if self.router.shows_ranges != (page == LivePage::Ranges) {
-            self.show_ranges(ctx, !self.router.shows_ranges);
+        let opens_ranges = page == LivePage::Ranges;
+        if self.router.shows_ranges != opens_ranges {
+            // This starts a browser history entry too.
+            self.show_ranges(ctx, opens_ranges);
         } else if self.live_page() != page {
-            self.before_run_change(ctx);
+            self.start_browser_history_entry(ctx);
         }
-        self.console.shows_data = page == LivePage::Data && !self.is_recorded();
+        self.console.shows_data = page == LivePage::Data && !self.shows_recording();
         self.console.shows_metrics = page == LivePage::Metrics;
     }
 
     /// Opens a prefix or key on the Data tab.
     pub fn browse(&mut self, ctx: &Context<Self>, location: DataLocation) {
         if !self.console.shows_data || self.console.data_location != location {
-            self.before_run_change(ctx);
+            self.start_browser_history_entry(ctx);
         }
         self.console.shows_data = true;
         self.console.shows_metrics = false;
@@ -144,9 +148,11 @@ impl App {
         let past = self.is_past();
         let cached = self.cached_metrics();
         let allows_faults = self.faults() != FaultSupport::None;
+        // Whether the cluster keeps its quorum if one more voter fails.
         let has_spare = cached.current().and_then(|stats| stats.spare_voters) > Some(0);
+        // The server hides some statistics from a caller without the root role.
         let signed_out = cached.stats.as_ref().is_some_and(|stats| stats.hidden);
-        // With this view, the health summary can offer to undo injected faults.
+        // The health summary offers to undo injected faults only if it is given the cluster view.
         let undoable = (allows_faults && !past).then_some(&*self.feed.view);
         html! { <>
             <main class="console">

@@ -71,7 +71,8 @@ impl App {
         }
     }
 
-    /// The latest narration line, with the comparison that decided its outcome.
+    /// The latest narration line, and the values that the node compared to reach its decision, if
+    /// any, such as two terms.
     pub fn latest_narration(&self) -> Option<(String, Option<String>)> {
         let line = self.feed.lines.first()?;
         let compared = line

@@ -30,6 +30,7 @@ impl App {
         };
         let status = live.status();
         let unlocked = self.lock.unlocked;
+        // A user without the root role may only see the Data tab, and so gets no tab bar.
         let has_tabs = self.cached_metrics().access != Access::KeysOnly;
         let (long, short) = if unlocked {
             (t!("lock.lock"), t!("lock.lock_short"))
@@ -46,6 +47,8 @@ impl App {
                     { tab("tab-ranges", t!("bar.ranges"), LivePage::Ranges) }
                 </div>
             }
+            // Offer the lock once a node is known. A user without tabs always gets it, to edit
+            // keys.
             if status.total > 0 || !has_tabs {
                 <button id="arm" class={unlocked.then_some("unlocked")} onclick={dispatch.reform(move |_| Action::Unlock(!unlocked))}>
                     <span class="long">{ long }</span><span class="short">{ short }</span>
@@ -56,14 +59,13 @@ impl App {
 
     /// A notice about the login, the connection or the recording, if there is one.
     pub(in crate::app) fn live_notice(&self, live: &Live) -> Html {
-        let known = self.cached_metrics();
+        let metrics = self.cached_metrics();
         let status = live.status();
-        let content = match (
-            known.access,
-            status
-                .serving_node
-                .filter(|_| live.disconnected_for().is_some()),
-        ) {
+        // The node that served this page, if the connection to it is lost.
+        let lost_node = status
+            .serving_node
+            .filter(|_| live.disconnected_for().is_some());
+        let content = match (metrics.access, lost_node) {
             (Access::Expired, _) => {
                 // The server responds to a reload with its sign-in form.
                 let reload = |_| _ = web_sys::window().map(|window| window.location().reload());
@@ -75,8 +77,9 @@ impl App {
             (Access::KeysOnly, _) => t!("console.keys_only").into(),
             (Access::Root, Some(node)) => html! { <>
                 { t!("console.server_lost", node) }
-                { other_consoles(&known, node) }
-                if !self.has_work_in_progress() { { automatic_switch(&known, node) } }
+                // Link to the other nodes' consoles, and go to one of them after a countdown.
+                { other_consoles(&metrics, node) }
+                if !self.has_work_in_progress() { { automatic_switch(&metrics, node) } }
             </> },
             _ if live.is_saved_replay() && self.replays.is_site_example => {
                 t!("replay.on_site").into()
@@ -84,11 +87,14 @@ impl App {
             _ if status.message.is_empty() => return html! {},
             _ => status.message.into(),
         };
+        // Without any nodes to draw, the notice is the only content of the Cluster tab.
         let is_alone = self.feed.view.nodes.is_empty() && self.shows_cluster();
         html! { <p id="live-notice" class={classes!("notice", is_alone.then_some("alone"))} role="status">{ content }</p> }
     }
 
-    /// Whether leaving the page could lose an edit, a failover test or a place in the history.
+    /// Whether leaving the page could lose the user's place in the history, or a change in
+    /// progress. Key edits and failover tests need the lock open, and happen outside the Cluster
+    /// tab.
     fn has_work_in_progress(&self) -> bool {
         self.is_past() || self.lock.unlocked && !self.shows_cluster()
     }
@@ -114,20 +120,22 @@ impl App {
         let dispatch = &self.callbacks.dispatch;
         let timeline = &self.feed.live_timeline;
         let is_running = shared.cluster().is_running();
-        let origin = shared.origin;
+        let timeline_start = shared.timeline_start;
         let is_replay = shared.replay.is_some();
         let end = self.feed.timeline.end_time;
-        // The timeline widget counts from 0, whereas the cluster's history starts at `origin`.
+        // The timeline widget counts from 0, whereas the cluster's history starts at
+        // `timeline_start`.
         let seek = dispatch.reform(move |action| match action {
             // Seeking to the right edge returns to the present, which keeps moving.
             Action::SeekTime(time) if time >= end => Action::End,
-            Action::SeekTime(time) => Action::SeekTime(origin + time),
+            Action::SeekTime(time) => Action::SeekTime(timeline_start + time),
             action => action,
         });
+        // The cursor is the past moment that is shown, if any.
         let is_present = !is_replay && timeline.cursor.is_none();
         html! { <>
             { playback_controls::buttons(dispatch, is_running, &Labels::of_run(is_running)) }
-            <TimelineBar data={self.feed.timeline.clone()} now={self.feed.snapshot.view.now.saturating_sub(origin)} at_end={is_present}
+            <TimelineBar data={self.feed.timeline.clone()} now={self.feed.snapshot.view.now.saturating_sub(timeline_start)} at_end={is_present}
                 is_live=true periods={self.feed.periods.clone()} shows_ranges=false playhead={&shared.animated.playhead}
                 lang={text::language()} dispatch={seek} />
             // The fixed width keeps the timeline from resizing when the button appears.

@@ -24,8 +24,9 @@ pub enum Track {
 impl Track {
     pub const ALL: [Track; 3] = [Track::Basics, Track::Paper, Track::Systems];
 
-    /// A lesson is in the paper track if it cites the Raft paper and nothing specific to Raftwerk.
-    /// Citations of the paper start with `P`.
+    /// Introductory lessons are in the basics track. Any other lesson is in the paper track if it
+    /// cites the Raft paper and nothing specific to Raftwerk. Citations of the paper start with
+    /// `P`.
     fn of(file: &ScenarioFile) -> Track {
         let cites = |prefix| {
             file.sections
@@ -65,7 +66,8 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// `summary` is the key of the scenario text to use as the summary.
+    /// Builds the entry for a scenario file. The file has named texts, and `summary` names the one
+    /// to show as the summary.
     fn of(file: &Arc<ScenarioFile>, summary: &str, kind: fn(Arc<ScenarioFile>) -> Kind) -> Entry {
         let texts = file.texts.get(language()).into_iter().flatten();
         Entry {
@@ -125,6 +127,7 @@ pub fn lessons() -> Vec<Entry> {
     let scenarios = files
         .iter()
         .map(|file| Entry::of(file, "question", Kind::Lesson));
+    // The number of ranges that each Ranges lesson's picture shows.
     let ranges_in_thumbnail = [3, 6];
     let ranges = crate::ranges::LESSONS.iter().zip(ranges_in_thumbnail);
     let ranges = ranges.map(|(lesson, count)| Entry {

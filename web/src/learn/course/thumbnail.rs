@@ -108,7 +108,8 @@ fn cluster(view: &ClusterView, has_links: bool) -> Html {
     let last = logs.iter().map(|node| node.log.last).max().unwrap_or(0);
     let position = |id: u64| {
         let angle = TAU * (id - 1) as f64 / count as f64;
-        // A triangle's center lies below the middle of its height.
+        // Three nodes form a triangle that extends further up than down, so shift it down to center
+        // it.
         let y = MIDDLE + if count == 3 { 8.0 } else { 1.0 };
         (64.0 + 38.0 * angle.sin(), y - 36.0 * angle.cos())
     };
@@ -204,21 +205,21 @@ fn rect(class: Classes, (x, y): (f64, f64), (width, height): (f64, f64)) -> Html
 
 /// A key space divided into ranges, each with three replicas.
 pub fn ranges(count: usize) -> Html {
+    // Each range is a column: a bar for its keys, above one circle per replica.
     let width = 210.0 / count as f64;
     let range = |index: usize| {
         let x = 20.0 + width * index as f64;
         let replica = |row: usize| {
+            // Neighboring ranges have their leaders in different rows.
             let role = if row == index % 3 {
                 Role::Leader
             } else {
                 Role::Follower
             };
-            node(
-                (x + width / 2.0, 42.0 + 26.0 * row as f64),
-                10.0,
-                Some(role),
-                1,
-            )
+            let center = (x + width / 2.0, 42.0 + 26.0 * row as f64);
+            let radius = 10.0;
+            let term = 1;
+            node(center, radius, Some(role), term)
         };
         html! { <>{ rect(classes!("compacted"), (x + 2.0, 13.0), (width - 4.0, 11.0)) }{ for (0..3).map(replica) }</> }
     };
@@ -236,13 +237,16 @@ pub fn story() -> Html {
             (width, 8.0),
         )
     };
+    let line_widths = [64.0, 96.0, 88.0, 96.0, 52.0];
+    let radius = 14.0;
+    let term = 1;
     html! {
         <svg viewBox={VIEW_BOX} aria-hidden="true">
-            { for [64.0, 96.0, 88.0, 96.0, 52.0].into_iter().enumerate().map(line) }
+            { for line_widths.into_iter().enumerate().map(line) }
             <path class="wire" d="M153 84L186 30L219 84" />
-            { node((186.0, 30.0), 14.0, Some(Role::Leader), 1) }
-            { node((153.0, 84.0), 14.0, Some(Role::Follower), 1) }
-            { node((219.0, 84.0), 14.0, Some(Role::Follower), 1) }
+            { node((186.0, 30.0), radius, Some(Role::Leader), term) }
+            { node((153.0, 84.0), radius, Some(Role::Follower), term) }
+            { node((219.0, 84.0), radius, Some(Role::Follower), term) }
         </svg>
     }
 }

@@ -3,7 +3,7 @@
 use super::mark_completed;
 use crate::app::action::{Action, LessonCommand};
 use crate::learn::challenges::{self, ChallengeStrip};
-use crate::learn::course::after;
+use crate::learn::course::lesson_after;
 use crate::learn::rules;
 use crate::stage::display::{DisplayOptions, emphasize_names};
 use crate::text::t;
@@ -62,8 +62,9 @@ pub fn LessonStrip(props: &StripProps) -> Html {
                 head={head(props)} dispatch={props.dispatch.clone()} />
         };
     }
-    // `is_on_branch` is false once the reader's own actions have left the lesson's script.
-    // A caption describes one moment and may be false in the next, so fade it during playback.
+    // `is_on_branch` is false once the reader's own actions have left the lesson's script. A
+    // caption describes one moment, so fade it while the run is playing or has moved past that
+    // moment.
     let faded = lesson.is_on_branch && (props.playing || !lesson.is_current);
     let text = if lesson.is_on_branch {
         &lesson.text
@@ -81,7 +82,7 @@ pub fn LessonStrip(props: &StripProps) -> Html {
             <div class="telling">
                 <p class={classes!("said", faded.then_some("faded"))} role="status">
                     { emphasize_names(text) }</p>
-                { rules::opening(lesson) }{ rules::ending(lesson, &props.view) }
+                { rules::opening_diff(lesson) }{ rules::final_verdict(lesson, &props.view) }
                 if lesson.is_on_branch {
                     if let Some(question) = &lesson.question {
                         { question_view(props, question) }
@@ -164,11 +165,13 @@ fn question_view(props: &StripProps, question: &Question) -> Html {
 fn primary_button(props: &StripProps) -> Html {
     let lesson = &props.lesson;
     let is_running = lesson.status == LessonStatus::Running;
-    let next = || after(&lesson.id).filter(|_| !props.chapter);
-    // A "Break a rule" scenario is followed by a replay with the Raft rule enabled, and then by the
-    // next scenario. A chapter of the story offers only the replay, whose ID extends the lesson's.
+    let next = || lesson_after(&lesson.id).filter(|_| !props.chapter);
+    // A "Break a rule" scenario runs with one Raft rule disabled. It is followed by a replay with
+    // the rule enabled, and then by the next rule's scenario. Inside the story, only the replay is
+    // offered. The replay's ID is the scenario's ID plus a suffix.
     let is_same_rule = |(.., command): &(_, _, LessonCommand)| matches!(command, LessonCommand::Start(id) if id.starts_with(&lesson.id));
-    let rule_next = rules::next(&lesson.id).filter(|next| !props.chapter || is_same_rule(next));
+    let rule_next =
+        rules::next_button(&lesson.id).filter(|next| !props.chapter || is_same_rule(next));
     // The first case that applies gives the button's element ID, class, label and command.
     // `is_on_branch` is false once the reader has left the lesson's script.
     let (id, class, label, command) = if !lesson.is_on_branch {
@@ -203,6 +206,7 @@ fn primary_button(props: &StripProps) -> Html {
     } else if let Some((id, label, command)) = rule_next {
         (id, "primary", label, command)
     } else if let Some(id) = challenges::solved_by(&lesson.id) {
+        // This lesson showed a challenge's solution, so let the reader try the challenge.
         (
             "lesson-try",
             "primary",
@@ -232,12 +236,15 @@ fn secondary_buttons(props: &StripProps) -> Html {
         html! { <button class="way" onclick={props.on_click(LessonCommand::TakeFork(name.clone()))}>{ label }</button> }
     };
     let is_finished = lesson.is_on_branch && lesson.status == LessonStatus::Finished;
+    // The "Break a rule" scenario that disables the Raft rule which this lesson teaches, if any.
     let rule = rules::of_lesson(&lesson.id).filter(|_| is_finished && !props.chapter);
     // After a run with a disabled Raft rule, the primary button replays it with the rule enabled.
+    // The free play button is then not highlighted.
     let offers_replay = rules::scenario_for(&lesson.id).is_some_and(|rule| rule.id == lesson.id);
     // The primary button already offers a restart after the last lesson.
-    let primary_restarts =
-        is_finished && after(&lesson.id).is_none() && rules::scenario_for(&lesson.id).is_none();
+    let primary_restarts = is_finished
+        && lesson_after(&lesson.id).is_none()
+        && rules::scenario_for(&lesson.id).is_none();
     html! { <>
         if lesson.is_on_branch { { for lesson.forks.iter().map(fork_button) } }
         if props.chapter && is_finished {
@@ -253,7 +260,7 @@ fn secondary_buttons(props: &StripProps) -> Html {
                 { t!("lesson.break_rule") }</button>
         }
         if let Some(task) = &lesson.task {
-            <span class="soft how">{ shortcut(&task.action) }</span>
+            <span class="soft how">{ task_hint(&task.action) }</span>
         } else if !props.chapter && !primary_restarts && lesson.caption_number.0 > 1 {
             <button id="lesson-again" class="quiet" onclick={props.on_click(LessonCommand::Start(lesson.id.clone()))}>
                 { t!("lesson.again") }</button>
@@ -262,7 +269,7 @@ fn secondary_buttons(props: &StripProps) -> Html {
 }
 
 /// A hint on how to perform the lesson's task directly on the stage.
-fn shortcut(action: &SimAction) -> &'static str {
+fn task_hint(action: &SimAction) -> &'static str {
     match action {
         SimAction::Crash(_) | SimAction::Restart(_) => t!("lesson.how_crash"),
         SimAction::Isolate(_) => t!("lesson.how_isolate"),

@@ -10,14 +10,14 @@ use raftwerk_wire::view::ClusterView;
 use yew::prelude::*;
 
 /// The source diff, shown at the first caption of a run with a disabled rule.
-pub fn opening(lesson: &LessonView) -> Html {
+pub fn opening_diff(lesson: &LessonView) -> Html {
     let file = scenario_for(&lesson.id).filter(|file| file.id == lesson.id);
     let file = file.filter(|_| lesson.is_on_branch && lesson.caption_number.0 == 1);
     file.map(|file| source(&file)).unwrap_or_default()
 }
 
 /// The checks' verdict on this run, shown once it has finished.
-pub fn ending(lesson: &LessonView, view: &ClusterView) -> Html {
+pub fn final_verdict(lesson: &LessonView, view: &ClusterView) -> Html {
     let is_finished = lesson.is_on_branch && lesson.status == LessonStatus::Finished;
     if !is_finished || scenario_for(&lesson.id).is_none() {
         return html! {};
@@ -31,7 +31,7 @@ pub fn verdict(view: &ClusterView) -> Html {
         let holds = t!("rules.checks_hold");
         return html! { <p id="verdict" data-holds="true"><b>{ holds }</b></p> };
     };
-    // Beginners get a simpler statement than the list of checks has.
+    // The simulator has a formal statement for each check. Two of them get simpler wording here.
     let guarantee = match violation.check.as_str() {
         "Leader completeness" => t!("rules.leader_completeness"),
         "Read freshness" => t!("rules.read_freshness"),
@@ -48,8 +48,9 @@ pub fn verdict(view: &ClusterView) -> Html {
 /// The button after a rule scenario: its element ID, label and command. It replays with the rule
 /// enabled, or continues to the next rule.
 #[must_use]
-pub fn next(id: &str) -> Option<(&'static str, String, LessonCommand)> {
+pub fn next_button(id: &str) -> Option<(&'static str, String, LessonCommand)> {
     let file = scenario_for(id)?;
+    // `id` equals the scenario's own ID only while the rule is disabled. The replay has a suffix.
     if file.id == id {
         let label = t!("rules.keep");
         return Some((

@@ -18,7 +18,8 @@ use wasm_bindgen::prelude::Closure;
 use web_sys::Element;
 use yew::prelude::*;
 
-/// Twice the playground's speed, so that a failover takes a few seconds.
+/// A level of the logarithmic speed slider. Three levels double the playground's default speed, so
+/// that a failover takes a few seconds.
 const SPEED: i32 = 3;
 /// The simulated time between writes (microseconds).
 const WRITE_INTERVAL: u64 = 200_000;
@@ -27,7 +28,7 @@ const POLL_INTERVAL_MS: u32 = 250;
 
 #[derive(Properties, PartialEq)]
 pub struct CoverProps {
-    pub place: Element,
+    pub placeholder: Element,
     pub lang: &'static str,
     pub reduced_motion: bool,
 }
@@ -106,6 +107,7 @@ impl Component for Cover {
                 if changed {
                     self.write();
                 } else {
+                    // No event ran, so move the messages without a render.
                     self.layer
                         .0
                         .borrow_mut()
@@ -118,7 +120,7 @@ impl Component for Cover {
         // `Msg::Poll` restarts the animation.
         if self.requested_frame.is_none()
             && self.driver.playing()
-            && is_on_screen(&ctx.props().place)
+            && is_on_screen(&ctx.props().placeholder)
         {
             let on_frame = self.on_frame.as_ref().unchecked_ref();
             self.requested_frame =
@@ -144,7 +146,8 @@ impl Component for Cover {
             ..DisplayOptions::default()
         };
         let caption = caption(&view);
-        // The cover has no keyboard shortcuts, so the stage's `menu` and `nudge` counters stay at 0.
+        // The stage's `menu` and `nudge` props count key presses. The cover has no keyboard
+        // shortcuts, so they stay at 0.
         html! { <>
             <Stage view={ViewProp(view)} display={display} selection={Selection::Nothing} caps={Capabilities::SIMULATED}
                 actions=false tap_crashes=true past=false reduced_motion={ctx.props().reduced_motion} menu=0 large=true
@@ -179,6 +182,7 @@ impl Cover {
             key: "x".into(),
             value: next.to_string(),
         };
+        // The simulator rejects the request while the client still waits for its previous write.
         if self
             .driver
             .act(SimAction::Request {

@@ -22,7 +22,8 @@ struct Election {
     winner: Option<u64>,
 }
 
-/// Simulates a new cluster until a node wins term 1, or a split vote leads to term 2.
+/// Simulates a new cluster until a node wins term 1, or a split vote leads to term 2. `spread` is
+/// the width of the range of random election timeouts, in milliseconds.
 fn elect(spread: u64, seed: u64) -> Election {
     let mut setup = Setup::playground(NODES, seed).with_paper_rules();
     setup.clients = 0;

@@ -19,7 +19,8 @@ pub struct Group {
     pub(super) lesson: Option<Lesson>,
     /// The message whose fields are shown.
     selected_message: Option<u64>,
-    /// The violation that an external checker reported in the first branch of this run.
+    /// The violation that a command-line tool stored in this run's recording. It applies only to
+    /// the original run, not to branches in which the user has acted.
     pub(super) reported_violation: Option<Claim>,
 }
 
@@ -57,12 +58,14 @@ impl Model for Group {
         let mut stage = driver
             .history
             .stage(driver.playhead as u64, driver.model.selected_message);
-        // Nodes may be drawn with their values.
+        // The stage can draw a node's stored values inside the node, so add its key-value store.
         for view in stage.nodes.iter_mut().filter_map(|card| card.view.as_mut()) {
             if let Some(store) = driver.history.world().store(view.id) {
                 view.store = StoreView::of(store);
             }
         }
+        // This function runs after every action and seek, so it also updates a challenge's
+        // progress.
         if let Some(lesson) = &mut driver.model.lesson {
             lesson.check_goals(&driver.history);
         }
@@ -101,14 +104,16 @@ impl Driver {
         limit_notice(self.history.position())
     }
 
-    /// The setup of this run with other optional rules. Choosing the paper's preset also selects the
-    /// paper's simpler log, and choosing the production preset deselects it.
+    /// The setup of this run with other optional Raft rules. If these match the paper's preset, the
+    /// run also uses the paper's simpler log, which has no client sessions. If they match the
+    /// production preset, it uses the production log. Any other combination keeps the current kind
+    /// of log.
     #[must_use]
     pub fn setup_with(&self, switches: Switches) -> Setup {
         let mut setup = self.history.setup().clone();
         setup.switches = switches;
-        let paper_rules = preset(switches, false);
-        let production_rules = preset(switches, true);
+        let [paper_rules, production_rules] =
+            [false, true].map(|production| preset(switches, production));
         if switches == paper_rules {
             setup.paper_log = true;
         } else if switches == production_rules {
@@ -142,7 +147,8 @@ impl Driver {
         }
     }
 
-    /// The externally reported violation, which applies only to the first branch.
+    /// The violation that a command-line tool stored in the recording, while the original run
+    /// (branch 0) is shown. On other branches the user has acted, so the violation may not occur.
     #[must_use]
     pub fn reported_violation(&self) -> Option<&Claim> {
         self.model
@@ -186,11 +192,15 @@ impl Driver {
             if !lesson.allows(&action) {
                 return Err(UserError::new(t!("challenge.forbidden")));
             }
+            // If the lesson is waiting for this action, the lesson performs it once playback
+            // resumes.
             if lesson.accepts(&self.history, &action) {
                 self.play(true);
                 return Ok(None);
             }
-            // At the end of the lesson's branch, an action would otherwise extend the script itself.
+            // Any other action departs from the script. An action after a rewind starts a new
+            // branch anyway. At the newest event it would be appended to the lesson's own branch,
+            // so force a new branch. A challenge has no script to protect.
             leaves_lesson = !lesson.is_challenge() && lesson.is_at_its_end(&self.history);
         }
         let now = (self.playhead as u64).max(self.history.now());
@@ -199,7 +209,8 @@ impl Driver {
         } else {
             self.history.act(action, now)
         };
-        // Keep playing after the action, unless it has decided the challenge.
+        // In a lesson or challenge, resume playback to show the action's effect. Pause instead if
+        // the action has solved or failed the challenge.
         if outcome.is_ok()
             && let Some(lesson) = &mut self.model.lesson
             && (leaves_lesson || lesson.is_challenge())

@@ -87,10 +87,10 @@ impl Driver {
     /// Fast-forwards to the next caption. Does nothing while paused, so that a click that arrives
     /// just after a caption does not skip that one too.
     fn skip_to_caption(&mut self) {
-        self.is_fast_forwarding = self.playing;
+        self.is_skipping_to_caption = self.playing;
     }
 
-    /// Rewinds to a fork in the lesson and plays the named alternative.
+    /// Plays one of the lesson's alternative endings (forks), after rewinding to where it begins.
     fn take_fork(&mut self, name: &str) -> Result<(), UserError> {
         if let Some(lesson) = &mut self.model.lesson {
             lesson
@@ -124,10 +124,10 @@ impl Driver {
         }
     }
 
-    /// The playhead after `span` microseconds at the lesson's pace. `None` if no lesson controls
-    /// the pace.
+    /// Where the playhead should be after `span` microseconds of playback. A lesson can speed up or
+    /// slow down parts of its run. Returns `None` if no lesson sets a speed at the playhead.
     pub(super) fn lesson_target(&self, span: f64) -> Option<f64> {
-        let span = if self.is_fast_forwarding {
+        let span = if self.is_skipping_to_caption {
             span * SKIP_SPEEDUP
         } else {
             span
@@ -143,6 +143,7 @@ impl Driver {
         match active.map_or(Advance::Uncontrolled, |lesson| {
             lesson.advance(&mut self.history, until)
         }) {
+            // No lesson controls playback here, so play one event of the run if it is due.
             Advance::Uncontrolled if self.history.run_until(until, 1) == 1 => Advance::Played,
             Advance::Uncontrolled => Advance::NotDue,
             result => result,

@@ -12,7 +12,7 @@ const IDLE_SPEEDUP: f64 = 20.0;
 impl Driver {
     /// Plays a frame that lasts `remaining` simulated microseconds at normal speed.
     pub(super) fn play_paced(&mut self, mut remaining: f64) -> bool {
-        self.skipping = false;
+        self.is_skipping_idle = false;
         if let Some(target) = self.lesson_target(remaining) {
             return self.run_to(target);
         }
@@ -27,7 +27,7 @@ impl Driver {
             let skipped = (remaining * IDLE_SPEEDUP).min(until - self.playhead);
             self.playhead += skipped;
             remaining -= skipped / IDLE_SPEEDUP;
-            self.skipping = true;
+            self.is_skipping_idle = true;
         }
         self.run_to(self.playhead + remaining.max(0.0))
     }
@@ -62,14 +62,16 @@ impl Driver {
 
     /// Pauses at the first event that violates a check. Lessons choose their own pauses.
     pub(super) fn stop_at_violation(&mut self) {
-        if self.model.lesson.as_ref().map(|lesson| lesson.branch()) == Some(self.history.branch()) {
+        let lesson_branch = self.model.lesson.as_ref().map(|lesson| lesson.branch());
+        if lesson_branch == Some(self.history.branch()) {
             return;
         }
         let found = self.history.world().violation().map(|found| found.event);
-        // The cached view predates this frame, so a violation that it lacks is new.
+        // Pause only once. `self.view` is from before this frame, so if it has no violation yet,
+        // the violation has just happened.
         if let (Some(event), None) = (found, &self.view.violation) {
             self.playing = false;
-            self.skipping = false;
+            self.is_skipping_idle = false;
             self.history.seek(event);
             self.playhead = self.history.now() as f64;
         }
@@ -78,6 +80,7 @@ impl Driver {
     /// The time until which the cluster is idle: no message is in flight and no timer is about to
     /// fire. `None` if it is not idle now.
     fn idle_until(&self) -> Option<f64> {
+        // A message that the user holds back does not move, so it does not count as in flight.
         if message::all(&self.view).any(|message| !message.held) {
             return None;
         }
@@ -92,7 +95,8 @@ impl Driver {
             .filter(|card| card.condition == NodeCondition::Up)
         {
             let Some(view) = &card.view else { continue };
-            // Timers use the node's own clock.
+            // A timer's due time is on the node's own clock. The offset converts it to simulated
+            // time.
             let offset = self.view.now as f64 - view.clock as f64;
             for timer in [view.election, view.heartbeat, view.check_quorum]
                 .into_iter()

@@ -44,7 +44,7 @@ impl<M: Model> Driver<M> {
             played += count;
             if lesson_paused {
                 self.playing = false;
-                self.skipping = false;
+                self.is_skipping_idle = false;
                 break;
             }
             if count < BATCH_EVENTS {
@@ -82,7 +82,7 @@ impl<M: Model> Driver<M> {
         let next = self.history.annotation_after(start_position);
         if let Some(at) = next.filter(|at| *at <= self.history.position()) {
             self.playing = false;
-            self.skipping = false;
+            self.is_skipping_idle = false;
             self.history.seek(at);
             self.playhead = self.history.now() as f64;
         }

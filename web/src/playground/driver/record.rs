@@ -40,28 +40,33 @@ impl Driver {
         };
         self.playhead = at as f64;
         self.clamp_playhead();
-        // A claim is a violation that an external checker reported. Keep it only if the replay
-        // reaches the same state hash.
-        let claim = recording.claim.as_ref();
-        let claim = claim.filter(|claim| self.history.hash_at(0, claim.event) == claim.hash);
-        self.model.reported_violation = claim.cloned();
+        // A recording from a command-line tool may claim that the run violates a check at some
+        // event. Trust the claim only if this replay reaches the same state hash at that event.
+        let original_branch = 0;
+        let confirmed_claim = recording
+            .claim
+            .as_ref()
+            .filter(|claim| self.history.hash_at(original_branch, claim.event) == claim.hash);
+        self.model.reported_violation = confirmed_claim.cloned();
         if let Some(saved) = &recording.lesson {
-            // Use the first version of the lesson that matches the recorded actions.
+            // The lesson may have changed since the run was recorded. Use the first of its released
+            // versions that matches the recorded actions.
             let resume = |file| Lesson::resume(file, saved, &mut self.history);
             self.model.lesson = lessons::versions(&saved.lesson).find_map(resume);
         }
         self.refresh();
-        // A stored hash of zero means that the recording has none.
-        let replay_matches = recording.claim.is_some() == claim.is_some()
-            && (position.hash == 0 || position.hash == self.history.hash() as u32);
-        if !replay_matches {
+        let claim_differs = recording.claim.is_some() && confirmed_claim.is_none();
+        // The recording stores the low 32 bits of the state hash, or 0 if the hash is unknown.
+        let state_differs = position.hash != 0 && position.hash != self.history.hash() as u32;
+        if claim_differs || state_differs {
             return Some(t!("app.replay-differs").to_string());
         }
         if recording.lesson.is_some() && self.model.lesson.is_none() {
             return Some(t!("app.lesson-changed").to_string());
         }
-        // Only a tool's original recording gets a notice. Links shared from the UI name an event.
-        match claim {
+        // Only a recording from a command-line tool gets an introductory notice. A recording that
+        // the UI saved needs no notice, and is recognized by the event number in its position.
+        match confirmed_claim {
             _ if position.event.is_some() => None,
             Some(claim) => Some(t!("app.claim", check = claim.check, detail = claim.detail)),
             None => Some(t!("app.recorded-run").to_string()),

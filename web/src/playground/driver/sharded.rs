@@ -28,21 +28,22 @@ impl Model for Sharded {
     const TIME_STEP: f64 = 10.0 * TICK as f64;
 
     fn advance(driver: &mut Driver<Self>, until: u64) -> Advance {
-        let lesson_step = driver.state().progress.step;
-        let end = driver.history.end();
-        if driver.is_over() {
+        let step_before = driver.state().progress.step;
+        let recorded_ticks_before = driver.history.end();
+        if driver.cannot_continue() {
             return Advance::Stop;
         }
         let ticks_played = driver.history.run_until(until, 1);
         if ticks_played == 0 {
             return Advance::NotDue;
         }
-        // Report a rejection only when a tick first runs, not when it is replayed.
-        if driver.history.end() > end {
+        // If the cluster rejected a request in this tick, report it only the first time that the
+        // tick runs. After a rewind the tick runs again, but the recording does not grow.
+        if driver.history.end() > recorded_ticks_before {
             driver.record_rejection();
         }
         // A lesson pauses at the start of each step.
-        if driver.model.in_lesson && driver.state().progress.step != lesson_step {
+        if driver.model.in_lesson && driver.state().progress.step != step_before {
             return Advance::Stop;
         }
         Advance::Played
@@ -76,7 +77,7 @@ impl Model for Sharded {
 impl Driver<Sharded> {
     /// Opens a link. Lessons and saved runs start paused.
     pub fn of_link(link: &Link) -> Self {
-        let start = State::new(link.origin);
+        let start = State::new(link.initial_lesson);
         let history = match &link.run {
             Some(recording) => History::replayed(start, recording),
             None => History::starting_at(start),
@@ -104,7 +105,8 @@ impl Driver<Sharded> {
         // The real time that one tick takes at the current speed.
         let tick_ms = TICK as f64 / 1_000.0 / rate(self.speed);
         let animation_step_ms = if self.playing { tick_ms as u32 } else { 0 };
-        self.state().scene(animation_step_ms, self.is_over())
+        self.state()
+            .scene(animation_step_ms, self.cannot_continue())
     }
 
     /// Describes the last notable event.
@@ -118,13 +120,14 @@ impl Driver<Sharded> {
         self.model.rejection.take()
     }
 
-    /// Stores the last tick's rejection, if any. Otherwise keeps one that the UI has not shown yet.
+    /// If the cluster rejected a request in the last tick, stores the reason for the UI to show.
+    /// Otherwise an earlier reason that the UI has not shown yet stays in place.
     fn record_rejection(&mut self) {
         self.model.rejection = self.state().rejection.clone().or(self.take_rejection());
     }
 
-    /// Whether the branches together have reached the recording limit.
-    fn is_full(&self) -> bool {
+    /// Whether the ticks recorded on all branches of the run have reached the limit for a link.
+    fn is_recording_full(&self) -> bool {
         let branches = self.history.branches().into_iter();
         branches
             .map(|branch| branch.end - branch.fork_position)
@@ -132,26 +135,31 @@ impl Driver<Sharded> {
             >= MAX_RECORDED_TICKS
     }
 
-    /// Whether playback must stop: the run has ended, or it cannot record another tick.
-    fn is_over(&self) -> bool {
-        self.state().is_final() || self.history.position() == self.history.end() && self.is_full()
+    /// Whether playback must stop: the run has ended, or the next tick is new and cannot be
+    /// recorded.
+    fn cannot_continue(&self) -> bool {
+        let next_tick_is_new = self.history.position() == self.history.end();
+        self.state().has_ended() || next_tick_is_new && self.is_recording_full()
     }
 
-    /// Performs an action. In the past this starts a branch, and returns how to undo it.
+    /// Performs an action. If the user has rewound, this starts a new branch of the run, and
+    /// returns the position that Undo goes back to.
     ///
     /// # Errors
     /// Why the action is impossible. The run is unchanged.
     pub fn change(&mut self, mut event: Event) -> Result<Option<Undo>, UserError> {
+        // Count the actions on all branches. The recording's setup does not matter for that.
         let branches = self.history.recording_with(()).branches;
         let actions: u64 = branches
             .iter()
             .map(|branch| branch.actions.len() as u64)
             .sum();
-        if actions >= MAX_ACTIONS || self.is_full() {
+        if actions >= MAX_ACTIONS || self.is_recording_full() {
             return Err(UserError::new(t!("ranges.full")));
         }
-        // `Add` creates an empty range. A user expects a new range to take over the existing keys,
-        // so split it off the main group instead. A lesson's task keeps its scripted `Add`.
+        // `Add` creates an empty range, but a user expects the new range to take over the existing
+        // keys in its interval. Split those keys off the main group instead. An `Add` that a lesson
+        // is waiting for stays as it is, or the lesson would not recognize it.
         if let Event::Change(RangeChange::Add { name, from, to }) = &event
             && self.task().as_ref() != Some(&event)
         {
@@ -164,6 +172,7 @@ impl Driver<Sharded> {
             .act(Operation(event), self.history.now() + TICK)
             .map_err(UserError::new)?;
         self.record_rejection();
+        // A lesson pauses for the reader's action, so resume it.
         self.playing |= self.model.in_lesson;
         self.sync_playhead();
         Ok((self.history.branch() != before.branch).then_some(before))
@@ -187,7 +196,9 @@ impl Driver<Sharded> {
         match command {
             LessonCommand::Continue => {
                 self.play(true);
-                // Replay the task if it is already recorded here, to avoid starting a branch.
+                // Perform the task for the reader. After a rewind, it may already be the next
+                // recorded action. Step over it then, because performing it again would start a
+                // branch.
                 let recorded = self.history.action_at(self.history.position());
                 match self.task() {
                     Some(task) if recorded.is_some_and(|(_, operation)| operation.0 == task) => {
@@ -205,16 +216,18 @@ impl Driver<Sharded> {
             }
             LessonCommand::Previous => {
                 self.play(false);
-                // Go to the start of the current step. If the step's task is still pending, first
-                // seek into the previous step, so that the second seek goes to that step's start.
+                // If the current step's task is done, go back to the start of this step. Otherwise
+                // go to the start of the previous step: the first seek lands on that step's last
+                // tick, which makes it the current step for the second seek.
                 if progress.completed_at.is_none() {
                     self.seek(progress.started_at.saturating_sub(1));
                 }
                 self.seek(self.state().progress.started_at);
             }
             LessonCommand::Return => {
-                // Branch at the tick where the reader left the lesson's script.
-                if let Some(tick) = progress.detour_tick {
+                // Rewind to the tick where the reader left the lesson's script. A new branch from
+                // there omits the reader's own actions. Pause if the step's task is still to do.
+                if let Some(tick) = progress.left_script_at {
                     self.seek(tick);
                     self.history.branch_here().map_err(UserError::new)?;
                     self.play(progress.completed_at.is_some());

@@ -14,6 +14,8 @@ impl Driver {
     pub(super) fn is_at_narrated_event(&self) -> bool {
         let history = &self.history;
         let position = self.history.position();
+        // One simulation step can produce several trace events. `position` is the last step's
+        // number.
         let events = history.recent_events(EVENTS_PER_STEP);
         let has_narrated_event = events
             .iter()
@@ -37,12 +39,14 @@ impl Driver {
     pub(super) fn step_back(&mut self) -> bool {
         let history = &self.history;
         let position = self.history.position();
-        // Find the latest narrated event, action or result before the current position.
+        // Find the latest of these before the current position: a narrated trace event, a fault, a
+        // client request, or the end of a client's operation.
         let events = history.recent_events(SEARCHED_EVENTS).into_iter();
         let events = events
             .filter(|view| is_narrated(&view.event.kind))
             .map(|view| view.step);
-        // Take the last two of each kind, because the last one may be at the current position.
+        // Take the last two faults and the last two requests, because the latest of each may be at
+        // the current position, and is then skipped.
         let actions = [history.recent_faults(2), history.requests(position, 2)].concat();
         let results = self.operation_ends().filter(|time| *time < history.now());
         let candidates = events

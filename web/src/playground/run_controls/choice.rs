@@ -25,6 +25,7 @@ pub fn Dropdown(props: &DropdownProps) -> Html {
     {
         let select = select.clone();
         let current_value = props.current.0.to_string();
+        // After every render, make the browser's selection match the current value.
         use_effect(move || {
             if let Some(select) = select.cast::<HtmlSelectElement>() {
                 select.set_value(&current_value);
@@ -39,6 +40,7 @@ pub fn Dropdown(props: &DropdownProps) -> Html {
         select.set_value(&current_value.to_string());
         chosen
     });
+    // If the current value is not among the options, insert it in ascending order.
     let mut options = props.options.clone();
     if !options.iter().any(|(value, _)| *value == current_value) {
         let at = options.iter().position(|(value, _)| *value > current_value);

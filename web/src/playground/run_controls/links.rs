@@ -54,15 +54,15 @@ pub fn LinkControls(props: &LinkControlsProps) -> Html {
         let id = format!("{prefix}-{id}");
         html! { <Dropdown {id} label={name} {options} current={value} {on_change} /> }
     };
+    // Each dropdown option is a value and its label. The values are microseconds for times, and
+    // parts per million for rates.
     let times = |millis: &[u64]| -> Vec<(u64, String)> {
         let times = millis.iter().map(|time| time * 1_000);
         times.map(|time| (time, ms(time))).collect()
     };
     let rates = || -> Vec<(u64, String)> {
-        let rates = RATES.iter().map(|rate| (rate * u64::from(PERCENT), *rate));
-        rates
-            .map(|(rate, name)| (rate, format!("{name} %")))
-            .collect()
+        let option = |percent: &u64| (percent * u64::from(PERCENT), format!("{percent} %"));
+        RATES.iter().map(option).collect()
     };
     let rate = |rate: u32| {
         let name = format!("{} %", f64::from(rate) / f64::from(PERCENT));

@@ -98,7 +98,8 @@ pub fn MemberControls(props: &MemberControlsProps) -> Html {
             nodes_with(MemberKind::Learner),
         );
         Callback::from(move |_: MouseEvent| {
-            // Without a leader, `request` is not a configuration change, so keep the staged changes.
+            // Clear the staged changes only if they are really proposed. Without a leader,
+            // `request` is an error toast, and the user can apply the changes again later.
             if matches!(request, Action::Intervene(_)) {
                 staged.set(BTreeMap::default());
             }

@@ -66,6 +66,8 @@ pub fn rewrite_view(view: &mut ClusterView, replicas: &Replicas) {
         }
     }
     ids.into_iter().for_each(|id| *id = replicas.node(*id));
+    // A link's custom settings are listed with the lower ID first, and translation may swap the
+    // order.
     for (ends, _) in view
         .settings
         .iter_mut()
@@ -81,6 +83,8 @@ pub fn rewrite_view(view: &mut ClusterView, replicas: &Replicas) {
     }
 }
 
+/// Rewrites the replica IDs in a message. `node_fields` holds the fields that contain IDs as typed
+/// values, and `fields` holds the display text of all fields, so that text is generated again.
 fn rewrite_message(message: &mut MessageView, replicas: &Replicas) {
     for (name, value) in &mut message.node_fields {
         match value {
@@ -172,7 +176,8 @@ fn rewrite_node(view: &mut NodeView, replicas: &Replicas) {
     for entry in &mut view.log.entries {
         rewrite_entry(entry, replicas);
     }
-    // Messages that wait for an fsync name their receiver, so rebuild their descriptions too.
+    // `held_messages` are the messages that wait for an fsync, and `held` has their descriptions in
+    // the same order. A description names the receiver, so generate it again.
     for (held, text) in view.held_messages.iter_mut().zip(&mut view.held) {
         if let Held::Vote(id) | Held::Acknowledgement { to: id, .. } = held {
             id.0 = replicas.node(id.0);
@@ -181,8 +186,8 @@ fn rewrite_node(view: &mut NodeView, replicas: &Replicas) {
     }
 }
 
-/// Rewrites every replica ID in a trace event. Autopilot events are skipped, because ranges have no
-/// autopilot.
+/// Rewrites every replica ID in a trace event. Events of the autopilot, which replaces failed
+/// voters, are skipped, because a range's Raft group has no autopilot.
 pub fn rewrite_event(event: &mut Event, replicas: &Replicas) {
     let mut ids = vec![&mut event.node];
     if let Cause::Message { from: id } | Cause::Link(id) = &mut event.cause {
@@ -198,6 +203,7 @@ pub fn rewrite_event(event: &mut Event, replicas: &Replicas) {
             why: Refusal::NotLeader { hint: id, .. },
             ..
         } => ids.extend(id),
+        // Events whose reason or subject names a peer. `ids` collects each replica ID to rewrite.
         Kind::BecameFollower {
             reason:
                 FollowerReason::HigherTerm { from: id, .. }

@@ -25,9 +25,10 @@ pub fn text_width(text: &str) -> f64 {
     CHAR_WIDTH * text.chars().count() as f64
 }
 
-/// Returns the captions that fit into `width`, each with its left edge. Within a rank, later
-/// captions win. A request that does not fit next to a fault is merged into the fault's caption, as
-/// in "partition, x=2".
+/// Returns the captions that fit into `width` without overlapping, each with its left edge.
+/// Captions are placed in order of importance (their rank), and from right to left within a rank. A
+/// client request that does not fit next to a fault is merged into the fault's caption, as in
+/// "partition, x=2".
 pub fn place(mut captions: Vec<Caption>, width: f64) -> Vec<(f64, String)> {
     captions.sort_by(|a, b| a.rank.cmp(&b.rank).then(b.x.total_cmp(&a.x)));
     let mut placed: Vec<(f64, Caption)> = Vec::new();
@@ -52,7 +53,7 @@ pub fn place(mut captions: Vec<Caption>, width: f64) -> Vec<(f64, String)> {
         let merged = Caption {
             x: fault.x.midpoint(caption.x),
             text,
-            // The lower rank prevents merging a second request into this caption.
+            // Requests are only merged into a `Fault`, so this rank keeps a second request out.
             rank: Rank::Request,
         };
         // If the merged caption does not fit, restore the fault's caption.

@@ -1,6 +1,6 @@
 //! The detailed timeline: a lane per node, with marks for elections, commits and faults.
 
-use super::horizon;
+use super::axis_end;
 use crate::app::action::Action;
 use crate::widgets::lanes::{self, LaneSegment, use_scrub};
 use raftwerk_core::trace::Role;
@@ -21,24 +21,24 @@ pub struct NodeLanesProps {
 #[function_component]
 pub fn NodeLanes(props: &NodeLanesProps) -> Html {
     let data = &props.data;
-    let horizon = horizon(data.end_time) as f64;
+    let axis_end = axis_end(data.end_time) as f64;
     let scrub = use_scrub(
         props
             .dispatch
-            .reform(move |fraction: f64| Action::SeekTime((fraction * horizon) as u64)),
+            .reform(move |fraction: f64| Action::SeekTime((fraction * axis_end) as u64)),
     );
     let rows = data.lanes.iter().map(|lane| {
         (
             lane.node,
             lane.spans
                 .iter()
-                .map(|span| lane_segment(span, horizon))
+                .map(|span| lane_segment(span, axis_end))
                 .collect(),
         )
     });
     let mut row = lanes::MarkerRow::default();
     let marks = data.marks.iter().filter_map(|mark| {
-        let fraction = mark.time as f64 / horizon;
+        let fraction = mark.time as f64 / axis_end;
         let position = mark.position;
         let kind = match mark.kind {
             TimelineMarkerKind::Commit => "commit",
@@ -61,13 +61,13 @@ pub fn NodeLanes(props: &NodeLanesProps) -> Html {
                 onpointerup={scrub.stop.clone()} onpointercancel={scrub.stop}>
                 { lanes::drawing(rows) }
                 <div class="marks">{ for marks }</div>
-                <div class="playhead" style={format!("transform:translateX({:.3}%)", 100.0 * props.now as f64 / horizon)} />
+                <div class="playhead" style={format!("transform:translateX({:.3}%)", 100.0 * props.now as f64 / axis_end)} />
             </div>
         </div>
     }
 }
 
-fn lane_segment(span: &Span, horizon: f64) -> LaneSegment {
+fn lane_segment(span: &Span, axis_end: f64) -> LaneSegment {
     let state = match (span.condition, span.role) {
         (NodeCondition::Crashed, _) => "crashed",
         (NodeCondition::Frozen, _) => "frozen",
@@ -76,7 +76,7 @@ fn lane_segment(span: &Span, horizon: f64) -> LaneSegment {
         _ => "follower",
     };
     LaneSegment {
-        extent: (span.from as f64 / horizon, span.to as f64 / horizon),
+        extent: (span.from as f64 / axis_end, span.to as f64 / axis_end),
         state,
         term: span.term,
     }

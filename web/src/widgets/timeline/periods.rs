@@ -4,6 +4,9 @@ use raftwerk_core::trace::Role;
 use raftwerk_sim::Lane;
 use raftwerk_wire::view::NodeCondition;
 
+/// The priority of a phase that any leader's term overrides.
+const LOWEST_PRIORITY: u64 = 0;
+
 /// The cluster's leadership during one period of the timeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
@@ -15,7 +18,7 @@ pub enum Phase {
         term: u64,
         leader: u64,
     },
-    /// A phase of a replay, and how long it really took.
+    /// A phase of a real cluster's slow-motion replay, and how long the phase really took.
     Measured {
         name: &'static str,
         micros: u64,
@@ -71,8 +74,10 @@ pub fn periods(lanes: &[Lane]) -> Vec<Period> {
     periods
 }
 
-/// The phase that one node's role implies at `time`, and its priority. The highest priority among
-/// the nodes wins, so a campaign that fails gets 0 and does not interrupt a leader's term.
+/// A priority, and the phase that one node's role implies at `time`. The timeline shows the phase
+/// with the highest priority among all nodes. A leader, or a candidate that goes on to win, has its
+/// term as the priority. A campaign that fails has priority 0, so it does not interrupt a leader's
+/// period.
 fn implied_phase(lane: &Lane, time: u64) -> Option<(u64, Phase)> {
     let index = lane
         .spans
@@ -81,11 +86,12 @@ fn implied_phase(lane: &Lane, time: u64) -> Option<(u64, Phase)> {
     let span = lane.spans[index];
     match span.condition {
         NodeCondition::Up => {}
-        NodeCondition::Unknown => return Some((0, Phase::Unknown)),
+        NodeCondition::Unknown => return Some((LOWEST_PRIORITY, Phase::Unknown)),
         NodeCondition::Crashed | NodeCondition::Frozen => return None,
     }
     let term = span.term;
     let leader = lane.node;
+    // A span is a period in one role, so a candidate wins if its next span is as the leader.
     let wins = lane
         .spans
         .get(index + 1)
@@ -93,7 +99,7 @@ fn implied_phase(lane: &Lane, time: u64) -> Option<(u64, Phase)> {
     match span.role {
         Role::Leader => Some((term, Phase::Led { term, leader })),
         Role::Candidate if wins => Some((term, Phase::Election)),
-        Role::Candidate | Role::PreCandidate => Some((0, Phase::Election)),
+        Role::Candidate | Role::PreCandidate => Some((LOWEST_PRIORITY, Phase::Election)),
         Role::Follower => None,
     }
 }

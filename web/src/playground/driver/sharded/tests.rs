@@ -32,14 +32,15 @@ fn reopen_from_link(driver: &Driver<Sharded>) -> Driver<Sharded> {
 #[test]
 fn seeking_and_links_reproduce_the_state() {
     let mut driver = sample_run();
-    let last = driver.history.hash();
+    let final_hash = driver.history.hash();
     driver.seek(140);
-    // A link warns if its replay ends at a state hash other than the recorded one.
-    assert!(driver.link().warning(last).is_some());
+    // The link now stores the hash at tick 140, so any other hash, such as the final one, gives a
+    // warning.
+    assert!(driver.link().warning(final_hash).is_some());
     for mut driver in [reopen_from_link(&driver), driver] {
         driver.seek(0);
         driver.seek_end();
-        assert_eq!(driver.history.hash(), last);
+        assert_eq!(driver.history.hash(), final_hash);
     }
 }
 
@@ -108,12 +109,14 @@ fn a_link_replays_splits_merges_and_aborts() {
     let mut cluster = reopen_from_link(&driver).state().cluster.clone();
     let names = cluster.map().ranges.iter().map(|range| &range.name);
     assert!(names.eq(["carts", "goods", "orders", "tools"]));
+    // Heal the cluster and run the simulator's final checks.
     cluster.finish().unwrap();
 }
 
 #[test]
 fn a_run_at_the_action_limit_still_has_a_link() {
     let mut driver = Driver::of_link(&Link::free_play());
+    // Cutting off no nodes has no effect, but counts as an action.
     for _ in 0..MAX_ACTIONS {
         driver.change(Event::CutOff(Vec::new())).unwrap();
     }
