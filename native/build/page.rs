@@ -32,13 +32,14 @@ const NO_PAGE: &str = "RAFTWERK_NO_PAGE";
 /// The environment variable that selects a prebuilt web UI directory.
 const PAGE: &str = "RAFTWERK_PAGE";
 
-/// Named `main` because a test also compiles this file as a standalone binary.
+/// Finds or builds the web UI, and generates `page.rs`, which embeds that directory in the server.
+/// The function is named `main` because a test also compiles this file as a standalone binary.
 pub fn main() {
     println!("cargo::rerun-if-env-changed={NO_PAGE}");
     println!("cargo::rerun-if-env-changed={PAGE}");
     let root = PathBuf::from(variable("CARGO_MANIFEST_DIR")).join("..");
-    // If the directory is created after the build, rust-embed cannot resolve a path that contains
-    // `..`.
+    // Remove the `..` from the path. The UI directory may be created only after this build, and
+    // rust-embed could then not resolve a path that contains `..`.
     let root = root
         .canonicalize()
         .expect("the repository root should exist");
@@ -50,6 +51,7 @@ pub fn main() {
         // A debug build reads the directory at run time, so it need not exist yet.
         prebuilt.unwrap_or_else(|| root.join("dist-dev"))
     } else if non_empty_var(NO_PAGE).is_some() {
+        // This directory does not exist, so nothing is embedded.
         out.join("no-page")
     } else if let Some(prebuilt) = prebuilt {
         println!("cargo::rerun-if-changed={}", prebuilt.display());
@@ -106,6 +108,7 @@ fn run(root: &Path, out: &Path, page: &Path) -> std::io::Result<bool> {
 /// WebAssembly build.
 fn is_host_build_variable(name: &str) -> bool {
     // The nested cargo still needs the registry and network settings.
+    // `CARGO_REGISTR` matches both `CARGO_REGISTRY_` and `CARGO_REGISTRIES_`.
     const SHARED_PREFIXES: [&str; 4] = ["CARGO_HOME", "CARGO_HTTP_", "CARGO_NET_", "CARGO_REGISTR"];
     let is_shared = SHARED_PREFIXES
         .iter()

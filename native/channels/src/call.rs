@@ -13,30 +13,33 @@ use std::sync::Weak;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use tokio::sync::oneshot;
 
-/// A request for the node, from a client or a peer.
+/// A request from a client or a peer, as its handler submits it to the event loop.
 #[derive(Debug)]
 pub struct Submission {
-    /// The request, which the node routes and retries.
+    /// The part that `raftwerk_node` routes to a replica or a peer, and retries.
     pub call: Call,
     /// The state that the event loop holds until the request completes.
     pub pending: Box<PendingCall>,
 }
 
-/// The parts of a request that the node does not need to see.
+/// The parts of a request that only the event loop needs. `raftwerk_node` does not look at them.
 #[derive(Debug)]
 pub struct PendingCall {
     /// What a read looks up in the local store.
     pub query: ReadQuery,
-    /// How to forward the request. The handler owns it, so a cancelled request is not sent.
+    /// What to send if the request is forwarded to a peer. The handler holds the only lasting
+    /// strong reference, so a request is not sent once its handler has been cancelled.
     pub envelope: Weak<Envelope>,
-    /// A large write's reservation, held until the node drops the write.
+    /// The memory budget that a large write occupies, until the node drops the write.
     pub memory: Reservation,
     /// Receives the result.
     pub reply: oneshot::Sender<CallResult>,
 }
 
 impl PendingCall {
-    /// Moves a read of keys to [`TrafficClass::LargeReads`]. Returns whether it should be resent.
+    /// Called when a peer reports that its response is too large for the connection that was used.
+    /// If this is a read of keys that has not been switched before, moves it to the connection for
+    /// [`TrafficClass::LargeReads`] and returns true: the read should be sent again.
     pub fn switch_to_large_reads(&self) -> bool {
         matches!(self.query, ReadQuery::Range(_))
             && self
@@ -47,7 +50,8 @@ impl PendingCall {
 }
 
 impl Submission {
-    /// A request that needs no query and is not forwarded, and the receiver of its result.
+    /// Creates a request, and the receiver of its result. Unless the caller sets `query` and
+    /// `envelope` afterwards, the request looks up nothing in the store and is not forwarded.
     #[must_use]
     pub fn new(call: Call) -> (Submission, oneshot::Receiver<CallResult>) {
         let (reply, result) = oneshot::channel();
@@ -90,14 +94,15 @@ pub enum Completion {
 /// The result of one forwarded attempt.
 pub type ForwardResult = Result<Box<ForwardedResponse>, Box<(AttemptOutcome, Problem)>>;
 
-/// The wire form of a request.
+/// What is needed to forward a request to a peer.
 #[derive(Default)]
 pub struct Envelope {
-    /// The connection to use.
+    /// Selects one of the connections to the peer, unless `is_large` is set.
     pub traffic_class: TrafficClass,
-    /// The message, without its ID, group, head and command.
+    /// The message to send. Its `id`, `group`, `head` and `command` are filled in for each attempt.
     pub message: ForwardedRequest,
-    /// Most requests are served locally, so the head is encoded only when it is sent.
+    /// The caller and the operation, for the message's `head` field. Most requests are served
+    /// locally, so they are encoded only when the request is forwarded.
     pub head: Option<Box<dyn EncodeHead>>,
     /// The peer has reported that the response needs [`TrafficClass::LargeReads`].
     pub is_large: AtomicBool,
@@ -105,7 +110,8 @@ pub struct Envelope {
 
 /// The head of a forwarded request: its caller and operation, whose types belong to the API crate.
 pub trait EncodeHead: Send + Sync {
-    /// Encodes the head as JSON.
+    /// Encodes the head as JSON. `is_large` tells the peer that a read of keys may have a large
+    /// response.
     fn encode(&self, is_large: bool) -> Bytes;
 }
 
@@ -120,7 +126,7 @@ impl Envelope {
         }
     }
 
-    /// The message for a group, without its ID and command.
+    /// The message for this Raft group. The caller still has to set its `id` and `command`.
     #[must_use]
     pub fn message_for(&self, group: u32) -> ForwardedRequest {
         let head = self.head.as_ref().map_or(Bytes::new(), |head| {
@@ -143,7 +149,8 @@ pub enum TrafficClass {
     Small,
     /// Writes with a large request or response.
     LargeWrites,
-    /// Writes that return a page of keys. They were executed, so they do not wait for memory.
+    /// Writes whose response holds the first page of the keys that they read. Such a write has
+    /// already been executed, so receiving its response does not wait for memory.
     PagedWrites,
     /// Reads whose responses are received only as fast as memory becomes available.
     LargeReads,

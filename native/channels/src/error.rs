@@ -17,7 +17,8 @@ pub enum NodeError {
     Listen(String),
     /// The disk failed while the node was running. Everything it acknowledged is safe.
     Disk(String),
-    /// The node had to stop for another reason.
+    /// The node stopped itself for another reason, such as a violated invariant or a corrupt log
+    /// entry.
     Fenced(String),
 }
 

@@ -25,29 +25,31 @@ pub struct ForwardedRequest {
     /// The target Raft group.
     #[prost(uint32, tag = "6")]
     pub group: u32,
-    /// For all other kinds of request: the operation, as JSON.
+    /// The caller and the operation, as JSON. Empty for the two most frequent requests: a write
+    /// that is already authorized (`command`) and a lease lookup (`lease`).
     #[prost(bytes = "bytes", tag = "7")]
     pub head: Bytes,
     /// The encoded store request, if the operation has one.
     #[prost(bytes = "bytes", tag = "8")]
     pub payload: Bytes,
-    /// The stream action, if this request belongs to a stream.
+    /// Set if this request is one step of a streaming call that an older node forwards.
     #[prost(enumeration = "StreamStep", optional, tag = "9")]
     pub step: Option<i32>,
-    /// The stream ID, chosen by the sender. A request with a head opens the stream.
+    /// The ID of that streaming call, chosen by the sender. A request with a `head` opens it.
     #[prost(uint64, tag = "10")]
     pub stream: u64,
     /// For [`StreamStep::Next`]: the maximum size of the reply.
     #[prost(uint32, tag = "11")]
     pub max_bytes: u32,
-    /// The settings revision that authorized the request. The leader rejects it unless that revision is
-    /// current. Requires feature level 7.
+    /// The revision of the cluster settings (users and roles) with which the sender authorized the
+    /// request. The leader rejects the request unless that revision is current. Only nodes from
+    /// feature level 7 on know this field.
     #[prost(uint64, optional, tag = "12")]
     pub settings: Option<u64>,
 }
 
-/// A step of the stream protocol of older nodes (feature level 6), used only during rolling
-/// upgrades.
+/// How older nodes (feature level 6) forward a streaming call: as a series of requests, each with
+/// one of these steps. It is used only during rolling upgrades.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 pub enum StreamStep {
     /// Requests the next chunk of the length-prefixed responses.
@@ -63,8 +65,9 @@ pub enum StreamStep {
 /// The response to a forwarded request.
 #[derive(Clone, PartialEq, Message)]
 pub struct ForwardedResponse {
-    /// The request's ID, or [`ForwardedResponse::STOPPING`]. 0 closes the connection, and means that requests
-    /// still without a reply were not executed.
+    /// The ID of the request that this responds to. Two values are special:
+    /// - [`ForwardedResponse::STOPPING`] announces a shutdown.
+    /// - 0 closes the connection. Requests that have no response by then were not executed.
     #[prost(uint64, tag = "1")]
     pub id: u64,
     /// The error in JSON, if it failed.
@@ -79,14 +82,14 @@ pub struct ForwardedResponse {
     /// The index of that entry.
     #[prost(uint64, tag = "5")]
     pub index: u64,
-    /// The remaining TTL, if the lease exists.
+    /// For a lease lookup: the remaining TTL, if the lease exists.
     #[prost(uint64, optional, tag = "6")]
     pub seconds: Option<u64>,
     /// The store revision when the request was executed.
     #[prost(uint64, tag = "7")]
     pub revision: u64,
-    /// The request's `head` was executed. An older node (feature level 6) requires this in the
-    /// reply.
+    /// Confirms that the operation in the request's `head` was executed. It is set for older nodes
+    /// (feature level 6), which require it.
     #[prost(bool, tag = "8")]
     pub performed: bool,
     /// An upper bound on the age of a stale read.
@@ -95,10 +98,10 @@ pub struct ForwardedResponse {
     /// For a lease lookup: the granted TTL.
     #[prost(uint64, tag = "10")]
     pub granted_seconds: u64,
-    /// Migrations have copied the lease whose TTL is in `seconds`.
+    /// For a lease lookup: key migrations have copied the lease to other Raft groups.
     #[prost(bool, tag = "11")]
     pub has_copies: bool,
-    /// More chunks follow on this stream.
+    /// For a forwarded streaming call: more chunks follow.
     #[prost(bool, tag = "12")]
     pub more: bool,
     /// The gRPC status code that ended the stream. `problem` then holds the status message.

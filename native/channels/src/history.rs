@@ -21,11 +21,18 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 use trace::Trace;
 
+// The byte limit of each ring of an `EventHistory`.
+const MILESTONE_BYTES: usize = EVENT_HISTORY_BYTES / 2;
+const DETAIL_BYTES: usize = EVENT_HISTORY_BYTES / 8;
+const RECENT_STATE_BYTES: usize = EVENT_HISTORY_BYTES / 8;
+const OLDER_STATE_BYTES: usize = EVENT_HISTORY_BYTES / 4;
+const FAULT_STATE_BYTES: usize = EVENT_HISTORY_BYTES / 8;
+
 /// The interval between recorded node states, in microseconds.
 const STATE_INTERVAL: u64 = 2_000_000;
 /// The shorter interval after a milestone, such as an election.
 const STATE_INTERVAL_AFTER_MILESTONE: u64 = 200_000;
-/// Older states are thinned out to one per [`MAX_STATE_INTERVAL`].
+/// States older than this, in microseconds, are thinned out to one per [`MAX_STATE_INTERVAL`].
 const RECENT_STATE_AGE: u64 = 60_000_000;
 
 /// One node's recent events and states. Times are microseconds on this process's clock.
@@ -39,8 +46,10 @@ pub struct EventHistory {
     recent_states: Ring,
     /// A sample of the earlier states.
     older_states: Ring,
-    /// States from just before a process exited, started or froze. Only a supervisor records them.
+    /// States from just before a process exited, started or froze. Only the supervisor, the process
+    /// of `raftwerk play` that runs the nodes, records them.
     faults: Ring,
+    /// Raft messages and routine events.
     trace: Trace,
     /// When the last state was recorded.
     last_state: Option<u64>,
@@ -77,13 +86,15 @@ impl EventHistory {
     pub fn report(&mut self, now: u64, report: &Report) {
         let to_item = || Arc::new(SupervisorEvent::Node(Box::new(report.clone())));
         if matches!(&report.kind, ReportKind::Event(view) if is_election(&view.event.kind)) {
-            // Record a state soon after an election starts, because a replay needs the logs from
-            // that moment. Do so only once per election, or a node that campaigns forever would
-            // flood the ring.
+            // Treat the start of an election as a milestone, so that the node's state is recorded
+            // soon: a replay in the web UI needs the logs from that moment. Later events of the
+            // same election do not count, or a node that campaigns forever would flood the ring of
+            // states.
             self.has_new_milestone |= !self.trace.is_in_election();
             self.trace.note_election(now);
         }
         match &report.kind {
+            // A view is a report of the node's state.
             ReportKind::View(view) if self.wants_state(now) => {
                 self.last_state = Some(now);
                 self.has_new_milestone = false;
@@ -94,48 +105,50 @@ impl EventHistory {
                 EventPriority::Milestone => {
                     self.has_new_milestone = true;
                     self.milestones.push(now, EVENT_BYTES, to_item());
-                    self.milestones.evict(now, EVENT_HISTORY_BYTES / 2);
+                    self.milestones.evict(now, MILESTONE_BYTES);
                 }
                 EventPriority::Detail => {
                     self.details.push(now, EVENT_BYTES, to_item());
-                    self.details.evict(now, EVENT_HISTORY_BYTES / 8);
+                    self.details.evict(now, DETAIL_BYTES);
                 }
                 EventPriority::Routine => self.trace.record(now, report),
             },
             ReportKind::Sent { .. } | ReportKind::Received { .. } => self.trace.record(now, report),
+            // Fault injection has cut or restored links to peers.
             ReportKind::Cuts { .. } => {
                 self.milestones.push(now, EVENT_BYTES, to_item());
-                self.milestones.evict(now, EVENT_HISTORY_BYTES / 2);
+                self.milestones.evict(now, MILESTONE_BYTES);
             }
             _ => {}
         }
     }
 
-    /// Records an event that the supervisor observed: a change of a process or of its connection.
+    /// Records an event that the supervisor of `raftwerk play` observed: a change of a node's
+    /// process, or of the connection to it.
     pub fn record(&mut self, now: u64, item: SupervisorEvent) {
         self.milestones.push(now, EVENT_BYTES, Arc::new(item));
-        self.milestones.evict(now, EVENT_HISTORY_BYTES / 2);
+        self.milestones.evict(now, MILESTONE_BYTES);
     }
 
     /// Records the node's last reported state when a fault occurs. Periodic states are seconds
     /// apart, and comparing logs from different seconds would suggest that entries were lost.
-    pub fn before_fault(&mut self, reported: u64, report: &Report) {
+    pub fn before_fault(&mut self, reported_at: u64, report: &Report) {
         if let ReportKind::View(view) = &report.kind {
             let item = SupervisorEvent::Node(Box::new(report.clone()));
             self.faults
-                .push(reported, state_bytes(view), Arc::new(item));
-            self.faults.evict(reported, EVENT_HISTORY_BYTES / 8);
+                .push(reported_at, state_bytes(view), Arc::new(item));
+            self.faults.evict(reported_at, FAULT_STATE_BYTES);
         }
     }
 
     /// Moves expired recent states to the older ring, keeping one per [`MAX_STATE_INTERVAL`].
     fn thin_out_states(&mut self, now: u64) {
-        let limit = now.saturating_sub(RECENT_STATE_AGE);
+        let recent_since = now.saturating_sub(RECENT_STATE_AGE);
         while self
             .recent_states
             .items
             .front()
-            .is_some_and(|record| record.at < limit)
+            .is_some_and(|record| record.at < recent_since)
             && let Some(record) = self.recent_states.pop()
         {
             let last = self.older_states.items.back().map(|last| last.at);
@@ -143,12 +156,13 @@ impl EventHistory {
                 self.older_states.push(record.at, record.bytes, record.item);
             }
         }
-        self.recent_states.evict(now, EVENT_HISTORY_BYTES / 8);
-        self.older_states.evict(now, EVENT_HISTORY_BYTES / 4);
+        self.recent_states.evict(now, RECENT_STATE_BYTES);
+        self.older_states.evict(now, OLDER_STATE_BYTES);
     }
 
-    /// The items for a response, in no order, with their ages. Messages and routine events are
-    /// included only if the client asked for a time `window`. The caller filters by it.
+    /// Returns the recorded items, unsorted, each with its age in microseconds. Raft messages and
+    /// routine events are numerous, so they are included only if the client asked for a time
+    /// `window`. Items outside that window are returned too, and the caller must drop them.
     #[must_use]
     pub fn select(&self, now: u64, window: Option<Window>) -> Vec<(u64, Arc<SupervisorEvent>)> {
         let mut items = self.items(now);
@@ -194,18 +208,20 @@ impl Ring {
     /// exceeds `max_bytes`. The last record before the window stays, because it describes the state
     /// at the window's start.
     fn evict(&mut self, now: u64, max_bytes: usize) {
-        let limit = now.saturating_sub(HISTORY_WINDOW);
+        let window_start = now.saturating_sub(HISTORY_WINDOW);
+        // The oldest record is obsolete only if its successor is not newer than the window's start.
+        // The newest record has no successor, so it always stays.
         while let Some(next) = self.items.get(1)
-            && (next.at <= limit || self.bytes > max_bytes)
+            && (next.at <= window_start || self.bytes > max_bytes)
         {
             self.pop();
         }
     }
 }
 
-/// The instant from which the ages in a response count, on the monotonic and the wall clock. Shared
-/// URLs refer to events by wall-clock time, so every response must give an event the same time,
-/// however long it takes to collect.
+/// One instant on both the monotonic and the wall clock. A history response gives each event's age
+/// relative to this instant, from which the web UI computes the event's wall-clock time. URLs refer
+/// to events by that time, so it must be the same in every response.
 #[derive(Clone, Copy, Debug)]
 pub struct Timestamp {
     /// Microseconds on this process's monotonic clock.
@@ -215,7 +231,8 @@ pub struct Timestamp {
 }
 
 impl Timestamp {
-    /// The current time, rounded up to the next millisecond.
+    /// The current time. `date` holds only whole milliseconds, so both clocks are advanced to the
+    /// wall clock's next millisecond, and still denote the same instant.
     #[must_use]
     pub fn now() -> Timestamp {
         let since = SystemTime::now().duration_since(UNIX_EPOCH);
@@ -239,10 +256,10 @@ pub fn sort_by_time(items: Vec<(u64, Arc<SupervisorEvent>)>) -> Vec<RecordingIte
     items
 }
 
-/// The approximate size of an event. The constant allows for its lists of nodes.
+/// The approximate size of an event. The 128 bytes allow for its lists of nodes.
 const EVENT_BYTES: usize = size_of::<Record>() + size_of::<Report>() + size_of::<EventView>() + 128;
 
-/// The approximate size of a node state.
+/// The approximate size of a node state. The constant allows for its other heap data.
 fn state_bytes(view: &NodeView) -> usize {
     let entries = view.log.entries.iter();
     let entries = entries.map(|entry| size_of_val(entry) + entry.kind.len() + entry.text.len());

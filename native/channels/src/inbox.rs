@@ -47,13 +47,14 @@ pub enum PriorityEvent {
     Snapshot(SnapshotEvent),
     /// The snapshot thread needs a copy of the store.
     Store(std::sync::mpsc::Sender<raftwerk_kv::Store>),
-    /// A copy of the store has executed a large command on another thread, with this result.
+    /// Another thread has executed a large command on a copy of the store. Holds the updated copy
+    /// and the command's result.
     Executed(Box<(raftwerk_kv::Store, raftwerk_kv::CommandResult)>),
     /// A snapshot transfer to a peer finished or failed.
     Streamed {
         /// The peer.
         to: NodeId,
-        /// The replication session it belongs to.
+        /// The leader's replication session with that peer, by which a stale outcome is recognized.
         lane: Lane,
         /// The transfer's outcome.
         outcome: Streamed,
@@ -70,11 +71,13 @@ pub enum PriorityEvent {
     Members(oneshot::Sender<Vec<GroupMember>>),
     /// A request for a copy of the store at this log index. It is dropped if the store is past that.
     StoreAt(u64, oneshot::Sender<Box<raftwerk_kv::Store>>),
-    /// Fire the election timer now.
+    /// Fault injection: fire the election timer now.
     TimeOut,
-    /// Input for the node as a whole. Only sent to the inbox of `main`.
+    /// Input for the node as a whole, rather than for one replica. It is sent only to the inbox of
+    /// `main`, the Raft group that every node runs.
     Node(NodeInput),
-    /// The result of a request forwarded to the given peer. Only sent to the inbox of `main`.
+    /// The result of a forwarded request, with the ID of the peer that it was sent to. It is sent
+    /// only to the inbox of `main`, the Raft group that every node runs.
     Forwarded(AttemptId, u64, ForwardResult),
     /// Another component hit a fatal error.
     Fail(crate::error::NodeError),
@@ -83,7 +86,8 @@ pub enum PriorityEvent {
 }
 
 impl PriorityEvent {
-    /// Whether this is a query from a client, probe or peer. Only the inbox limits their number.
+    /// Whether a client, probe or peer has requested this event. Nothing else bounds the number of
+    /// such events, so the inbox drops those beyond [`INBOX_QUERIES`].
     fn is_query(&self) -> bool {
         matches!(
             self,
@@ -103,8 +107,9 @@ impl PriorityEvent {
 pub enum ReadQuery {
     /// Nothing: the read only waits until the replica is up to date.
     Barrier,
-    /// Keys at any revision that is not compacted. An interval at a past revision returns a copy of
-    /// the store instead.
+    /// Keys at any revision that is not compacted. Reading more than one key at a given revision
+    /// may scan much of the history, so that query returns a copy of the store, which the handler
+    /// then reads outside the event loop.
     Range(raftwerk_kv::Range),
     /// Renews a lease if it exists. Only the leader tracks TTLs.
     KeepAlive(i64),
@@ -165,7 +170,7 @@ pub struct Inbox {
     filled: Arc<Notify>,
     /// Lets the loop skip an empty inbox without locking it.
     has_input: AtomicBool,
-    /// Orders waiting requests: the holder of this lock enqueues next.
+    /// Requests that wait for space line up for this lock. Its holder is the next to be enqueued.
     queue_head: tokio::sync::Mutex<()>,
     /// Wakes the holder of `queue_head` when requests are dequeued.
     drained: Notify,
@@ -175,8 +180,10 @@ pub struct Inbox {
 #[derive(Debug, Default)]
 struct Queues {
     events: VecDeque<PriorityEvent>,
+    /// How many of `events` are Raft messages.
     messages: usize,
     message_bytes: u64,
+    /// How many of `events` are queries ([`PriorityEvent::is_query`]).
     queries: usize,
     requests: VecDeque<Submission>,
     request_bytes: u64,
@@ -194,7 +201,8 @@ pub struct Batch {
 }
 
 impl Inbox {
-    /// Another inbox of the same event loop.
+    /// Creates an inbox for another replica on this node. Input to either inbox wakes the event
+    /// loop that they share.
     #[must_use]
     pub fn sibling(&self) -> Inbox {
         Inbox {
@@ -228,9 +236,11 @@ impl Inbox {
         Ok(())
     }
 
-    /// Enqueues a priority event. Disk and connection events are bounded by the writes in flight
-    /// and the number of peers. A query beyond the limit is dropped, which closes its reply
-    /// channel.
+    /// Enqueues an event, which the loop handles before client requests.
+    ///
+    /// If `INBOX_QUERIES` queries are already queued, a further query is dropped, and its sender
+    /// sees the reply channel close. Disk and connection events need no limit here, because the
+    /// writes in flight and the number of peers bound them.
     pub fn push_event(&self, event: PriorityEvent) {
         let mut queues = self.lock();
         let is_query = event.is_query();
@@ -262,7 +272,7 @@ impl Inbox {
     /// The inbox is closed.
     pub async fn request_when_ready(&self, request: Submission) -> Result<(), Full> {
         let mut waiting = Some(request);
-        let _head = self.queue_head.lock().await;
+        let _turn = self.queue_head.lock().await;
         self.enqueue_if_fits(&mut waiting)?;
         while waiting.is_some() {
             self.drained.notified().await;
@@ -281,7 +291,8 @@ impl Inbox {
         waiting.map_or(Ok(()), |_| Err(Full))
     }
 
-    /// Moves the request into the queue if it fits. Fails only if the inbox is closed.
+    /// Moves the request from `waiting` into the queue if it fits, and otherwise leaves it in
+    /// `waiting`. Fails only if the inbox is closed.
     fn enqueue_if_fits(&self, waiting: &mut Option<Submission>) -> Result<(), Full> {
         let bytes = waiting.as_ref().map_or(0, Submission::bytes);
         let mut queues = self.lock();
@@ -369,7 +380,8 @@ mod tests {
     fn submission(bytes: u64) -> Submission {
         let write = raftwerk_node::Request::Write(vec![0; bytes as usize].into());
         let retry_window = raftwerk_node::forward::RetryWindow::Short;
-        Submission::new(raftwerk_node::node::Call::new(0, write, retry_window)).0
+        let group = 0;
+        Submission::new(raftwerk_node::node::Call::new(group, write, retry_window)).0
     }
 
     #[tokio::test]
@@ -377,16 +389,19 @@ mod tests {
         let inbox = Inbox::default();
         let write = |bytes| inbox.request_when_ready(submission(bytes));
         let large = INBOX_REQUEST_BYTES / 2;
+        let smaller = 20_000;
         assert_eq!(write(large).await, Ok(()));
-        // The second large write does not fit until `take` dequeues the first.
+        // A second large write does not fit until `take` dequeues the first. The smaller write
+        // would fit, but waits behind it, so `take` finds only one request.
         let taken = async { inbox.take().requests.len() };
-        let results = tokio::join!(biased; write(large), write(20_000), taken);
+        let results = tokio::join!(biased; write(large), write(smaller), taken);
         assert_eq!(
             results,
             (Ok(()), Ok(()), 1),
             "the smaller request must wait its turn"
         );
-        let results = tokio::join!(biased; write(large), write(20_000), async { inbox.close() });
+        // The inbox is too full for another large write. Closing it fails both waiting writes.
+        let results = tokio::join!(biased; write(large), write(smaller), async { inbox.close() });
         assert_eq!(results, (Err(Full), Err(Full), ()));
     }
 

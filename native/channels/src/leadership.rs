@@ -23,6 +23,7 @@ async fn wait(
     let found = updates.wait_for(predicate).await.map(|known| *known);
     match found {
         Ok(known) => known,
+        // The event loop has ended, so no leader will be known any more.
         Err(_) => std::future::pending().await,
     }
 }

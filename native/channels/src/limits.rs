@@ -21,7 +21,8 @@ pub(crate) const INBOX_QUERIES: usize = 1_024;
 /// Client requests per loop iteration, which bounds the delay for peer messages.
 pub(crate) const REQUESTS_PER_ITERATION: usize = 512;
 
-/// Items of the observe stream that are kept for subscribers that reconnect.
+/// Items of the observe stream, the live feed of a node's events to the web UI, that are kept for
+/// subscribers that reconnect.
 pub(crate) const OBSERVE_RETAINED_ITEMS: usize = 16_384;
 
 /// Subscribers of the observe stream.
@@ -40,7 +41,8 @@ pub const HISTORY_WINDOW: u64 = 600_000_000;
 /// The approximate memory limit for that history.
 pub const EVENT_HISTORY_BYTES: usize = 4 << 20;
 
-/// Memory for one node's messages and routine events, which replays need.
+/// Memory for one node's recorded Raft messages and routine events, from which the web UI replays
+/// what happened.
 pub(crate) const TRACE_BYTES: usize = 2 << 20;
 
 /// Messages and routine events that are recorded without sampling after each step of an election.

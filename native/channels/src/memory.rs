@@ -20,7 +20,8 @@ const CRITICAL_PERCENT: u64 = 90;
 /// made it full.
 const RECOVERY_PERCENT: u64 = 90;
 
-/// Even a full node reports this much headroom, so that it keeps enough history to list and then watch.
+/// Even a full node reports this percentage of the limit as headroom. It then keeps enough old
+/// revisions for a client to list keys, and then watch them from the revision of that list.
 const RESERVE_PERCENT: u64 = 3;
 
 /// Decides from measurements whether a node is full.
@@ -45,7 +46,8 @@ impl MemoryGauge {
         }
     }
 
-    /// The memory left until the node is full, which sizes the history and the log.
+    /// The memory left until the node is full. The replicas derive from it how much MVCC history
+    /// and log they may keep.
     #[must_use]
     pub fn headroom(&self, resident: u64) -> u64 {
         let left = percent(self.limit, FULL_PERCENT).saturating_sub(resident);
@@ -62,12 +64,15 @@ impl MemoryGauge {
     /// full.
     pub fn update(&mut self, resident: u64, data: u64) -> bool {
         let threshold = percent(self.limit, FULL_PERCENT);
+        // Remember the data size when resident memory first reaches the threshold, and forget it
+        // once resident memory is well below the threshold again.
         if resident >= threshold {
             self.data_when_full.get_or_insert(data);
         } else if resident < percent(threshold, RECOVERY_PERCENT) {
             self.data_when_full = None;
         }
-        // A node that became full while it loaded a snapshot learns the size of its data only later.
+        // A snapshot that is being loaded uses memory, but does not count as data yet. So while the
+        // node stays full, keep the largest data size seen.
         if self.is_full {
             self.data_when_full = self.data_when_full.map(|known| known.max(data));
         }
@@ -78,8 +83,9 @@ impl MemoryGauge {
             Some(data_when_full) if self.is_full => {
                 data >= percent(data_when_full, RECOVERY_PERCENT)
             }
-            // The node is not full now. Memory that the allocator has retained can be reused, so it
-            // becomes full only once its data is as large as when it was last full.
+            // The node was not full at the last update. Resident memory may be high only because
+            // the allocator retains freed memory, which new data reuses. So the node becomes full
+            // only if its data has also reached `data_when_full`.
             Some(data_when_full) => data >= data_when_full && resident >= threshold,
         };
         self.is_full
@@ -102,6 +108,7 @@ pub fn memory_limit(configured: Option<u64>) -> Option<u64> {
 fn system_limit(root: &Path) -> Option<u64> {
     let read = |path: &Path| std::fs::read_to_string(root.join(path)).unwrap_or_default();
     let mut limits = Vec::from_iter(kibibytes(&read("proc/meminfo".as_ref()), "MemTotal:"));
+    // Each line is `ID:CONTROLLERS:PATH`. The controller list is empty for cgroup v2.
     for line in read("proc/self/cgroup".as_ref()).lines() {
         let (mount, files, group): (_, &[&str], _) = match line.splitn(3, ':').collect::<Vec<_>>()[..]
         {
@@ -148,16 +155,19 @@ mod tests {
         for (resident, data, is_full) in [
             (7_999, 5_000, false),
             (8_000, 5_000, true),
+            // The node stays full until its data falls below 90% of 5,000 bytes.
             (7_500, 4_500, true),
             // The allocator retains freed memory, and new data reuses it.
             (8_100, 4_499, false),
             (8_100, 4_999, false),
             (8_100, 5_000, true),
             (8_100, 1_000, false),
+            // At the critical level, the size of the data does not matter.
             (9_000, 2_000, true),
+            // Resident memory has shrunk, so the earlier data size is forgotten.
             (7_199, 5_000, false),
             (7_999, 6_000, false),
-            // It becomes full while it loads a snapshot, which does not count as data yet.
+            // The node becomes full while it loads a snapshot, which does not count as data yet.
             (8_100, 0, true),
             (8_100, 6_000, true),
             (8_100, 5_000, false),
@@ -176,6 +186,7 @@ mod tests {
             system_limit(root.path())
         };
         assert_eq!(
+            // The process is in the cgroup `/c` of version 1, and in `/a/b` of version 2.
             limit_after_writing("proc/self/cgroup", "4:memory:/c\n0::/a/b\n"),
             None
         );

@@ -99,7 +99,7 @@ pub struct Metrics {
     pub bytes: Gauge,
     /// 1 while the node is a learner.
     pub learner: Gauge,
-    /// Requests that wait for the core.
+    /// Requests that are waiting for Raft.
     pub open: Gauge,
     /// Proposals accepted into the log.
     pub proposals: Counter,
@@ -119,13 +119,13 @@ pub struct Metrics {
     pub fenced: Gauge,
     /// 1 while the node is recovering lost log entries.
     pub suspect: Gauge,
-    /// 1 while the disk is full and the reserve is in use.
+    /// 1 while the disk is full, and the WAL is using the space that was reserved for that case.
     pub disk_low: Gauge,
     /// Peers with an open connection.
     pub connected: Gauge,
     /// Requests forwarded to the leader.
     pub forwarded: Counter,
-    /// Subscribers of the observe stream.
+    /// Subscribers of `/v1/observe`, the live stream of this node's events.
     pub observers: Gauge,
     /// Open watches of keys.
     pub watches: Gauge,
@@ -139,16 +139,20 @@ pub struct Metrics {
     pub snapshots_installed: Counter,
     /// Voters and learners.
     pub members: Gauge,
-    /// Internal reads that the console hides: its own, and range map confirmations.
+    /// Reads that the node makes for itself, to collect statistics or to check DNS records. The web
+    /// UI's charts subtract them from `reads`.
     pub internal_reads: Counter,
     /// Terms whose leader this node has seen.
     pub leader_changes: Counter,
-    /// Replica comparisons completed as the leader.
+    /// Checks that all replicas hold the same data, completed while this node was the leader.
     pub comparisons: Counter,
     puts: Counter,
     deletes: Counter,
+    /// WAL writes made durable.
     writes: Counter,
+    /// WAL fsync latencies.
     sync_seconds: Durations,
+    /// HTTP responses by status code.
     http: Labeled<u16>,
 }
 

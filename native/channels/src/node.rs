@@ -16,9 +16,9 @@ pub type NodeInput = raftwerk_node::node::Input<ReplyChannel>;
 pub enum ReplyChannel {
     /// Waits for a request's result.
     Call(Box<PendingCall>),
-    /// Waits for a range change.
+    /// Waits for a change to the ranges (the Raft groups that share the key space).
     Ranges(ChangeReply),
-    /// Waits for a newer range map.
+    /// Waits for a newer map of keys to ranges, in order to route its request again.
     Rerouting(oneshot::Sender<Option<Rerouting>>),
     /// Waits for a lock.
     Lock(LockCaller),
@@ -41,19 +41,23 @@ impl raftwerk_node::node::Caller for ReplyChannel {
 /// The handler of a lock request.
 #[derive(Debug)]
 pub struct LockCaller {
-    /// Delivers the handler's next step. At most one is queued, except for steps that only wait.
+    /// Tells the handler what to do next, such as to read or write the lock's key. The channel is
+    /// unbounded, but apart from `LockStep::Waiting` it holds at most one step at a time.
     pub steps: mpsc::UnboundedSender<LockStep>,
-    /// Counts the request toward the limit until its key is granted or removed.
+    /// Counts toward the limit on lock requests, until the lock is granted or the request's key is
+    /// removed from the lock's queue.
     pub _permit: OwnedSemaphorePermit,
 }
 
 /// Carries the outcome of a range change.
 pub type ChangeReply = oneshot::Sender<Result<(), ChangeError>>;
 
-/// The handle of the node.
+/// Lets any task send inputs to the node's event loop, and read the view of the ranges that the
+/// loop publishes.
 #[derive(Debug, Default)]
 pub struct NodeHandle {
-    /// The inbox of `main`, which lives as long as the node.
+    /// The inbox of the Raft group `main`. That group lives as long as the node, so its inbox also
+    /// receives the node-wide inputs.
     pub inbox: Arc<Inbox>,
     view: watch::Sender<Arc<RangesView>>,
 }

@@ -20,15 +20,18 @@ use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 
-/// A replica's observe stream and event history.
+/// What a replica reports to the web UI: a live stream of numbered items (the observe stream), and
+/// a history of significant events for clients that connect later.
 pub struct Observer {
     node: u64,
+    /// Identifies this run of the process.
     boot: u64,
     ring: Mutex<Ring>,
     history: Mutex<EventHistory>,
     records_history: bool,
     /// The number of the newest item, announced once per loop iteration.
     head: watch::Sender<u64>,
+    /// The latest report of the node's state. Each one replaces the previous one.
     view: watch::Sender<Option<Arc<Report>>>,
     subscribers: AtomicU64,
     /// When the last subscriber left, in microseconds on the node's clock, or 0.
@@ -101,12 +104,14 @@ impl Observer {
         self.boot
     }
 
-    /// Whether there are subscribers, or were a moment ago.
+    /// Whether there are subscribers, or the last one left less than `OBSERVE_LINGER` ago and may
+    /// reconnect. Once that time has passed, this call also frees the buffered items.
     #[must_use]
     pub fn is_observed(&self, now: Time) -> bool {
         if self.subscribers.load(SeqCst) > 0 {
             return true;
         }
+        // This is 0 if nobody has subscribed yet, or if the items have already been freed.
         let last_unsubscribe = self.last_unsubscribe.load(SeqCst);
         let is_lingering =
             u128::from(now.since(Time(last_unsubscribe)).0) < OBSERVE_LINGER.as_micros();
@@ -118,13 +123,13 @@ impl Observer {
         last_unsubscribe > 0 && is_lingering
     }
 
-    /// Adds an item; `kind` is given its number, which is returned. Call [`Observer::announce`]
-    /// afterwards, once for any number of items.
+    /// Adds an item to the stream, and returns its number. `kind` builds the item from that number.
+    /// Subscribers are not woken until [`Observer::announce`], which may follow several items.
     pub fn push(&self, kind: impl FnOnce(u64) -> ReportKind) -> u64 {
         self.append(kind).number
     }
 
-    /// Does both [`Observer::push`] and [`Observer::record`].
+    /// Like [`Observer::push`], but also adds the item to the event history if it is significant.
     pub fn push_and_record(&self, kind: impl FnOnce(u64) -> ReportKind) {
         self.add_to_history(&self.append(kind));
     }
@@ -164,7 +169,8 @@ impl Observer {
         self.lock_history().select(now, window)
     }
 
-    /// Adds and announces an item if there are subscribers. For callers outside the event loop.
+    /// Adds an item to the stream and wakes the subscribers, if there are any. This is for callers
+    /// outside the event loop, which cannot rely on the loop's next [`Observer::announce`].
     pub fn push_now(&self, kind: ReportKind) {
         if self.is_observed(clock::now()) {
             self.push(|_| kind);
@@ -172,14 +178,14 @@ impl Observer {
         }
     }
 
-    /// Wakes subscribers.
+    /// Wakes the subscribers if items were added since the last call.
     pub fn announce(&self) {
         let newest = self.ring().newest;
         self.head
             .send_if_modified(|head| std::mem::replace(head, newest) != newest);
     }
 
-    /// Publishes a view; subscribers that were busy see only the newest.
+    /// Publishes a report of the node's state. Subscribers that were busy see only the newest.
     pub fn publish_view(&self, view: ReportKind) {
         self.view
             .send_replace(Some(Arc::new(self.unnumbered_report(view))));
@@ -265,6 +271,7 @@ impl Observer {
 impl Drop for Subscription {
     fn drop(&mut self) {
         let observer = &self.observer;
+        // The time is at least 1, because 0 means that no subscriber has left recently.
         observer
             .last_unsubscribe
             .store(clock::now().0.max(1), SeqCst);
@@ -280,8 +287,9 @@ mod tests {
     const NODE: u64 = 1;
     const BOOT: u64 = 9;
 
-    fn kind(to: u64) -> ReportKind {
-        ReportKind::Cuts { to: vec![to] }
+    /// An arbitrary item for the stream.
+    fn item(number: u64) -> ReportKind {
+        ReportKind::Cuts { to: vec![number] }
     }
 
     #[test]
@@ -290,7 +298,7 @@ mod tests {
         assert_eq!(observer.after(0), ItemsAfter::Items(Vec::new()));
         let retained = OBSERVE_RETAINED_ITEMS as u64;
         for n in 1..=retained + 10 {
-            assert_eq!(observer.push(kind), n);
+            assert_eq!(observer.push(item), n);
         }
         assert_eq!(observer.after(0), ItemsAfter::Gap { from: 1, to: 10 });
         let ItemsAfter::Items(items) = observer.after(10) else {
@@ -318,12 +326,13 @@ mod tests {
         assert!(observer.subscribe().is_none());
         assert!(observer.is_observed(clock::now()));
         drop(subscriptions);
+        // This subscription is dropped at once, which starts the linger time.
         assert!(observer.subscribe().is_some());
         let now = clock::now();
-        observer.push(kind);
+        observer.push(item);
         assert!(observer.is_observed(now));
         assert!(matches!(observer.after(0), ItemsAfter::Items(items) if items.len() == 1));
-        // After the linger time, the items are freed.
+        // Eleven seconds later, `OBSERVE_LINGER` has passed, so the items are freed.
         assert!(!observer.is_observed(now + raftwerk_core::Span(11_000_000)));
         assert_eq!(observer.after(0), ItemsAfter::Gap { from: 1, to: 1 });
     }

@@ -148,7 +148,8 @@ impl Progress {
         self.learner.load(Relaxed)
     }
 
-    /// Whether the disk is full and the reserve is in use.
+    /// Whether the disk is full, so that the WAL is using the space that was reserved for that
+    /// case.
     pub fn is_disk_full(&self) -> bool {
         self.disk_full.load(Relaxed)
     }

@@ -1,4 +1,9 @@
 //! A node's local copy of the cluster settings.
+//!
+//! The settings, which include the users and the range map, are stored in the Raft group `main`.
+//! Every other group is a *range*. A node can lag in `main` while it serves a range, and would then
+//! not know that authentication has been enabled. So the change is also announced by an entry in
+//! the log of each range, the *notice* ([`Settings::authentication_notice`]).
 
 use crate::clock;
 use raftwerk_core::{Entry, EntryBody, Time};
@@ -14,15 +19,16 @@ pub struct LocalSettings {
     applied: watch::Sender<Arc<Settings>>,
     /// The revision of `applied`, readable without a lock.
     revision: AtomicU64,
-    /// The newest revision with authentication enabled that was applied, logged or reported by a
-    /// peer, or 0.
+    /// The newest settings revision in which authentication is known to be enabled, or 0. It may be
+    /// ahead of `revision`, because log entries and peers report it too.
     auth_enabled_revision: AtomicU64,
     /// When this node applied the settings that last enabled authentication.
     enabled_at: AtomicU64,
-    /// Until this time, the replicas of ranges may rely on the map.
+    /// See [`LocalSettings::confirmed_until`].
     confirmed_until: AtomicU64,
-    /// How many more times `main` must confirm the settings before this node can be sure that a
-    /// range snapshot hid no change. See [`LocalSettings::on_range_snapshot`].
+    /// How many more times the leader of the group `main` must confirm that these settings are
+    /// current. Until then, a range's snapshot may have skipped the log entry that announces
+    /// authentication. See [`LocalSettings::on_range_snapshot`].
     confirmations_due: AtomicU64,
     /// See [`LocalSettings::auth_epoch`].
     auth_epoch: AtomicU64,
@@ -47,20 +53,21 @@ impl LocalSettings {
         self.applied.subscribe()
     }
 
-    /// Whether authentication is enabled in these or newer settings. While it is disabled, requests
-    /// check nothing else.
+    /// Whether authentication is enabled in the applied settings, or in newer ones that this node
+    /// has heard of. If not, requests skip their permission checks.
     #[must_use]
     pub fn may_require_auth(&self) -> bool {
         self.known().may_require_auth()
     }
 
-    /// The inputs of the node's decision whether a read has to consult `main`.
+    /// What this node knows about whether authentication is enabled. From this, a request decides
+    /// whether it must first update the settings by reading the group `main`.
     #[must_use]
     pub fn known(&self) -> KnownSettings {
-        // The order of these loads matters. `publish` raises `auth_enabled_revision` before
-        // `revision`, so loading them in reverse never pairs new settings with an old `enabled`.
-        // Likewise, both revisions must be at least as new as the confirmation that ended the doubt
-        // about a notice.
+        // Another thread may update these three values meanwhile, so load them in the reverse of
+        // the order in which they are written. `auth_enabled_revision` is raised before `revision`,
+        // and both before a confirmation lowers `confirmations_due`. In another order, this could
+        // return settings that look current but lack the news that authentication is enabled.
         let may_have_missed_notice = self.confirmations_due.load(SeqCst) > 0;
         let applied = self.revision.load(SeqCst);
         KnownSettings {
@@ -78,7 +85,8 @@ impl LocalSettings {
         self.auth_epoch.load(SeqCst)
     }
 
-    /// A time by which the change that last enabled authentication was committed.
+    /// When this node applied the settings change that last enabled authentication. The change was
+    /// committed no later than that.
     #[must_use]
     pub fn enabled_at(&self) -> Time {
         Time(self.enabled_at.load(SeqCst))
@@ -90,7 +98,9 @@ impl LocalSettings {
         self.revision.load(SeqCst) < self.auth_enabled_revision.load(SeqCst)
     }
 
-    /// The time until which range replicas may rely on the range map.
+    /// Until this time, the node may assume that its range map, which assigns keys to Raft groups,
+    /// is current. Each confirmation by the leader of `main`, the group that stores the map,
+    /// extends it.
     #[must_use]
     pub fn confirmed_until(&self) -> Time {
         Time(self.confirmed_until.load(SeqCst))
@@ -106,27 +116,31 @@ impl LocalSettings {
             .fetch_update(SeqCst, SeqCst, count_down);
     }
 
-    /// Records that a range is installing a snapshot. The log entries that it replaces may have
-    /// announced that authentication is enabled ([`Settings::authentication_notice`]), so the node
-    /// must assume that it is until `main` has confirmed the settings.
+    /// Records that a range is installing a snapshot.
+    ///
+    /// The snapshot may skip the log entry that tells the range that authentication is enabled
+    /// ([`Settings::authentication_notice`]). So the node assumes that authentication may be
+    /// enabled, until `main` has confirmed that the node's settings are current.
     pub fn on_range_snapshot(&self) {
-        // The next confirmation may have been requested before the snapshot was taken, so wait
-        // for two.
+        // Wait for two confirmations. The first may have been requested before the snapshot was
+        // taken, and then proves nothing about the skipped entries.
         self.confirmations_due.store(2, SeqCst);
         self.auth_epoch.fetch_add(1, SeqCst);
     }
 
-    /// Records that authentication is enabled at a revision.
+    /// Records that authentication is enabled in the settings with this revision.
     pub fn on_auth_enabled(&self, revision: u64) {
         self.auth_enabled_revision.fetch_max(revision, SeqCst);
-        // Raise the epoch even if this revision was reported before. The earlier report may have
-        // come from a log entry that was not committed yet.
+        // Until this node has applied that revision, every report raises the epoch, which makes
+        // anonymous requests check the settings again. A repeated report counts too: the first may
+        // have come from an uncommitted entry, so a request may have passed its check since.
         if self.revision.load(SeqCst) < revision {
             self.auth_epoch.fetch_add(1, SeqCst);
         }
     }
 
-    /// Scans log entries of any group, which may not be applied until long after a restart.
+    /// Calls [`LocalSettings::on_command`] for entries that any group writes to its log. Waiting
+    /// until they are applied is not enough, because after a restart that may take long.
     pub fn on_entries_written(&self, entries: &[Entry]) {
         for entry in entries {
             if let EntryBody::Command(request) = &entry.body {
@@ -135,15 +149,17 @@ impl LocalSettings {
         }
     }
 
-    /// Records that authentication is enabled if this command says so. Such a command either
-    /// enables it in `main`, or announces it in a range ([`Settings::authentication_notice`]).
+    /// Records that authentication is enabled if this encoded command says so. That is either the
+    /// settings change itself, in the log of the group `main`, or the notice of that change in the
+    /// log of a range ([`Settings::authentication_notice`]).
     pub fn on_command(&self, request: &[u8]) {
         if let Some(revision) = enabling_revision(request) {
             self.on_auth_enabled(revision);
         }
     }
 
-    /// Call this before serving any read from the store that holds these settings.
+    /// Makes newly applied settings visible to all tasks. Call this before serving any read from
+    /// the store that holds these settings.
     pub fn publish(&self, settings: &Arc<Settings>) {
         if settings.revision <= self.revision.load(SeqCst) {
             return;
@@ -151,6 +167,8 @@ impl LocalSettings {
         if settings.access.enabled {
             self.on_auth_enabled(settings.revision);
             let before = self.get();
+            // Enabling generates a new token secret. So a changed secret shows that authentication
+            // was disabled and enabled again since the settings in `before`.
             if !before.access.enabled || before.access.secret != settings.access.secret {
                 self.enabled_at.store(clock::now().0, SeqCst);
             }
@@ -167,15 +185,18 @@ mod tests {
     #[test]
     fn each_sign_of_authentication_raises_the_epoch_until_it_is_applied() {
         let settings = LocalSettings::default();
+        // A range's snapshot may have skipped the news that authentication is enabled.
         settings.on_range_snapshot();
         assert_eq!(settings.auth_epoch(), 1);
-        // The entry is logged, and a request may still pass its check because it is uncommitted.
+        // The entry that enables authentication at revision 5 is logged, but not yet committed.
         settings.on_auth_enabled(5);
         assert_eq!(settings.auth_epoch(), 2);
-        // A range's notice shows that it was committed.
+        // A range's log reports the same revision, now committed. Requests that were checked in
+        // between must be checked again, so the epoch rises again.
         settings.on_auth_enabled(5);
         assert_eq!(settings.auth_epoch(), 3);
 
+        // The node applies revision 5. After that, further reports of it change nothing.
         let mut enabled = Settings {
             revision: 5,
             ..Settings::default()

@@ -108,7 +108,8 @@ impl Times {
 pub struct Sample {
     /// The node.
     pub node: u64,
-    /// The start of the second, as Unix time on the clock of the node that holds the sample.
+    /// The start of the second, in Unix time. It refers to the clock of the node that currently
+    /// holds the sample, which need not be the node that took it.
     pub at: u64,
     /// Latencies of successful client requests.
     pub requests: Times,
@@ -116,7 +117,7 @@ pub struct Sample {
     pub failed: u64,
     /// WAL fsync latencies.
     pub syncs: Times,
-    /// `main`, and the replicas on the node.
+    /// One sample for each Raft group that has a replica on the node, including `main`.
     pub groups: Vec<GroupSample>,
 }
 
@@ -141,7 +142,8 @@ pub struct GroupSample {
 pub struct History(VecDeque<Sample>);
 
 impl History {
-    /// Adds a sample. It replaces any that are not older, because the clock may have been set back.
+    /// Adds a sample, and drops those older than `HISTORY_SECONDS`. If the clock was set back,
+    /// existing samples are from the same second or later, and these are dropped too.
     pub fn push(&mut self, sample: Sample) {
         let samples = &mut self.0;
         let oldest = sample.at.saturating_sub(HISTORY_SECONDS);
@@ -158,8 +160,8 @@ impl History {
     }
 }
 
-/// Groups samples by second. Drops duplicates, because an older node (feature level 6) also reports
-/// its peers' samples.
+/// Groups samples by second, with at most one per node. A sample can arrive twice, because older
+/// nodes (feature level 6) report their peers' samples along with their own.
 #[must_use]
 pub fn by_second(samples: Vec<Sample>) -> BTreeMap<u64, Vec<Sample>> {
     let mut all: BTreeMap<u64, Vec<Sample>> = BTreeMap::new();
@@ -172,8 +174,10 @@ pub fn by_second(samples: Vec<Sample>) -> BTreeMap<u64, Vec<Sample>> {
     all
 }
 
-/// Combines the replicas' samples for one second into one sample per group. Writes use the median,
-/// which ignores a replica that is catching up.
+/// Combines all nodes' samples for one second into one sample per Raft group.
+///
+/// Each read is served by one replica, so reads are summed. Each write is applied by every replica,
+/// so writes use the median, which ignores a replica that is catching up.
 #[must_use]
 pub fn groups(second: &[Sample]) -> Vec<GroupSample> {
     let mut all: Vec<&GroupSample> = second.iter().flat_map(|sample| &sample.groups).collect();
@@ -227,6 +231,8 @@ pub fn total(numbers: impl Iterator<Item = u64>) -> u64 {
 mod tests {
     use super::*;
 
+    /// A sample with `count` requests that took `micros` in total, the longest of them half of
+    /// that. The node's store has `1_000 + node` bytes.
     fn sample(node: u64, at: u64, (count, micros): (u64, u64), writes: u64) -> Sample {
         let main = GroupSample {
             bytes: 1_000 + node,
@@ -267,11 +273,14 @@ mod tests {
         let expected = MetricsSample {
             at: 7,
             requests: 40,
+            // The mean is 8,000 microseconds over 40 requests, and node 2 has the longest.
             latency: (200, 2_500),
+            // The largest of the three replicas.
             bytes: 1_003,
             ..MetricsSample::default()
         };
         assert_eq!(seconds(&all), [expected]);
+        // The median ignores the 9,000 writes of the replica that is catching up.
         assert_eq!(groups(&all[&7])[0].writes, 50);
     }
 

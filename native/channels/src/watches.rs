@@ -59,7 +59,7 @@ impl Watches {
         })
     }
 
-    /// Publishes a store, and wakes the affected watchers.
+    /// Makes this version of the store the one that watchers read, and wakes those that it affects.
     fn publish(&self, store: &Store) {
         let published = self.lock().publish(store);
         published.wake.iter().for_each(|reader| reader.notify_one());
@@ -72,23 +72,29 @@ impl Watches {
 }
 
 impl Watcher {
-    /// The next update, without waiting; `None`: the watch has caught up with this node.
+    /// Returns the next update without waiting, or `None` if the watch has caught up with this
+    /// node.
     ///
     /// # Errors
-    /// The reader or this node was so far behind that the next revision is compacted.
+    /// The next revision is already compacted, because this watcher or this node fell too far
+    /// behind.
     pub fn try_next(&mut self) -> Result<Option<Update>, Compacted> {
         loop {
+            // Get the version of the store that holds this watch's next events, and read it without
+            // holding the registry's lock.
             let store = self.registry.lock().source(self.id, &mut self.watch);
             let update = self.watch.read(&store, WATCH_UPDATE_BYTES)?;
             drop(store);
-            // If the store has changed since the read, the registry refuses to wait, so read again.
+            // Without an update, `wait` registers this watch to be woken by the next change. It
+            // returns false if a newer store has been published since the read, so read again.
             if update.is_some() || self.registry.lock().wait(self.id, &self.watch) {
                 return Ok(update);
             }
         }
     }
 
-    /// See [`Watch::rest_of_revision`].
+    /// After an update that held only part of a revision: an upper bound on the remaining events of
+    /// that revision.
     pub fn rest_of_revision(&mut self) -> usize {
         let store = self.registry.lock().source(self.id, &mut self.watch);
         self.watch.rest_of_revision(&store)
@@ -139,6 +145,7 @@ mod tests {
     use raftwerk_kv::{Command, Request};
     use std::time::Duration;
 
+    /// Applies a put and notifies the watches, as the event loop does.
     fn put(watches: &Watches, store: &mut Store, key: &str) {
         let index = store.applied() + 1;
         let entry = Request::from(Command::put(key, "")).encode();
@@ -148,7 +155,8 @@ mod tests {
         watches.publish(store);
     }
 
-    /// Each write races with a reader that is about to wait. No later write can mask a lost wakeup.
+    /// Another thread makes each write while the watcher is about to wait. The next write starts
+    /// only after the watcher has seen this one, so a lost wakeup makes the test time out.
     #[tokio::test]
     async fn watcher_never_misses_a_wakeup() {
         let watches = Watches::new(1);

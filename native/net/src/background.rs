@@ -41,7 +41,8 @@ thread_local! {
 
 type Connection = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// Runs blocking work. It keeps the request's response memory reserved, even after cancellation.
+/// Runs blocking work on a low-priority thread. The work continues even if its request is
+/// cancelled, so the memory that the request has reserved is held until the work ends.
 pub fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Task<T> {
     Task(
         spawn(Box::new(move || -> Erased { Box::new(work()) })),
@@ -49,7 +50,8 @@ pub fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Task
     )
 }
 
-/// Builds a response in the background if memory was reserved for it, and inline otherwise.
+/// Builds a response on a low-priority thread if it is large, and inline otherwise. A response is
+/// large if the current request has reserved memory for it.
 ///
 /// # Errors
 /// The work panicked.
@@ -81,7 +83,7 @@ impl<T: 'static> Future for Task<T> {
 fn spawn(work: Box<dyn FnOnce() -> Erased + Send>) -> JoinHandle<Erased> {
     // The background runtime has no timers, so the work uses the main runtime for timers and tasks.
     let main_runtime = Handle::try_current();
-    let memory = response::retain();
+    let memory = response::clone_reservation();
     THREADS.spawn_blocking(move || {
         let _memory = memory;
         let _guard = main_runtime.as_ref().map(Handle::enter);
@@ -101,6 +103,8 @@ pub fn report_message_size(bytes: usize) {
 pub fn serve(connection: impl Future<Output = ()> + Send + 'static) -> impl Future<Output = ()> {
     let connection: Connection = Box::pin(connection);
     async move {
+        // Alternate between two places: poll the connection in this task until it has a large
+        // message, then in a background task until it has had none for a while.
         let mut next = Some(connection);
         while let Some(connection) = next {
             let Some(connection) = until_large(connection).await else {
@@ -136,7 +140,7 @@ async fn until_large(mut connection: Connection) -> Option<Connection> {
     is_open.await.then_some(connection)
 }
 
-/// A connection in the background.
+/// A connection while the low-priority threads poll it.
 struct BackgroundConnection {
     connection: Option<Connection>,
     /// The main runtime, which owns the connection's sockets, timers and spawned tasks.
@@ -231,6 +235,7 @@ mod tests {
                 report_message_size(BACKGROUND_BYTES);
                 yield_now().await;
             }
+            // A task that is spawned from the background still runs on the main runtime.
             let started = tokio::spawn(async { is_in_background() });
             observations.send(started.await.unwrap()).unwrap();
             // The connection returns to the main runtime after the idle period, even if nothing
@@ -242,6 +247,7 @@ mod tests {
             .await;
         })
         .await;
+        // Neither of the two observations above was made on a background thread.
         for what in ["a short message", "a task that it starts"] {
             assert_eq!(seen.recv().await, Some(false), "{what}");
         }
@@ -261,6 +267,7 @@ mod tests {
             std::future::pending::<()>().await;
         }));
         has_arrived.await.unwrap();
+        // Dropping the connection drops `open`, which closes its channel.
         task.abort();
         assert!(closed.await.is_err());
     }
@@ -270,6 +277,7 @@ mod tests {
     async fn only_background_threads_have_lower_priority() {
         let niceness = || rustix::process::getpriority_process(None).unwrap();
         let current = niceness();
+        // 19 is the highest niceness.
         let expected = 19.min(current + crate::limits::BACKGROUND_NICENESS);
         assert_eq!(
             (run(niceness).await.unwrap(), niceness()),

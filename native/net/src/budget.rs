@@ -66,9 +66,10 @@ use tokio::time::{Instant, timeout_at};
 /// The number of bytes per semaphore permit. Permit counts are limited to 32 bits.
 const UNIT: usize = 1 << 10;
 
-/// The size of the `oversized` and `overdraft` semaphores, each of which acts as a lock. The holder
-/// takes [`EXCLUSIVE_PERMITS`], and a waiter is assigned the remaining permit. Zero available
-/// permits therefore shows that someone is waiting.
+/// The size of the `oversized` and `overdraft` semaphores. Each is a lock that also shows whether
+/// anyone is waiting for it, which a semaphore with a single permit could not. The holder takes two
+/// of the three permits ([`EXCLUSIVE_PERMITS`]). Tokio assigns the third to the first waiter, so no
+/// permit is available exactly while someone waits.
 const SEMAPHORE_PERMITS: usize = 3;
 
 /// More than half of [`SEMAPHORE_PERMITS`], so that there is only one holder at a time.
@@ -86,8 +87,9 @@ pub static OUTBOUND: LazyLock<Budget> =
 #[derive(Debug)]
 pub struct Budget {
     pools: Pools,
-    /// Selects this budget's pools in a connection's share. `None` disables the per-connection
-    /// limit.
+    /// Each connection has its own smaller pools for each budget, which limit how much of the
+    /// budget it may use. This function selects the pools that belong to this budget. `None`
+    /// disables the per-connection limit.
     connection_pools: Option<fn(&Share) -> &OnceLock<Pools>>,
     /// Admits one message larger than a quarter of the budget at a time.
     oversized: Arc<Semaphore>,
@@ -128,6 +130,7 @@ impl Pools {
 pub struct Reservation {
     /// `None` for small messages.
     permits: Option<Arc<Permits>>,
+    /// See [`Reservation::is_write`].
     is_write: bool,
 }
 
@@ -136,12 +139,12 @@ pub struct Reservation {
 struct Permits {
     /// Memory from the budget's pool, with one permit per [`UNIT`] bytes.
     units: OwnedSemaphorePermit,
-    /// The same number of units from the connection's share.
+    /// The same number of permits from the pool that limits the current connection.
     connection_units: Option<OwnedSemaphorePermit>,
     /// The permit of [`Budget::oversized`] or [`Budget::overdraft`]. Only one reservation at a time
     /// holds each, and it then covers any size.
     exclusive: Option<OwnedSemaphorePermit>,
-    /// The reservation that this one has grown from.
+    /// If this reservation was made by [`Budget::grow`], the earlier reservation that it adds to.
     base: Reservation,
 }
 
@@ -174,7 +177,7 @@ impl Budget {
         }
         let limits_connection = true;
         // Boxed, so that the future of a small request stays small.
-        Box::pin(self.permits(bytes, limits_connection))
+        Box::pin(self.acquire_permits(bytes, limits_connection))
             .await
             .into_reservation(bytes)
     }
@@ -187,7 +190,7 @@ impl Budget {
             ..=BUDGET_SMALL => Reservation::default(),
             // The overdraft covers any size, and waiting for it a second time could deadlock.
             _ if held.is_overdraft() => held.clone(),
-            _ => Box::pin(self.additional(bytes, held, limits_connection))
+            _ => Box::pin(self.wait_for_more(bytes, held, limits_connection))
                 .await
                 .into_reservation(bytes),
         }
@@ -201,7 +204,8 @@ impl Budget {
             return base;
         }
         let limits_connection = true;
-        let mut permits = Box::pin(self.additional(missing_bytes, &base, limits_connection)).await;
+        let mut permits =
+            Box::pin(self.wait_for_more(missing_bytes, &base, limits_connection)).await;
         permits.base = base;
         permits.into_reservation(bytes).for_write(is_write)
     }
@@ -211,7 +215,7 @@ impl Budget {
     /// Callers that wait while they hold memory could wait for each other forever. So such a caller
     /// also queues for the overdraft, the right to exceed the budget, and takes whichever comes
     /// first.
-    async fn additional(
+    async fn wait_for_more(
         &self,
         bytes: usize,
         held: &Reservation,
@@ -219,7 +223,7 @@ impl Budget {
     ) -> Permits {
         tokio::select! {
             biased;
-            permits = self.permits(bytes, limits_connection) => permits,
+            permits = self.acquire_permits(bytes, limits_connection) => permits,
             // The overdraft is outside the budget, so it takes zero units from the pool.
             overdraft = acquire(Arc::clone(&self.overdraft), EXCLUSIVE_PERMITS),
                 if held.is_counted() => Permits {
@@ -231,27 +235,34 @@ impl Budget {
         }
     }
 
-    /// Acquires the connection's share, the `oversized` permit if needed, and then the pool's
-    /// units. In this order, a connection at its limit does not block the shared queue.
-    async fn permits(&self, bytes: usize, limits_connection: bool) -> Permits {
+    /// Waits for up to three things, in this order: room within the current connection's limit, the
+    /// `oversized` lock if the message needs it, and memory from the budget's pool. The pool comes
+    /// last, so that a connection at its limit does not hold up the queue that all connections
+    /// share.
+    async fn acquire_permits(&self, bytes: usize, limits_connection: bool) -> Permits {
         let needed_units = bytes.div_ceil(UNIT);
         // A message is charged at most a quarter of the budget, so that any size can be admitted.
         let charged_units = u32::try_from(needed_units.min(self.quarter_units)).unwrap_or(u32::MAX);
         // A connection may use half of the budget.
-        let new_share = || Pools::new(self.quarter_units / 2);
-        let share_pool = |pools_of: fn(&Share) -> &OnceLock<Pools>| {
-            share::with(|share| pools_of(share).get_or_init(new_share).for_size(bytes))
+        let new_connection_pools = || Pools::new(self.quarter_units / 2);
+        let connection_pool = |pools_of: fn(&Share) -> &OnceLock<Pools>| {
+            share::with(|share| {
+                pools_of(share)
+                    .get_or_init(new_connection_pools)
+                    .for_size(bytes)
+            })
         };
         let mut connection_units = None;
         let mut exclusive = None;
         if let Some(semaphore) = self
             .connection_pools
             .filter(|_| limits_connection)
-            .and_then(share_pool)
+            .and_then(connection_pool)
         {
             connection_units = Some(acquire(semaphore, charged_units).await);
         }
-        // A message that is larger than its charge is admitted only if no other such message is.
+        // A message above a quarter of the budget uses more memory than it is charged for, so only
+        // one such message is admitted at a time.
         if needed_units > self.quarter_units {
             exclusive = Some(acquire(Arc::clone(&self.oversized), EXCLUSIVE_PERMITS).await);
         }
@@ -274,7 +285,8 @@ impl Budget {
         Box::pin(reservation).await.ok()
     }
 
-    /// Whether a request may be waiting for memory.
+    /// Whether a request may be waiting for memory. A semaphore assigns its free permits to its
+    /// first waiter, so it has none available while anyone waits.
     #[must_use]
     pub fn is_exhausted(&self) -> bool {
         let semaphores = [
@@ -309,6 +321,7 @@ impl Reservation {
     fn bytes(&self) -> usize {
         match &self.permits {
             None => 0,
+            // The holder of the `oversized` or `overdraft` lock may use any amount.
             Some(permits) if permits.exclusive.is_some() => usize::MAX,
             Some(permits) => permits.units.num_permits() * UNIT + permits.base.bytes(),
         }
@@ -318,13 +331,15 @@ impl Reservation {
     /// budget. Other requests wait for its release, so data that it covers must not be cached.
     #[must_use]
     pub fn is_overdraft(&self) -> bool {
-        // An oversized message holds an exclusive permit too, but also units from the pool.
+        // `exclusive` is either the overdraft or the lock for an oversized message. Only the
+        // overdraft comes without memory from the pool.
         self.permits
             .as_ref()
             .is_some_and(|permits| permits.exclusive.is_some() && permits.units.num_permits() == 0)
     }
 
-    /// Whether this reservation is charged to a budget. That of a small message is not.
+    /// Whether this reservation holds memory from a budget. Small messages are free, so their
+    /// reservations hold none.
     #[must_use]
     pub fn is_counted(&self) -> bool {
         self.permits.is_some()
@@ -356,8 +371,9 @@ impl Reservation {
         self
     }
 
-    /// Releases memory beyond `bytes`. Does nothing if the reservation has been cloned. The part
-    /// that it had before it last grew (`base`) is always kept.
+    /// Releases the memory beyond `bytes`. A reservation that has grown keeps at least its earlier
+    /// size (`base`). A reservation that has been cloned is left unchanged, because the clones may
+    /// need all of it.
     pub fn shrink(&mut self, bytes: usize) {
         if let Some(permits) = self.permits.as_mut().and_then(Arc::get_mut)
             && let Some(surplus_units) = permits
@@ -388,8 +404,8 @@ impl Reservation {
         })
     }
 
-    /// Like [`Reservation::attach_to`], but also applies the [slow-reader
-    /// timeout](delivery::track_buffered).
+    /// Like [`Reservation::attach_to`], for the bytes of a response. If they hold memory, the
+    /// client must also [read them in time](delivery::track_buffered).
     #[must_use]
     fn hold_response(self, bytes: impl AsRef<[u8]> + Send + 'static) -> Bytes {
         let is_write = self.is_write;
@@ -428,7 +444,8 @@ mod tests {
         assert_eq!(first.bytes(), 2 * MIB);
         let second = budget.wait(2 * MIB).await;
         let _third = budget.wait(2 * MIB).await;
-        // The first holder to grow gets the overdraft, so the second one has to wait.
+        // The pool is full. The first reservation to grow gets the overdraft, the right to exceed
+        // the budget. Only one may hold it, so the second has to wait.
         let first = budget.grow(first, 3 * MIB).now_or_never().unwrap();
         assert!(first.is_overdraft());
         let mut second = pin!(budget.grow(second, 3 * MIB));
@@ -448,15 +465,18 @@ mod tests {
     #[tokio::test]
     async fn large_reservations_are_fifo_and_do_not_delay_medium_ones() {
         let budget = Budget::new(8 * MIB);
-        let huge = || budget.wait(2 * MIB).now_or_never();
-        let [held_a, held_b, _held_c] = [huge(), huge(), huge()]
+        // Three reservations fill the large pool's 6 MiB. The medium pool is still free.
+        let large = || budget.wait(2 * MIB).now_or_never();
+        let [held_a, held_b, _held_c] = [large(), large(), large()]
             .map(|reservation| reservation.expect("the pool should have capacity"));
         assert!(budget.is_exhausted());
         assert!(budget.wait(BUDGET_MEDIUM).now_or_never().is_some());
         let mut first = pin!(budget.wait(2 * MIB));
         let mut second = pin!(budget.wait(MIB));
         assert!(first.as_mut().now_or_never().is_none());
-        // This frees 1 MiB, enough for `second` but not for `first`. The slice keeps the other MiB.
+        // Attaching 1 MiB of data shrinks `held_a` from 2 MiB to 1 MiB. That frees enough for
+        // `second`, but not for `first`. The other MiB stays reserved while any slice of the data
+        // exists.
         let rest = held_a.attach_to(vec![7; MIB]).slice(10..20);
         assert!(
             second.as_mut().now_or_never().is_none(),
@@ -483,6 +503,8 @@ mod tests {
         let mut second = pin!(budget.wait(3 * MIB));
         assert!(second.as_mut().now_or_never().is_none() && budget.is_exhausted());
         assert!(budget.wait(2 * MIB).now_or_never().is_some());
+        // The second can proceed only once the first has shrunk so far that it is no longer
+        // oversized.
         first.shrink(3 * MIB);
         assert!(second.as_mut().now_or_never().is_none());
         first.shrink(2 * MIB);
@@ -495,12 +517,15 @@ mod tests {
         // A connection's half is 1 MiB of the medium pool and 3 MiB of the large pool. Each case
         // has a message size, and how many such messages one connection can hold.
         for (bytes, expected_count) in [(BUDGET_MEDIUM, 4), (MIB, 3), (100 * MIB, 1)] {
+            // The connection reserves all that it may, so its next request has to wait.
             let greedy_connection = async {
                 let granted = std::iter::from_fn(|| budget.wait(bytes).now_or_never());
                 let mut reservations: Vec<Reservation> = granted.collect();
                 assert_eq!(reservations.len(), expected_count);
                 let mut next = pin!(budget.wait(bytes));
                 assert!(next.as_mut().now_or_never().is_none());
+                // That request waits only for its own connection, so other connections are
+                // unaffected.
                 assert!(!reservations[0].is_contended() && !budget.is_exhausted());
                 let other = share::scope(budget.wait(bytes.min(2 * MIB)));
                 assert!(other.now_or_never().is_some());

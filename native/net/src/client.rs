@@ -221,6 +221,8 @@ impl Client {
     fn return_to_pool(&self, node: PeerUrl, connection: Connection) {
         let mut idle = self.lock();
         if idle.len() >= MAX_IDLE_ADDRESSES && !idle.contains_key(&node) {
+            // The pool knows too many addresses. Empty it, because connections are simply opened
+            // again.
             idle.clear();
         }
         let connections = idle.entry(node).or_default();

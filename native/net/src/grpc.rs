@@ -28,15 +28,15 @@ pub struct CallHeaders {
     pub token: Bytes,
     /// `hasleader`: the client prefers an error to waiting for a leader.
     pub needs_leader: bool,
-    /// `raftwerk-range`; empty if there is none.
+    /// `raftwerk-range`: the range (Raft group) that the call is for. Empty if there is none.
     pub range: Bytes,
     /// `raftwerk-forwarded`: a node without a replica of the range has forwarded this call.
     pub forwarded: bool,
 }
 
 impl CallHeaders {
-    /// Returns `None` for a request that is not gRPC. It needs an HTTP response, because gRPC reports
-    /// errors with status 200.
+    /// Returns `None` for a request that is not gRPC. Such a request must get an ordinary HTTP
+    /// response: gRPC reports errors with status 200, which its client would take for success.
     pub(crate) fn from_fields(fields: &[Field]) -> Option<CallHeaders> {
         let mut head = CallHeaders::default();
         let mut is_post = false;

@@ -20,7 +20,9 @@ use std::net::IpAddr;
 /// Validates the `Host` and `Origin` headers of requests.
 #[derive(Clone, Debug)]
 pub struct Guard {
+    /// The host names by which this server is known.
     names: Vec<String>,
+    /// Whether the server listens on a loopback address.
     loopback: bool,
 }
 
@@ -48,22 +50,26 @@ impl Guard {
             );
             return Err(ApiError::new(ErrorKind::ForeignHost, message));
         }
+        // Browsers keep a page from reading another origin's responses, so a cross-origin read is
+        // harmless. That protection does not apply to writes or to WebSocket upgrades.
         let is_upgrade = headers.contains_key(header::UPGRADE);
         let is_read = matches!(*method, Method::GET | Method::HEAD);
         if let Some(origin) = text(headers, &header::ORIGIN)
             && (is_upgrade || !is_read)
             && !same_origin(origin, host)
         {
-            let message = format!(
-                "cross-origin request from {origin:?} rejected; use this server's \
-                               web UI"
-            );
+            let message =
+                format!("cross-origin request from {origin:?} rejected; use this server's web UI");
             return Err(ApiError::new(ErrorKind::ForeignOrigin, message));
         }
         Ok(())
     }
 
     /// Whether a request with these headers may use this host name.
+    ///
+    /// An unknown name may come from DNS rebinding, where a web page points its own name at this
+    /// server. That needs a name and a browser. So a server that is reachable from the network also
+    /// accepts any IP address, and any name from a client that is not a browser.
     fn allows_host(&self, host: &str, headers: &HeaderMap) -> bool {
         let is_allowed_remotely = || !self.loopback && (is_address(host) || !from_browser(headers));
         is_local(host) || self.is_known(host) || is_allowed_remotely()
@@ -166,8 +172,8 @@ mod tests {
         ];
         let node_js = headers(&[("sec-fetch-mode", "cors"), ("accept-language", "*")]);
         let other_clients = [HeaderMap::new(), node_js];
-        // Each host is followed by whether it is allowed for browsers, for other clients, and on
-        // loopback.
+        // Each host is followed by whether `public` allows it for browsers, whether `public` allows
+        // it for other clients, and whether `local` allows it for anyone.
         for (host, browser, other_client, on_loopback) in [
             ("localhost:80", true, true, true),
             ("n1:7001", true, true, true),

@@ -21,7 +21,9 @@ mod unread;
 pub use exchange::Duplex;
 
 use crate::grpc::{self, CallHeaders, Messages, Responses};
-use crate::limits::{FIRST_REQUEST_TIMEOUT, HTTP2_BUFFER_BYTES, HTTP2_PING, REQUEST_HEAD_BYTES};
+use crate::limits::{
+    FIRST_REQUEST_TIMEOUT, HTTP2_BUFFER_BYTES, HTTP2_PING_INTERVAL, REQUEST_HEAD_BYTES,
+};
 use axum::body::Body;
 use axum::http::{Request, Response};
 use bytes::{Buf, BytesMut};
@@ -40,8 +42,9 @@ use tokio::time::{Instant, interval_at, timeout};
 /// After reading this many bytes, the connection polls its requests and yields to other tasks.
 const READ_BURST_BYTES: usize = 256 << 10;
 
-/// Handles the requests of a connection. A request body may only be read from the returned future
-/// or stream, because another task would not wake the connection.
+/// Handles the requests of a connection. A request body must be read inside the future or stream
+/// that the handler returns. Reading it from another task would not wake the connection's task,
+/// which does all the I/O.
 pub trait Service: Sync {
     /// Handles a gRPC call. The returned stream must end at the call's deadline.
     fn call(&self, head: CallHeaders, requests: Messages) -> Responses;
@@ -64,9 +67,11 @@ pub trait Service: Sync {
     fn set_busy(&self, busy: bool);
 }
 
-/// Whether a request's handler may be dropped when its client disconnects. The etcd gateway's
-/// handlers may wait forever, so they must be. Handlers under `/v1/` finish by themselves, and must
-/// not stop halfway through a change or release a permit while its work continues.
+/// Whether a request's handler may be dropped when its client disconnects.
+///
+/// Handlers under `/v1/`, Raftwerk's own API, are never dropped. They finish by themselves, and
+/// must not stop halfway through a change or release a permit while its work continues. All others
+/// are dropped, because those of etcd's JSON gateway may wait forever.
 pub fn is_cancellable<T>(request: &Request<T>) -> bool {
     !request.uri().path().starts_with("/v1/")
 }
@@ -86,11 +91,12 @@ pub async fn serve(
     let streams = SharedStreams::new(service.max_streams());
     let mut reader = Reader::default();
     let admission = &admission::Admission::new();
-    // `FuturesUnordered` polls these only when they are woken, not on every socket event.
+    // `FuturesUnordered` polls a future only when it is woken, not on every socket event. That is
+    // why even the single `closing` future is put into one.
     let mut closing = FuturesUnordered::from_iter([closing]);
-    let mut calls = FuturesUnordered::new();
-    let mut exchanges = FuturesUnordered::new();
-    let mut ping = interval_at(Instant::now() + HTTP2_PING, HTTP2_PING);
+    let mut grpc_calls = FuturesUnordered::new();
+    let mut http_requests = FuturesUnordered::new();
+    let mut ping = interval_at(Instant::now() + HTTP2_PING_INTERVAL, HTTP2_PING_INTERVAL);
     let mut busy = false;
     let result = poll_fn(|context| {
         if let Poll::Ready(Some(())) = closing.poll_next_unpin(context) {
@@ -115,13 +121,14 @@ pub async fn serve(
                         let requests = grpc::call::requests(streams.clone(), id, max_bytes);
                         let responses = service.call(head, requests);
                         let call = grpc::call::respond(streams, id, responses, deadline);
-                        calls.push(Abortable::new(call, cancel));
+                        grpc_calls.push(Abortable::new(call, cancel));
                     } else if let Some(ticket) = admission.enter(reader.fields()) {
                         let request = exchange::request(&streams, id, reader.fields());
-                        exchanges.push(exchange::respond(
+                        http_requests.push(exchange::respond(
                             streams, id, request, service, cancel, ticket,
                         ));
                     } else {
+                        // Too many non-gRPC requests are already running or queued.
                         streams.lock().reset(id, frames::REFUSED_STREAM);
                     }
                     continue;
@@ -147,10 +154,10 @@ pub async fn serve(
             }
         };
         // Advance the requests, then flush everything that they produced.
-        while let Poll::Ready(Some(_)) = calls.poll_next_unpin(context) {}
-        while !exchanges.is_empty() && exchanges.poll_next_unpin(context).is_ready() {}
+        while let Poll::Ready(Some(_)) = grpc_calls.poll_next_unpin(context) {}
+        while !http_requests.is_empty() && http_requests.poll_next_unpin(context).is_ready() {}
         streams.lock().limit_unread();
-        let is_idle = calls.is_empty() && exchanges.is_empty();
+        let is_idle = grpc_calls.is_empty() && http_requests.is_empty();
         let is_busy_now = !is_idle;
         if busy != is_busy_now {
             busy = is_busy_now;
@@ -167,18 +174,20 @@ pub async fn serve(
         Poll::Pending
     })
     .await;
-    // Cancel everything except the handlers that must run to completion.
-    drop(calls);
+    // The connection has ended. Cancel all requests, and then wait for the handlers that must not
+    // be dropped halfway (see `is_cancellable`).
+    drop(grpc_calls);
     streams.lock().cancel_all();
-    while exchanges.next().await.is_some() {}
+    while http_requests.next().await.is_some() {}
     result
 }
 
 /// Reads ahead into `input`, and returns whether the first request arrives promptly and is not
 /// gRPC.
 ///
-/// This is for connections that cannot serve gRPC. They send nothing until this check has passed,
-/// because a gRPC client tries another endpoint if the server's first frame never arrives.
+/// This is for connections that cannot serve gRPC. The server sends nothing on them until this
+/// check has passed. A gRPC client then never receives the server's first frame, so it treats the
+/// connection as failed and tries another endpoint.
 pub async fn starts_with_plain_request(
     socket: &mut (impl AsyncRead + Unpin),
     input: &mut BytesMut,
@@ -187,13 +196,14 @@ pub async fn starts_with_plain_request(
     let mut reader = Reader::default();
     // Parsing consumes its input, so it works on a copy. `input` keeps every byte for `serve`.
     let mut copy = input.clone();
-    // Returns `Some(None)` for a plain request, `Some(Some(_))` for a gRPC call, and `None` if the
-    // input is invalid, too long or ends first.
-    let first_request = async {
+    // Returns whether the first request is plain, or `None` if the input is invalid, too long or
+    // ends first.
+    let is_plain = async {
         loop {
             let opened = reader.next_request(&mut copy, &mut streams.lock());
             if opened.ok()?.is_some() {
-                return Some(CallHeaders::from_fields(reader.fields()));
+                let is_grpc = CallHeaders::from_fields(reader.fields()).is_some();
+                return Some(!is_grpc);
             }
             let buffered = input.len();
             if buffered > 2 * REQUEST_HEAD_BYTES || socket.read_buf(input).await.ok()? == 0 {
@@ -202,8 +212,8 @@ pub async fn starts_with_plain_request(
             copy.extend_from_slice(&input[buffered..]);
         }
     };
-    let first_request = timeout(FIRST_REQUEST_TIMEOUT, first_request).await;
-    matches!(first_request, Ok(Some(None)))
+    let is_plain = timeout(FIRST_REQUEST_TIMEOUT, is_plain).await;
+    matches!(is_plain, Ok(Some(true)))
 }
 
 /// Writes all queued frames to the socket.
@@ -218,6 +228,7 @@ fn flush(
             0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
             sent => streams.output.advance(sent),
         }
+        // The buffer has room again for a response that is waiting to send.
         streams.wake_next_writer();
     }
     Pin::new(socket).poll_flush(context)

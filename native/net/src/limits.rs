@@ -6,7 +6,7 @@ use std::time::Duration;
 pub const OBSERVE_RELAYS: usize = 64;
 
 /// During shutdown, an idle connection stays open this long, because a request may be in flight.
-pub const LAST_REQUEST: Duration = Duration::from_millis(25);
+pub const LAST_REQUEST_GRACE: Duration = Duration::from_millis(25);
 
 /// The maximum number of client connections. A low file descriptor limit reduces it (`open_files`).
 pub const CONNECTIONS: usize = 2_048;
@@ -24,25 +24,26 @@ pub const PERMIT_WAIT: Duration = Duration::from_millis(200);
 pub const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The timeout for an incoming TLS handshake.
-pub const TLS_HANDSHAKE: Duration = Duration::from_secs(5);
+pub const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A connection is closed if its client reads less than [`SLOW_BYTES`] of a pending response in
-/// this time.
+/// The slow-reader timeout: a connection is closed if its client reads less than [`SLOW_BYTES`] of
+/// a pending response in this time.
 pub const SLOW_TIME: Duration = Duration::from_secs(10);
 
-/// Replaces [`SLOW_TIME`] while other requests are waiting for memory.
-pub const SLOW_TIME_SHORT: Duration = Duration::from_secs(1);
+/// The slow-reader timeout while other requests are waiting for memory.
+pub const SLOW_TIME_UNDER_PRESSURE: Duration = Duration::from_secs(1);
 
 /// A gRPC call is reset if its client reads nothing of a large message for this long. The message
 /// may keep an old copy of the store in memory.
-pub const GRPC_STALL: Duration = Duration::from_secs(60);
+pub const GRPC_STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Under memory pressure, a client has [`SLOW_TIME`] to read a response, plus one second per this
-/// many bytes.
+/// While other requests are waiting for memory, a client must also read the whole response in time:
+/// within [`SLOW_TIME`], plus one second for each multiple of this size.
 pub const READ_RATE_BYTES: usize = 8 << 20;
 
-/// Replaces [`SLOW_TIME`] in that rule for write responses. It is below [`QUEUE_WAIT`], so that
-/// waiting requests get the memory before they time out.
+/// The response to a write gets this time instead of [`SLOW_TIME`] in the rule of
+/// [`READ_RATE_BYTES`], because losing it would hide that the write was executed. It is below
+/// [`QUEUE_WAIT`], so that waiting requests get the memory before they time out.
 pub const SLOW_WRITE_TIME: Duration = Duration::from_secs(20);
 
 /// The minimum progress that a client must make within [`SLOW_TIME`].
@@ -53,7 +54,7 @@ pub const SLOW_BYTES: usize = 64 << 10;
 pub const UNSENT_BYTES: u32 = 128 << 10;
 
 /// The timeout for receiving request headers, which also limits idle time between requests.
-pub const REQUEST_HEAD: Duration = Duration::from_secs(60);
+pub const REQUEST_HEAD_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The maximum size of request headers, and of a connection's read buffer.
 pub const REQUEST_HEAD_BYTES: usize = 64 << 10;
@@ -76,8 +77,9 @@ pub const GRPC_MESSAGE_BYTES: usize = 2 << 20;
 /// The maximum number of concurrent non-gRPC requests on one HTTP/2 connection.
 pub const HTTP2_REQUESTS_OF_CONNECTION: usize = 1_024;
 
-/// The same limit across all connections, not counting each connection's first request.
-pub const HTTP2_REQUESTS: usize = 32_768;
+/// The maximum number of concurrent non-gRPC requests on all HTTP/2 connections together. One
+/// request per connection does not count toward it.
+pub const HTTP2_REQUESTS_OF_NODE: usize = 32_768;
 
 /// Memory for the requests that wait for those limits.
 pub const HTTP2_QUEUE_BYTES: usize = 64 << 20;
@@ -88,17 +90,17 @@ pub const HTTP2_WINDOW_BYTES: usize = 8 << 20;
 /// The receive window of an HTTP request body that is being read.
 pub const HTTP2_BODY_WINDOW_BYTES: usize = 2 << 20;
 
-/// The unread input that every HTTP/2 connection may buffer.
-pub const HTTP2_UNREAD_OWN_BYTES: usize = 128 << 10;
+/// The input that each HTTP/2 connection may always buffer for requests that have not read it yet.
+pub const HTTP2_UNREAD_BYTES_PER_CONNECTION: usize = 128 << 10;
 
-/// Additional unread input, shared by all connections.
-pub const HTTP2_UNREAD_BYTES: usize = 64 << 20;
+/// Memory for such input beyond that amount, shared by all connections.
+pub const HTTP2_UNREAD_BYTES_SHARED: usize = 64 << 20;
 
 /// The size of an HTTP/2 connection's send buffer.
 pub const HTTP2_BUFFER_BYTES: usize = 64 << 10;
 
-/// Interval of the pings on an HTTP/2 connection.
-pub const HTTP2_PING: Duration = Duration::from_secs(120);
+/// How often the server pings an HTTP/2 client, to detect a dead connection.
+pub const HTTP2_PING_INTERVAL: Duration = Duration::from_secs(120);
 
 /// The parameters of a token bucket.
 #[derive(Clone, Copy, Debug)]
@@ -109,16 +111,17 @@ pub struct Rate {
     pub per_second: u32,
 }
 
-/// The limit on a client's PING and SETTINGS frames. Each DATA frame that the server sends to the
-/// client allows one more.
-pub const HTTP2_PINGS: Rate = Rate {
+/// The rate limit on a client's PING and SETTINGS frames. gRPC clients ping whenever they receive
+/// data, so each DATA frame that the server sends allows one more.
+pub const HTTP2_PING_RATE: Rate = Rate {
     burst: 1_000,
     per_second: 100,
 };
 
-/// The limit on streams that a client cancels or opens in excess. Each completed stream allows one
-/// more, and the burst lets a client cancel all its streams at once.
-pub const HTTP2_RESETS: Rate = Rate {
+/// The rate limit on streams that a client cancels, or that the server refuses because too many are
+/// open. Each completed stream allows one more. The burst lets a client cancel all its streams at
+/// once.
+pub const HTTP2_RESET_RATE: Rate = Rate {
     burst: GRPC_STREAMS as u32,
     per_second: 1_000,
 };
@@ -129,16 +132,19 @@ pub const INBOUND_BYTES: usize = 64 << 20;
 /// Memory for all responses and watch events that clients have not read yet.
 pub const OUTBOUND_BYTES: usize = 64 << 20;
 
-/// Bodies up to this size are not charged to a budget, because concurrency limits bound them.
+/// The largest body that counts as small. Small bodies are not charged to the two memory budgets
+/// above, because the limits on concurrent requests bound their total.
 pub const BUDGET_SMALL: usize = 16 << 10;
 
-/// Bodies up to this length never wait behind longer ones.
+/// The largest body that counts as medium. Medium bodies have their own part of each memory budget,
+/// so they never wait behind larger ones.
 pub const BUDGET_MEDIUM: usize = 256 << 10;
 
-/// A connection moves to the [background](crate::background) when it has a message of this size.
+/// A connection moves to the low-priority [background threads](crate::background) when it has a
+/// message of at least this size.
 pub const BACKGROUND_BYTES: usize = 64 << 10;
 
-/// It moves back after this long without such a message.
+/// The connection returns to the normal threads after this long without such a message.
 pub const BACKGROUND_TIME: Duration = Duration::from_millis(200);
 
 /// The niceness increment of background threads. On a busy core they get a tenth of the normal CPU

@@ -69,24 +69,27 @@ pub fn bind(address: SocketAddr) -> std::io::Result<std::net::TcpListener> {
     Ok(socket.into())
 }
 
-/// Serves until shutdown, then lets the requests in progress finish. `node` handles gRPC and
-/// forwarding, and is `None` for `raftwerk play`.
+/// Serves until shutdown, then lets the requests in progress finish.
+///
+/// `protocols` handles gRPC and forwarded requests. It is `None` for a server that has only HTTP
+/// routes, such as `raftwerk play` or a node that is still joining its cluster.
 pub async fn serve(
     listeners: Vec<Listener>,
     routes: Router,
-    node: Option<Arc<dyn Protocols>>,
+    protocols: Option<Arc<dyn Protocols>>,
     phases: ShutdownPhases,
 ) {
     let permits = Arc::new(Permits::new(SocketLimits::current()));
-    let accept = |listener| accept(listener, &permits, &routes, node.as_ref(), &phases);
+    let accept = |listener| accept(listener, &permits, &routes, protocols.as_ref(), &phases);
     join_all(listeners.into_iter().map(accept)).await;
 }
 
+/// Accepts and serves the connections of one listener until shutdown.
 async fn accept(
     (listener, policy): Listener,
     permits: &Arc<Permits>,
     routes: &Router,
-    node: Option<&Arc<dyn Protocols>>,
+    protocols: Option<&Arc<dyn Protocols>>,
     phases: &ShutdownPhases,
 ) {
     let serve = |stream, permit| {
@@ -97,9 +100,11 @@ async fn accept(
             permit,
             policy,
             routes,
-            node.cloned(),
+            protocols.cloned(),
             phases.clone(),
         );
+        // Give the connection its own share of the memory budgets, and move it to the low-priority
+        // threads while it handles large messages.
         crate::background::serve(crate::budget::share::scope(served))
     };
     let mut connections = JoinSet::new();
@@ -108,6 +113,7 @@ async fn accept(
             accepted = listener.accept() => accepted,
             () = reached(phases.clone(), ShutdownPhase::Closing) => break,
         };
+        // Remove the tasks of closed connections from the set.
         while connections.try_join_next().is_some() {}
         match accepted {
             Ok((stream, _)) => {
@@ -117,8 +123,9 @@ async fn accept(
             Err(_) => sleep(ACCEPT_RETRY_DELAY).await,
         }
     }
-    // Drain the kernel's accept queue, because those clients may already have sent a request. Use
-    // the raw socket, since Tokio may not have seen them yet.
+    // The server is shutting down. Still serve the connections in the kernel's accept queue,
+    // because those clients may already have sent a request. Use the raw socket, since Tokio may
+    // not have seen them yet.
     if let Ok(listener) = listener.into_std() {
         while let Ok((stream, _)) = listener.accept() {
             let adopted = stream.set_nonblocking(true);

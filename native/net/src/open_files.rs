@@ -35,8 +35,8 @@ pub struct SocketLimits {
     pub reserved: usize,
     /// Other nodes' observe streams that are relayed to the web UI.
     pub relays: usize,
-    /// Additional connections for watches.
-    pub streams: usize,
+    /// Additional connections that carry watches, which stay open for long.
+    pub watch_connections: usize,
 }
 
 impl SocketLimits {
@@ -47,17 +47,22 @@ impl SocketLimits {
             clients: (files / 2).clamp(1, CONNECTIONS),
             reserved: (files / 8).clamp(1, CONNECTIONS_RESERVED),
             relays: (files / 16).clamp(1, OBSERVE_RELAYS),
-            streams: 0,
+            watch_connections: 0,
         };
         let taken = others.clients + others.reserved + others.relays;
-        let streams = (files / 4 * 3).saturating_sub(taken).min(WATCHES);
-        SocketLimits { streams, ..others }
+        // Watches get the rest of three quarters of the limit. The last quarter remains for the
+        // node itself.
+        let watch_connections = (files / 4 * 3).saturating_sub(taken).min(WATCHES);
+        SocketLimits {
+            watch_connections,
+            ..others
+        }
     }
 
     /// The maximum number of watches. They may also use half of the client connections.
     #[must_use]
     pub fn watches(self) -> usize {
-        (self.streams + self.clients / 2).min(WATCHES)
+        (self.watch_connections + self.clients / 2).min(WATCHES)
     }
 
     /// Divides this process's current limit.
@@ -117,6 +122,7 @@ mod tests {
 
     #[test]
     fn limit_is_raised_but_never_lowered() {
+        // The limits that are tried, given the soft and the hard limit. `None` is unlimited.
         let tried =
             |current, maximum| higher_limits(Rlimit { current, maximum }).collect::<Vec<_>>();
         let on_a_mac = tried(Some(256), None);
@@ -133,10 +139,10 @@ mod tests {
                 clients,
                 reserved,
                 relays,
-                streams,
+                watch_connections,
             } = SocketLimits::for_file_limit(files);
-            // A relay also has a socket to the browser, which counts as a client.
-            assert!(clients + reserved + relays + streams <= files / 4 * 3 + 3);
+            // A relay's second socket, to the browser, is already counted in `clients`.
+            assert!(clients + reserved + relays + watch_connections <= files / 4 * 3 + 3);
         }
         assert_eq!(SocketLimits::for_file_limit(1_024).clients, 512);
         let watches =

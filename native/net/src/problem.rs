@@ -16,6 +16,7 @@ pub struct ApiError {
     kind: ErrorKind,
     /// Boxed to keep the result of every request small.
     problem: Box<Problem>,
+    /// Whether the response has a `Retry-After` header.
     retry_after: bool,
     revision: Option<u64>,
 }
@@ -26,7 +27,8 @@ impl ApiError {
         ApiError {
             kind,
             problem: Box::new(Problem::new(kind, detail)),
-            // Retrying does not help a node that is not admitted to its cluster.
+            // A 503 gets a `Retry-After` header, unless this node does not take part in its
+            // cluster, for example because it was removed. Retrying here would not help then.
             retry_after: kind.status() == 503 && !kind.is_not_participating(),
             revision: None,
         }
@@ -74,7 +76,8 @@ impl ApiError {
         )
     }
 
-    /// 503: a stale read at a node that has not yet caught up to its state before a restart.
+    /// 503: this node has restarted and not yet applied all that it had applied before, so it
+    /// cannot serve a stale read.
     pub fn starting() -> ApiError {
         ApiError::new(
             ErrorKind::Starting,
@@ -208,10 +211,9 @@ impl From<AccessError> for ApiError {
                 ErrorKind::Overloaded,
                 "too many concurrent logins; try again shortly",
             ),
-            AccessError::NotEnabled => impossible(
-                "authentication is not enabled, so no token is \
-                                                   needed",
-            ),
+            AccessError::NotEnabled => {
+                impossible("authentication is not enabled, so no token is needed")
+            }
             AccessError::EmptyUser | AccessError::EmptyRole | AccessError::NameTooLong => {
                 impossible(&format!("a name must be 1 to {MAX_NAME_BYTES} bytes"))
             }

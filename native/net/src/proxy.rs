@@ -13,7 +13,8 @@ use std::time::Duration;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The largest response for a single key. A 10 MiB value can appear both in base64 and with six-byte escapes.
+/// The largest response for a single key. It may hold a 10 MiB value twice: in base64, and as JSON
+/// text, where escaping turns one byte into as many as six.
 const KEY_RESPONSE_BYTES: usize = 80 << 20;
 
 /// Headers that belong to one connection, or to the name of this server.
@@ -62,7 +63,8 @@ pub struct ProxyRequest {
     pub node: Option<u64>,
     method: Method,
     path: String,
-    /// Excludes `node`, so that a wrong address cannot cause a loop.
+    /// The query string without the `node` parameter. Otherwise a request that reaches the wrong
+    /// node could be proxied again, in a loop.
     query: String,
     headers: HeaderMap,
     body: Bytes,
@@ -78,8 +80,8 @@ impl ProxyRequest {
         let (node, query) = take_node(parts.uri.query().unwrap_or_default())?;
         Ok(ProxyRequest {
             node,
-            // Send HEAD as GET, so that the body gives the `Content-Length`. The server then drops
-            // it.
+            // Send HEAD as GET, because the `Content-Length` of the relayed response is computed
+            // from its body. This server then omits the body from its own response.
             method: match parts.method {
                 Method::HEAD => Method::GET,
                 other => other,
@@ -95,8 +97,10 @@ impl ProxyRequest {
     #[must_use]
     pub fn is_idempotent(&self) -> bool {
         let has = |name| self.headers.contains_key(name);
-        let renews = self.method == Method::POST && self.path.starts_with("/v1/leases/");
-        self.method == Method::GET || renews || (has(HEADER_SESSION) && has(HEADER_SEQUENCE))
+        let renews_lease = self.method == Method::POST && self.path.starts_with("/v1/leases/");
+        // The store executes a write only once for each session and sequence number.
+        let is_deduplicated = has(HEADER_SESSION) && has(HEADER_SEQUENCE);
+        self.method == Method::GET || renews_lease || is_deduplicated
     }
 
     /// Whether the response is unbounded, and so is relayed while it arrives.
@@ -178,6 +182,7 @@ impl ProxyRequest {
     }
 }
 
+/// Removes the headers that a proxy must not pass on.
 fn end_to_end(mut headers: HeaderMap) -> HeaderMap {
     for name in NOT_FORWARDED {
         headers.remove(name);
@@ -251,11 +256,13 @@ mod tests {
     #[test]
     fn reads_renewals_and_session_writes_are_idempotent() {
         let session = [HEADER_SESSION, HEADER_SEQUENCE];
+        let without_sequence = &session[..1];
         for (method, path, headers, expected) in [
             (Method::GET, "/v1/kv/x", &session[..0], true),
             (Method::PUT, "/v1/kv/x", &[], false),
-            (Method::PUT, "/v1/kv/x", &session[..1], false),
+            (Method::PUT, "/v1/kv/x", without_sequence, false),
             (Method::DELETE, "/v1/kv/x", &session, true),
+            // Renewing a lease is idempotent, but granting or revoking one is not.
             (Method::POST, "/v1/leases/7", &[], true),
             (Method::POST, "/v1/leases", &[], false),
             (Method::DELETE, "/v1/leases/7", &[], false),

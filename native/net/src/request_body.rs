@@ -14,6 +14,7 @@ use tokio::time::timeout;
 /// An oversized body is drained for a while before the error is returned. A client that is still
 /// sending would otherwise lose the response along with the connection.
 pub async fn read_limited(mut body: Body, limit: usize) -> Result<Bytes, ApiError> {
+    // Without a known length, reserve memory for the largest allowed body.
     let length = body.size_hint().exact().map(usize::try_from);
     let length = length.map_or(limit, |length| length.unwrap_or(limit));
     let timed_out = |_| {
@@ -78,7 +79,8 @@ async fn collect(
         }
         next = body.frame().await;
     }
-    // The budget counts the length, but a grown vector's capacity may be twice that.
+    // Only the body's length stays reserved in the memory budget, but a vector that has grown may
+    // have allocated twice as much.
     bytes.shrink_to_fit();
     Ok((total <= limit).then_some(bytes))
 }

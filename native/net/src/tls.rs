@@ -40,7 +40,8 @@ use tokio::task::spawn_blocking;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tracing::{Instrument, Span, info, warn};
 
-/// The ALPN protocol that a node requests. It is HTTP/1.1 under another name.
+/// The ALPN protocol that a node requests when it connects to another node. It is plain HTTP/1.1,
+/// but its name tells the server to require a peer certificate.
 pub const NODE_PROTOCOL: &[u8] = b"raftwerk-node";
 
 /// How often the certificate files are checked for changes.
@@ -208,14 +209,15 @@ impl Tls {
         warn!(parent: &self.span, "closed the TLS connection from {from}: {reason}{suppressed}");
     }
 
-    /// Starts a task that reloads changed certificate files, until this value is dropped.
+    /// Starts a task that reloads changed certificate files, until this value is dropped. Before
+    /// that, it logs if the node's certificate was generated, or if other nodes would reject it.
     pub fn watch_files(self: &Arc<Self>) {
         if self.sources.needs_built_in_ca() {
             let ca = self.sources.ca_dir.join(authority::CERTIFICATE);
             info!("generated a certificate signed by {}", ca.display());
         }
-        if let Some(peer_rejection) = self.current().peer_rejection() {
-            warn!("{peer_rejection}");
+        if let Some(err) = self.current().own_cert_error() {
+            warn!("{err}");
         }
         tokio::spawn(reload_periodically(Arc::downgrade(self)).in_current_span());
     }
@@ -279,7 +281,8 @@ async fn reload_periodically(tls: Weak<Tls>) {
             }
             _ => {}
         }
-        // The message changes each day, so the warning is repeated daily.
+        // Log each warning once. Its text includes the remaining days, so it is logged again every
+        // day.
         for warning in expiring
             .iter()
             .filter(|warning| !logged_warnings.contains(*warning))

@@ -33,6 +33,7 @@ fn event(term: u64, kind: Kind) -> Report {
     })))
 }
 
+/// A report of a node state with 64 log entries.
 fn state(now: u64) -> Report {
     let mut view = NodeView::default();
     let entry = |index| EntryView {
@@ -82,7 +83,8 @@ fn busy_node_stays_in_budget_and_keeps_recent_elections() {
         }
     }
     let now = 3_600 * SECOND;
-    // The ten-minute window holds 20 elections, and the last one before it is retained too.
+    // The node has won terms 0 to 119. The ten-minute window holds terms 100 to 119, and the last
+    // election before the window is retained too.
     assert_eq!(leader_terms(&history, now), (99..120).collect::<Vec<u64>>());
     let rings = [
         &history.milestones,

@@ -13,27 +13,31 @@ const LEAD_IN: u64 = 1_500_000;
 
 #[derive(Default)]
 pub(super) struct Trace {
+    /// The latest messages and routine events, which newer ones soon overwrite.
     recent: Ring,
+    /// The messages and routine events from just before and after each election.
     elections: Ring,
-    /// How many more items belong to the last election.
-    election_items: usize,
+    /// How many of the next items still go to `elections` instead of `recent`.
+    election_items_left: usize,
 }
 
 impl Trace {
+    /// Whether items are still being recorded as part of the last election.
     pub fn is_in_election(&self) -> bool {
-        self.election_items > 0
+        self.election_items_left > 0
     }
 
-    /// Moves the latest items to the election ring, and sends the next [`ELECTION_ITEMS`] there
-    /// too.
+    /// Preserves the traffic around an election event that happens now. Up to [`ELECTION_ITEMS`]
+    /// items from the last [`LEAD_IN`] microseconds move from `recent` to `elections`, and the next
+    /// [`ELECTION_ITEMS`] items will go straight to `elections`.
     pub fn note_election(&mut self, now: u64) {
-        self.election_items = ELECTION_ITEMS;
+        self.election_items_left = ELECTION_ITEMS;
         let recent = &mut self.recent;
-        let too_old = recent
+        let too_old_count = recent
             .items
             .partition_point(|record| record.at + LEAD_IN < now);
-        let first = too_old.max(recent.items.len().saturating_sub(ELECTION_ITEMS));
-        for record in recent.items.drain(first..) {
+        let first_moved = too_old_count.max(recent.items.len().saturating_sub(ELECTION_ITEMS));
+        for record in recent.items.drain(first_moved..) {
             recent.bytes -= record.bytes;
             self.elections.push(record.at, record.bytes, record.item);
         }
@@ -48,8 +52,8 @@ impl Trace {
             content.fields = Vec::new();
             content.node_fields = Vec::new();
         }
-        let ring = if self.election_items > 0 {
-            self.election_items -= 1;
+        let ring = if self.election_items_left > 0 {
+            self.election_items_left -= 1;
             &mut self.elections
         } else {
             &mut self.recent
@@ -81,6 +85,7 @@ mod tests {
             },
         };
         let mut trace = Trace::default();
+        // Record one message per microsecond, with an election halfway through.
         let election = 50_000;
         for now in 0..100_000 {
             if now == election {
@@ -89,6 +94,7 @@ mod tests {
             trace.record(now, &report);
         }
         assert!(trace.recent.bytes + trace.elections.bytes <= TRACE_BYTES);
+        // The messages on both sides of the election have survived the later traffic.
         let around = election - ELECTION_ITEMS as u64..election + ELECTION_ITEMS as u64;
         let kept = trace.elections.items.iter().map(|record| record.at);
         assert!(kept.eq(around));

@@ -20,7 +20,8 @@ pub type ViewReply = oneshot::Sender<Box<NodeView>>;
 pub struct ReadResult {
     /// The query's result.
     pub result: QueryResult,
-    /// Some of the keys are migrating or have migrated, so the result lacks them.
+    /// Set if this Raft group cannot serve all the requested keys, such as during or after their
+    /// migration to another group.
     pub missing: Option<StoreError>,
     /// Revision of the store.
     pub revision: u64,
@@ -37,14 +38,15 @@ pub struct LeaseState {
     pub lease: Lease,
     /// The remaining TTL in whole seconds.
     pub seconds_left: u64,
-    /// The attached keys, up to one more than a list can hold, so that truncation is detectable.
+    /// The attached keys. If there are more than a response may list, this holds one extra key,
+    /// from which the caller can tell that the list is truncated.
     pub items: Vec<KeyValue>,
 }
 
 /// What the store holds for a query.
 #[derive(Debug)]
 pub enum QueryResult {
-    /// The result of a barrier.
+    /// The result of a barrier, a read that only waits until the replica is up to date.
     Nothing,
     /// The remaining TTL of a lease.
     LeaseTime(TimeToLive),
@@ -52,7 +54,8 @@ pub enum QueryResult {
     Range(Result<RangeResult, StoreError>),
     /// The lease to renew or change. `None` if it has expired or was revoked.
     LeaseGrant(Option<Lease>),
-    /// A restore or migration in progress may still bring the lease.
+    /// The store cannot tell yet whether the lease exists, because a restore or a key migration is
+    /// in progress. Holds the error for the client.
     Undecided(StoreError),
     /// A lease with its TTL and keys. `None` if it has expired or was revoked.
     Lease(Option<LeaseState>),
@@ -71,6 +74,6 @@ pub enum QueryResult {
 pub struct TimeToLive {
     /// `None` if the lease does not exist.
     pub seconds: Option<u64>,
-    /// Other groups may have copies of the lease.
+    /// Key migrations may have copied the lease to other Raft groups.
     pub has_copies: bool,
 }

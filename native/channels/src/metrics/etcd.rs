@@ -13,7 +13,7 @@ use raftwerk_net::grpc::Code;
 use std::borrow::Cow;
 use std::time::Duration;
 
-/// Counts and times etcd API calls.
+/// Counts and times etcd API calls. A *path* names a gRPC method, such as `/etcdserverpb.KV/Put`.
 #[derive(Debug, Default)]
 pub struct CallCounts {
     /// Bytes of request messages, without framing.
@@ -87,6 +87,8 @@ fn labels(path: &str) -> Labels {
 impl Metrics {
     /// Counts the puts and deletes of an entry that created a revision.
     pub fn count_changes(&self, result: &CommandResult) {
+        // The entry created a revision, so a compare-and-set has succeeded. It was a put if the key
+        // exists afterwards (`current`), and otherwise a delete.
         let counter = match result {
             CommandResult::Put { .. }
             | CommandResult::Compared {

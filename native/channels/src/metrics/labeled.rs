@@ -22,6 +22,8 @@ impl<L, V> Default for Labeled<L, V> {
 impl<L: Copy + Ord, V: Default> Labeled<L, V> {
     /// The value for a label, created on first use.
     pub fn get_or_create(&self, label: L) -> &V {
+        // Walk the list. At its end, `get_or_init` appends a link for this label. If another thread
+        // has appended a different label first, the walk continues behind that link.
         let mut rest = self;
         loop {
             let new = || Box::new((label, V::default(), Labeled::default()));

@@ -98,6 +98,8 @@ fn etcd_metrics_have_no_node_label() {
             previous: Vec::new(),
         },
     ];
+    // The transaction has a put, and a nested transaction with another put and a delete. That
+    // delete counts once, although it removes five keys.
     let results = vec![put, OperationResult::Transaction { succeeded, results }];
     metrics.count_changes(&CommandResult::Transaction {
         succeeded,
@@ -119,7 +121,8 @@ fn etcd_metrics_have_no_node_label() {
     }
 }
 
-/// The series that the alerts of etcd's mixin read, with bounds around their thresholds.
+/// etcd's standard Prometheus alerts (its "mixin") read these series. The histograms need bucket
+/// bounds on both sides of each alert's threshold.
 #[test]
 fn exports_series_used_by_etcd_alerts() {
     let metrics = Metrics::default();

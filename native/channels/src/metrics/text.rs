@@ -82,6 +82,8 @@ impl Metrics {
     pub fn render(&self, scrape: &Scrape) -> String {
         let mut registry = Registry::default();
         let node = ("node".into(), scrape.node.to_string().into());
+        // Raftwerk's own metrics have a prefix and a `node` label. Those for etcd's dashboards
+        // follow below.
         let ours = registry.sub_registry_with_prefix("raftwerk");
         let ours = ours.sub_registry_with_label(node.clone());
         self.register_gauges(ours);
@@ -147,7 +149,8 @@ impl Metrics {
     }
 }
 
-/// Range metrics have separate names, so that existing queries for `main` do not match them.
+/// Registers the metrics of the ranges, the Raft groups other than `main`. They have their own name
+/// prefix, so that a query such as `raftwerk_term` matches only `main`.
 fn register_ranges(registry: &mut Registry, ranges: &[RangeScrape]) {
     if ranges.is_empty() {
         return;
@@ -156,6 +159,7 @@ fn register_ranges(registry: &mut Registry, ranges: &[RangeScrape]) {
     let leaders = ranges.iter().map(|range| (label(range), range.leader));
     let help = "Node ID of the range leader, or 0 if none has reported recently";
     registry.register("leader", help, Gauges(leaders.collect()));
+    // Collects one metric from each range that has a replica on this node.
     let series = |value: &dyn Fn(&Metrics) -> u64| {
         let metric = |range: &RangeScrape| Some((label(range), value(range.replica.as_deref()?)));
         ranges.iter().filter_map(metric).collect()
@@ -215,15 +219,18 @@ impl EncodeMetric for Gauges {
 }
 
 /// Converts the library's OpenMetrics output to the older Prometheus format, which every scraper
-/// reads. In that format, `# HELP` and `# TYPE` include a counter's `_total`. Bucket bounds keep
-/// six decimals as in all releases: they are labels, so a different spelling would start a new
-/// series.
+/// reads. Two things change:
+///
+/// - In `# HELP` and `# TYPE` lines, the name of a counter gets its `_total` suffix.
+/// - A bucket bound that follows another label gets six decimals, as in earlier releases:
+///   `le="0.5"` becomes `le="0.500000"`. A different spelling would start a new series.
 fn to_prometheus_text(open_metrics: &str) -> String {
     let mut lines: Vec<String> = Vec::new();
     for line in open_metrics.lines() {
         let counter = line.strip_prefix("# TYPE ");
         if let Some(name) = counter.and_then(|rest| rest.strip_suffix(" counter")) {
             let total = format!("{name}_total");
+            // The previous line is this counter's `# HELP`.
             let help = lines.pop().unwrap_or_default();
             lines.push(help.replacen(name, &total, 1));
             lines.push(format!("# TYPE {total} counter"));

@@ -21,8 +21,11 @@ impl Default for Histogram {
 
 impl Histogram {
     pub fn add(&self, micros: u64) {
+        // The calculation below needs at least three bits, and the buckets end at 32 bits.
         let micros = micros.clamp(4, u32::MAX.into());
-        // The highest set bit selects the power of two, and the next two bits its quarter.
+        // Each range from one power of two to the next is split into four equal buckets. The
+        // highest set bit selects the range, and the next two bits the bucket. For example, 64 to
+        // 127 has buckets that start at 64, 80, 96 and 112.
         let power = micros.ilog2();
         let quarter = (micros >> (power - 2)) & 3;
         self.0[4 * power as usize + quarter as usize].fetch_add(1, Relaxed);
@@ -54,8 +57,8 @@ impl Buckets {
         let mut remaining = total.saturating_mul(percent).div_ceil(100);
         for (bucket, count) in self.0.range(..BUCKETS) {
             if *count >= remaining {
-                // The middles of the four quarters are 9/8, 11/8, 13/8 and 15/8 of the power of
-                // two.
+                // `bucket / 4` is the exponent of a power of two, and `bucket % 4` selects one of
+                // its four buckets. Their middles are 9/8, 11/8, 13/8 and 15/8 of that power.
                 let eighths = 9 + 2 * u64::from(bucket % 4);
                 return (eighths << (bucket / 4)) / 8;
             }

@@ -31,11 +31,14 @@ impl Usage {
     }
 }
 
+/// The unit of `Metadata::blocks`, whatever the block size of the file system is.
+const BLOCK_BYTES: u64 = 512;
+
 fn directory_size(dir: &Path, depth: u8) -> u64 {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     let sizes = entries.map(|entry| match entry.metadata() {
         Ok(metadata) if metadata.is_dir() && depth > 0 => directory_size(&entry.path(), depth - 1),
-        Ok(metadata) => metadata.blocks() * 512,
+        Ok(metadata) => metadata.blocks() * BLOCK_BYTES,
         Err(_) => 0,
     });
     sizes.sum()

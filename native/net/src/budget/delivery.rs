@@ -5,7 +5,8 @@
 
 use super::{BodyBytes, OUTBOUND, Reservation, share};
 use crate::limits::{
-    BUDGET_SMALL, GRPC_STALL, READ_RATE_BYTES, SLOW_TIME, SLOW_TIME_SHORT, SLOW_WRITE_TIME,
+    BUDGET_SMALL, GRPC_STALL_TIMEOUT, READ_RATE_BYTES, SLOW_TIME, SLOW_TIME_UNDER_PRESSURE,
+    SLOW_WRITE_TIME,
 };
 use bytes::Bytes;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -15,19 +16,22 @@ use tokio::time::{Instant, sleep};
 /// How often a stalled response checks for memory pressure.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The time that a client has to read this many bytes while others wait. A write's response gets
-/// longer, because losing it would hide that the write was executed.
+/// The time in which a client must read this many bytes, if other requests are waiting for memory.
+/// The response to a write gets longer, because losing it would hide that the write was executed.
 fn time_for(bytes: usize, is_write: bool) -> Duration {
     let size_allowance = Duration::from_secs((bytes / READ_RATE_BYTES) as u64);
     size_allowance + if is_write { SLOW_WRITE_TIME } else { SLOW_TIME }
 }
 
-/// A response that is being sent in chunks.
+/// Tracks whether a client reads a chunked response fast enough.
 #[derive(Debug)]
 pub struct Delivery {
     reservation: Reservation,
     started_at: Instant,
+    /// How much of the response has been offered to the client.
     bytes: usize,
+    /// For the response to a write: its entry in the connection's list of unread responses. While
+    /// that exists, a short pause does not close the connection.
     _response: Option<Arc<Unread>>,
 }
 
@@ -56,13 +60,16 @@ impl Delivery {
     }
 
     /// Completes when the client has read nothing for so long that the response should be canceled.
-    /// That happens sooner while other requests wait for memory that this response holds.
-    /// `is_charged_elsewhere` means that it holds memory under a reservation other than its own.
+    /// That happens sooner if the response holds memory while other requests are waiting for
+    /// memory.
+    ///
+    /// Set `is_charged_elsewhere` if the response holds memory that is not part of this delivery's
+    /// reservation, as watch events do.
     pub async fn stalled(&self, is_charged_elsewhere: bool) {
         let holds_memory = is_charged_elsewhere || self.reservation.is_counted();
-        wait_for_stall(GRPC_STALL, |since, now| {
+        wait_for_stall(GRPC_STALL_TIMEOUT, |since, now| {
             self.is_overdue()
-                || (holds_memory && is_stalled(now - since, self.reservation.is_write))
+                || (holds_memory && is_pause_too_long(now - since, self.reservation.is_write))
         })
         .await;
     }
@@ -85,14 +92,15 @@ pub fn track_buffered(body: Bytes, is_write: bool) -> Bytes {
 /// A large response that its client has not finished reading.
 #[derive(Debug)]
 struct Unread {
-    /// When the client must have read it, if other requests are waiting for memory. `None` if a
-    /// [`Delivery`] enforces that instead.
+    /// The time by which the client must have read the response, if other requests are waiting for
+    /// memory. `None` for a response that has a [`Delivery`], which checks the time itself.
     deadline: Option<Instant>,
     is_write: bool,
 }
 
 impl Unread {
-    /// Adds a response to the current connection's list. It counts until the result is dropped.
+    /// Adds a response to the current connection's list of unread responses. The list holds only a
+    /// weak reference, so the response counts as read once the result is dropped.
     fn register(deadline: Option<Instant>, is_write: bool) -> Arc<Unread> {
         let response = Arc::new(Unread { deadline, is_write });
         share::with(|share| {
@@ -120,40 +128,39 @@ impl UnreadResponses {
 /// Completes when the client has read nothing for so long that its HTTP stream or connection should
 /// be closed. The caller drops this future when the client makes progress.
 pub async fn stalled() {
-    wait_for_stall(SLOW_TIME, must_yield).await;
+    wait_for_stall(SLOW_TIME, must_release_memory).await;
 }
 
-/// Waits for `limit`. Returns earlier if other requests are waiting for memory, and
-/// `must_yield(stalled_since, now)` says that the client has to give its memory up.
-async fn wait_for_stall(limit: Duration, must_yield: impl Fn(Instant, Instant) -> bool) {
+/// Waits while a client reads nothing, for at most `limit`. While other requests are waiting for
+/// memory, it returns as soon as `gives_up_early(stalled_since, now)` is true.
+async fn wait_for_stall(limit: Duration, gives_up_early: impl Fn(Instant, Instant) -> bool) {
     let started_at = Instant::now();
     while started_at.elapsed() < limit
-        && !(OUTBOUND.is_exhausted() && must_yield(started_at, Instant::now()))
+        && !(OUTBOUND.is_exhausted() && gives_up_early(started_at, Instant::now()))
     {
-        // Do not check again until the client has paused for at least `SLOW_TIME_SHORT`.
-        let grace_left = SLOW_TIME_SHORT.saturating_sub(started_at.elapsed());
+        // Do not check again until the client has paused for at least `SLOW_TIME_UNDER_PRESSURE`.
+        let grace_left = SLOW_TIME_UNDER_PRESSURE.saturating_sub(started_at.elapsed());
         sleep(POLL_INTERVAL.max(grace_left)).await;
     }
 }
 
 /// Whether a pause in reading is too long while other requests wait for memory. The response to a
 /// write is exempt, because losing it would hide that the write was executed.
-fn is_stalled(pause: Duration, is_write: bool) -> bool {
-    pause >= SLOW_TIME_SHORT && !is_write
+fn is_pause_too_long(pause: Duration, is_write: bool) -> bool {
+    pause >= SLOW_TIME_UNDER_PRESSURE && !is_write
 }
 
 /// Whether the current connection must release its memory to waiting requests: either one of its
 /// responses is past its deadline, or its client has paused for too long since `stalled_since`.
-fn must_yield(stalled_since: Instant, now: Instant) -> bool {
+fn must_release_memory(stalled_since: Instant, now: Instant) -> bool {
+    // Whether any unread response of this connection passes `test`.
     let any_unread = |test: &dyn Fn(&Unread) -> bool| {
         let matches = |weak: &Weak<Unread>| weak.upgrade().is_some_and(|response| test(&response));
         share::with(|share| share.unread.lock().iter().any(matches)) == Some(true)
     };
-    any_unread(&|response| response.deadline.is_some_and(|deadline| deadline < now))
-        || is_stalled(
-            now - stalled_since,
-            any_unread(&|response| response.is_write),
-        )
+    let is_late = |response: &Unread| response.deadline.is_some_and(|deadline| deadline < now);
+    let has_unread_write = || any_unread(&|response| response.is_write);
+    any_unread(&is_late) || is_pause_too_long(now - stalled_since, has_unread_write())
 }
 
 #[cfg(test)]
@@ -172,10 +179,13 @@ mod tests {
         let long_ago = Instant::now() - SLOW_TIME - POLL_INTERVAL;
         let mut huge = Delivery::new(budget.wait(100 * MIB).await, long_ago);
         let other = Delivery::new(budget.wait(MIB).await, long_ago);
+        // Both responses are past their time, but nobody is waiting for their memory.
         assert!(!huge.is_overdue());
+        // This request is oversized like `huge`, so it waits for `huge` but not for `other`.
         let mut next = pin!(budget.wait(3 * MIB));
         assert!(next.as_mut().now_or_never().is_none());
         assert!(huge.is_overdue() && !other.is_overdue());
+        // The response to a write has more time.
         let for_write = Delivery::new(huge.reservation.clone().for_write(true), long_ago);
         assert!(!for_write.is_overdue());
         huge.advance(400 * READ_RATE_BYTES);
@@ -192,12 +202,14 @@ mod tests {
         let body = Bytes::from(vec![7; MIB]);
         share::scope(async {
             for (is_write, time) in [(false, SLOW_TIME), (true, SLOW_WRITE_TIME)] {
-                let early = Instant::now() + time;
+                let in_time = Instant::now() + time;
+                // The client has read the first bytes. Passing the same time twice to
+                // `must_release_memory` means that it has not paused, so only the deadline applies.
                 let rest = track_buffered(body.clone(), is_write).slice(9..);
                 let late = Instant::now() + time + POLL_INTERVAL;
-                assert!(!must_yield(early, early) && must_yield(late, late));
+                assert!(!must_release_memory(in_time, in_time) && must_release_memory(late, late));
                 drop(rest);
-                assert!(!must_yield(late, late));
+                assert!(!must_release_memory(late, late));
             }
         })
         .await;
@@ -207,11 +219,12 @@ mod tests {
     async fn short_pause_does_not_cancel_write_response() {
         share::scope(async {
             let stalled_since = Instant::now();
-            let now = Instant::now() + SLOW_TIME_SHORT;
+            let now = Instant::now() + SLOW_TIME_UNDER_PRESSURE;
+            // The pause is tolerated only while the response to a write is unread.
             let delivery = Delivery::new(Reservation::default().for_write(true), stalled_since);
-            assert!(!must_yield(stalled_since, now));
+            assert!(!must_release_memory(stalled_since, now));
             drop(delivery);
-            assert!(must_yield(stalled_since, now));
+            assert!(must_release_memory(stalled_since, now));
         })
         .await;
     }

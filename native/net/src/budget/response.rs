@@ -19,7 +19,8 @@ tokio::task_local! {
     static ACCOUNT: RefCell<Account>;
 }
 
-/// The memory reserved for a request's next response.
+/// Holds the memory that a request has reserved for its next response. While the request is polled,
+/// its account is in a task-local variable, where the functions of this module find it.
 #[derive(Default)]
 pub struct Account {
     reservation: Reservation,
@@ -27,7 +28,7 @@ pub struct Account {
 }
 
 impl Account {
-    /// Polls a request inside this account.
+    /// Calls `poll` with this account as the current one, and keeps any changes that it makes.
     pub fn enter<T>(&mut self, poll: impl FnOnce() -> T) -> T {
         ACCOUNT.sync_scope(RefCell::new(std::mem::take(self)), || {
             let polled = poll();
@@ -41,7 +42,8 @@ impl Account {
     }
 }
 
-/// Marks an HTTP response whose bytes belong to the store, or are already charged.
+/// Marks an HTTP response that [`charge`] skips, because it needs no memory of its own: its bytes
+/// are shared with the store, or have already been charged to the budget.
 #[derive(Clone, Copy)]
 pub struct Exempt;
 
@@ -79,6 +81,7 @@ pub async fn charge(
     }
     reservation = reservation.for_write(!is_safe);
     if let Some(length) = length {
+        // A read that has reserved nothing yet may still be rejected, so it waits with a timeout.
         if is_safe && !reservation.is_counted() {
             reservation = allocate(length).await?;
         }
@@ -103,13 +106,14 @@ async fn charge_chunk(chunk: Bytes, mut reservation: Reservation) -> Bytes {
     reservation.hold_response(chunk)
 }
 
-/// Grows the current reservation for a message that already exists. There is no timeout, because a write
-/// has been executed by now.
+/// Grows the current request's reservation to `bytes`, for a response that already exists. This
+/// waits without a timeout, because the request may be a write that has already been executed.
 pub(crate) async fn grow(bytes: usize) {
-    set(OUTBOUND.grow(take(), bytes).await);
+    set_reservation(OUTBOUND.grow(take(), bytes).await);
 }
 
-/// Reserves memory outside any account.
+/// Reserves response memory and returns the reservation, instead of storing it for the current
+/// request as [`reserve`] does.
 ///
 /// # Errors
 /// None became available in time.
@@ -126,22 +130,22 @@ pub async fn allocate(bytes: usize) -> Result<Reservation, ApiError> {
 /// # Errors
 /// No memory became available in time.
 pub async fn reserve(bytes: usize) -> Result<(), ApiError> {
-    if release_if_less(bytes) {
-        set(allocate(bytes).await?);
+    if release_if_too_small(bytes) {
+        set_reservation(allocate(bytes).await?);
     }
     Ok(())
 }
 
 /// Like [`reserve`] without a timeout, for a request that can no longer be rejected.
 pub async fn wait(bytes: usize) {
-    if release_if_less(bytes) {
-        set(OUTBOUND.wait(bytes).await);
+    if release_if_too_small(bytes) {
+        set_reservation(OUTBOUND.wait(bytes).await);
     }
 }
 
 /// Releases what the current request has reserved beyond this many bytes.
 pub fn shrink(bytes: usize) {
-    with(|account| {
+    with_account(|account| {
         if bytes <= BUDGET_SMALL {
             account.take();
         } else {
@@ -150,48 +154,54 @@ pub fn shrink(bytes: usize) {
     });
 }
 
-/// Gives the client more time to read, because a lost response would hide that its write was
-/// executed.
+/// Marks the current request as a write. Its client gets more time to read the response, because
+/// losing the response would hide that the write was executed.
 pub fn mark_write() {
-    with(|account| account.is_write = true);
+    with_account(|account| account.is_write = true);
 }
 
 /// Whether the current request has a reservation.
 #[must_use]
 pub fn is_reserved() -> bool {
-    with(|account| account.reservation.is_counted())
+    with_account(|account| account.reservation.is_counted())
 }
 
 /// Takes the current reservation, for the message that is about to be sent.
 #[must_use]
 pub fn take() -> Reservation {
-    with(Account::take)
+    with_account(Account::take)
 }
 
-/// Uses a reservation that covers several messages for the next one.
+/// Charges the current request's next message to an existing reservation. A streaming response uses
+/// this to send several messages under one reservation.
 pub fn share(reservation: &Reservation) {
-    set(reservation.clone());
+    set_reservation(reservation.clone());
 }
 
-/// Keeps the current reservation alive for work that may outlive its request.
-pub(crate) fn retain() -> Reservation {
-    with(|account| account.reservation.clone())
+/// Returns a clone of the current request's reservation, which keeps the memory reserved for work
+/// that may outlive the request.
+pub(crate) fn clone_reservation() -> Reservation {
+    with_account(|account| account.reservation.clone())
 }
 
-/// Returns whether a larger reservation is needed. The old one is released first, to avoid deadlock.
-fn release_if_less(bytes: usize) -> bool {
-    let is_less = bytes > BUDGET_SMALL && with(|account| account.reservation.bytes()) < bytes;
-    if is_less {
+/// If the current request's reservation does not cover `bytes`, releases it and returns true. The
+/// caller then waits for a larger one. Requests that kept their memory while waiting for more could
+/// deadlock.
+fn release_if_too_small(bytes: usize) -> bool {
+    let is_too_small =
+        bytes > BUDGET_SMALL && with_account(|account| account.reservation.bytes()) < bytes;
+    if is_too_small {
         drop(take());
     }
-    is_less
+    is_too_small
 }
 
-fn set(reservation: Reservation) {
-    with(|account| account.reservation = reservation);
+fn set_reservation(reservation: Reservation) {
+    with_account(|account| account.reservation = reservation);
 }
 
-fn with<T: Default>(change: impl FnOnce(&mut Account) -> T) -> T {
+/// Runs `change` on the current request's account. Outside a request, returns the default value.
+fn with_account<T: Default>(change: impl FnOnce(&mut Account) -> T) -> T {
     ACCOUNT
         .try_with(|account| change(&mut account.borrow_mut()))
         .unwrap_or_default()
@@ -204,8 +214,11 @@ mod tests {
     use crate::limits::OUTBOUND_BYTES;
     use std::pin::pin;
 
-    /// A connection's share fits exactly one response of this size.
+    /// One connection may hold one response of this size, but not two.
     const LARGE: usize = OUTBOUND_BYTES / 5;
+
+    /// The `is_safe` argument of `charge`.
+    const IS_READ_ONLY: bool = true;
 
     /// Whether another large response would get its memory immediately.
     fn has_capacity() -> bool {
@@ -221,7 +234,7 @@ mod tests {
                 if is_exempt {
                     response.extensions_mut().insert(Exempt);
                 }
-                let response = charge(response, Reservation::default(), true)
+                let response = charge(response, Reservation::default(), IS_READ_ONLY)
                     .await
                     .unwrap();
                 let mut body = response.into_body().into_data_stream();
@@ -234,7 +247,8 @@ mod tests {
         }
     }
 
-    /// The handler reserves nothing, too little, or the right amount repeatedly.
+    /// Before it responds, the handler reserves nothing, too little, or the right amount
+    /// repeatedly. In each case, the response holds its memory until its bytes are dropped.
     #[tokio::test]
     async fn large_response_is_charged_once() {
         for reservations in [vec![], vec![LARGE / 8], vec![LARGE / 2, LARGE, LARGE]] {
@@ -246,7 +260,7 @@ mod tests {
                     Response::new(Body::from(vec![0; LARGE]))
                 });
                 let (response, reservation) = scope(handler).await;
-                let response = charge(response, reservation, true).await.unwrap();
+                let response = charge(response, reservation, IS_READ_ONLY).await.unwrap();
                 let mut body = response.into_body().into_data_stream();
                 let unsent = body.try_next().await.unwrap();
                 drop(body);

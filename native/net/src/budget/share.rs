@@ -13,12 +13,17 @@ tokio::task_local! {
     static SHARE: Arc<Share>;
 }
 
-/// One connection's limits. Most connections never need them, so they are created lazily.
+/// One connection's share of the server's resources. The limits are created on first use, because
+/// most connections never need them.
 #[derive(Default)]
 pub(super) struct Share {
+    /// The part of the memory budget for requests that this connection may use.
     pub inbound: OnceLock<Pools>,
+    /// The same for the budget for responses.
     pub outbound: OnceLock<Pools>,
+    /// See [`requests`].
     requests: OnceLock<Arc<Semaphore>>,
+    /// The large responses that the client has not finished reading.
     pub unread: UnreadResponses,
 }
 

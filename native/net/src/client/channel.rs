@@ -22,6 +22,9 @@ use tokio::io::BufWriter;
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
+/// The size of the prefix of each gRPC message: a compression flag and a four-byte length.
+const PREFIX_BYTES: usize = 5;
+
 /// The configuration of a [`Channel`].
 #[derive(Clone, Copy, Debug)]
 pub struct ChannelOptions {
@@ -30,7 +33,8 @@ pub struct ChannelOptions {
     /// The flow control window of each call. The connection's window is set to the maximum, so that
     /// a slowly read call does not block the others.
     pub window_bytes: u32,
-    /// Whether to detect a hung node with pings. etcd disconnects clients that ping this often.
+    /// Whether to detect a hung node with pings. Turn it off for an etcd server, which disconnects
+    /// clients that ping so often.
     pub pings: bool,
 }
 
@@ -59,7 +63,7 @@ pub struct Requests(SendStream<Bytes>);
 pub struct Responses {
     head: ResponseFuture,
     /// The response headers and body stream, once they have arrived.
-    started: Option<(HeaderMap, RecvStream)>,
+    received_head: Option<(HeaderMap, RecvStream)>,
     input: BytesMut,
 }
 
@@ -97,7 +101,7 @@ impl Channel {
         let (head, requests) = self.start(node, head, end_of_stream).await?;
         let responses = Responses {
             head,
-            started: None,
+            received_head: None,
             input: BytesMut::new(),
         };
         Ok((Requests(requests), responses))
@@ -112,7 +116,9 @@ impl Channel {
         node: &PeerUrl,
         head: Request<()>,
     ) -> Result<Response<Body>, ClientError> {
-        let started = timeout(self.options.limits.total, self.start(node, head, true)).await;
+        let end_of_stream = true;
+        let start = self.start(node, head, end_of_stream);
+        let started = timeout(self.options.limits.total, start).await;
         let (response, _) = started.map_err(|err| unreachable(node, err))??;
         let response = response
             .await
@@ -145,8 +151,8 @@ impl Channel {
         };
         let started = sender.send_request(head, end_of_stream);
         let stream = started.map_err(|err| unreachable(node, err))?;
-        // Cache a clone, because the used handle would block the next call until this stream is
-        // opened.
+        // `h2` does not let a handle start another stream while its previous one waits to be
+        // opened. A clone has no such stream, so cache a clone.
         *cached = Some(sender.clone());
         Ok(stream)
     }
@@ -157,7 +163,9 @@ impl Channel {
             .initial_window_size(self.options.window_bytes)
             // This is the largest window that HTTP/2 allows, so only the stream windows apply.
             .initial_connection_window_size(u32::MAX >> 1)
-            // Data that races with a cancellation must not close the connection for all other streams.
+            // By default, `h2` closes the connection after it has reset too many streams for
+            // errors. Data that arrives just after a call was cancelled can cause such a reset, and
+            // must not fail all other calls.
             .max_local_error_reset_streams(None)
             // Without buffering, `h2` issues a separate write for each larger message.
             .handshake(BufWriter::with_capacity(HTTP2_BUFFER_BYTES, stream))
@@ -201,7 +209,8 @@ async fn ping_timeout(pings: Option<PingPong>) {
 impl Requests {
     /// Sends a message as flow control permits, so at most one window of it is copied at a time.
     pub async fn send(&mut self, message: &[u8]) {
-        // The gRPC prefix is a zero compression flag and a 32-bit length: the low five bytes.
+        // The gRPC prefix is a zero compression flag and a 32-bit length. That equals the last five
+        // bytes of the length as a big-endian `u64`.
         let prefix = (message.len() as u64).to_be_bytes();
         let mut unsent = Buf::chain(&prefix[3..], message);
         while unsent.has_remaining() {
@@ -242,14 +251,14 @@ impl Responses {
         let is_large = length > BUDGET_SMALL;
         self.input
             .reserve(if is_large { length + FRAME_BYTES } else { 0 });
-        // Each message has a five-byte prefix: a compression flag and its length.
-        if !self.fill(5 + length).await? {
+        if !self.fill(PREFIX_BYTES + length).await? {
             return Ok(None);
         }
-        self.input.advance(5);
+        self.input.advance(PREFIX_BYTES);
         let message = self.input.split_to(length).freeze();
         if is_large {
-            // Otherwise the call would keep the buffer after the message is gone.
+            // `input` still shares its large allocation with `message`. Copy the remaining bytes,
+            // so that the allocation is freed as soon as the message is dropped.
             self.input = BytesMut::from(&self.input[..]);
         }
         Ok(Some(message))
@@ -258,15 +267,16 @@ impl Responses {
     /// Peeks at the next message's length without receiving it. Returns `None` once the call has
     /// succeeded.
     pub async fn next_length(&mut self) -> Result<Option<usize>, CallError> {
-        let has_more = self.fill(5).await?;
+        let has_more = self.fill(PREFIX_BYTES).await?;
         // The length follows the one-byte compression flag.
         Ok(has_more.then(|| (&self.input[1..]).get_u32() as usize))
     }
 
-    /// Receives until `bytes` bytes are buffered. Returns false if the call succeeds first.
+    /// Receives until `bytes` bytes are buffered. Returns false if the call ends successfully
+    /// before that, and an error if it fails.
     async fn fill(&mut self, bytes: usize) -> Result<bool, CallError> {
-        let (headers, body) = match &mut self.started {
-            Some(started) => started,
+        let (headers, body) = match &mut self.received_head {
+            Some(received) => received,
             empty => {
                 let (head, body) = (&mut self.head).await?.into_parts();
                 empty.insert((head.headers, body))

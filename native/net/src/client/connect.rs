@@ -139,8 +139,8 @@ impl Resolver {
         let host = host.trim_start_matches('[').trim_end_matches(']');
         let cached = self.cached(host);
         let mut lookup = self.start_lookup(host)?;
-        // With cached addresses, wait only briefly for the lookup. If they fail, wait for it in
-        // full.
+        // With cached addresses, wait only briefly for the new lookup. If it is slow or fails, try
+        // the cached addresses. If they fail too, continue below and give the lookup its full time.
         if !cached.is_empty() {
             let refreshed = timeout(REFRESH_WAIT, lookup_result(&mut lookup)).await;
             let (addresses, is_fresh) = match refreshed {
@@ -159,7 +159,8 @@ impl Resolver {
             .await
     }
 
-    /// Connects to one of the addresses of a host, and remembers which one it was.
+    /// Connects to one of the addresses of a host, and moves that address to the front of the
+    /// host's list.
     async fn connect_to_any(
         &self,
         host: &str,
@@ -201,6 +202,7 @@ impl Resolver {
         if hosts.values().filter(|host| host.running.is_some()).count() >= MAX_LOOKUPS {
             return Err(ConnectError::TooManyLookups);
         }
+        // When the cache is full, forget every host that has no lookup in progress.
         if hosts.len() >= MAX_CACHED_NAMES && !hosts.contains_key(host) {
             hosts.retain(|_, host| host.running.is_some());
         }

@@ -18,8 +18,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 pub struct Connection {
     authority: String,
     sender: http1::SendRequest<Full<Bytes>>,
-    /// The remote address, until the first response arrives. If none does, the address is
-    /// deprioritized.
+    /// The remote address, until the first response arrives. If the connection is dropped before
+    /// that, later connections try the host's other addresses first.
     unconfirmed_address: Option<SocketAddr>,
 }
 
@@ -78,7 +78,8 @@ impl Connection {
         &mut self,
         request: Request<Full<Bytes>>,
     ) -> Result<hyper::Response<Incoming>, ClientError> {
-        // If the connection has closed instead, `try_send_request` returns the request.
+        // Ignore an error here. It means that the connection has closed, and `try_send_request`
+        // then hands the request back, which proves that it was not sent.
         let _ = self.sender.ready().await;
         let sent = self.sender.try_send_request(request).await;
         let authority = &self.authority;
@@ -128,13 +129,15 @@ pub(super) fn unreachable(node: &PeerUrl, err: impl std::fmt::Display) -> Client
     ClientError::NotSent(format!("cannot reach {}: {err}", node.authority))
 }
 
-/// Reads a whole response, charging it to the outbound budget.
+/// Reads a whole response. Its body counts against [`OUTBOUND`], the process's memory budget for
+/// responses, until the body is dropped.
 pub(super) async fn read(
     authority: &str,
     response: hyper::Response<Incoming>,
     limits: Limits,
 ) -> Result<Response, ClientError> {
     let (parts, body) = response.into_parts();
+    // Without a known length, reserve memory for the largest allowed body.
     let length = body.size_hint().exact().map(usize::try_from);
     let length = length.map_or(limits.body, |length| length.unwrap_or(limits.body));
     let Some(reservation) = OUTBOUND.wait_with_timeout(length.min(limits.body)).await else {

@@ -107,8 +107,8 @@ impl Client {
         Box::pin(async move {
             let not_sent = |err: io::Error| ClientError::NotSent(err.to_string());
             let config = self.config(url)?;
-            let pin = self.pinned_address.map(|address| address.to_string());
-            let stream = connect(pin.as_ref().unwrap_or(&url.authority), timeouts).await;
+            let pinned = self.pinned_address.map(|address| address.to_string());
+            let stream = connect(pinned.as_ref().unwrap_or(&url.authority), timeouts).await;
             let stream = stream.map_err(|err| ClientError::NotSent(err.to_string()))?;
             // Latency matters more than full packets.
             stream.set_nodelay(true).map_err(not_sent)?;
@@ -127,6 +127,7 @@ impl Client {
                 },
                 Err(_) => ClientError::NotSent("TLS handshake timed out".to_string()),
             };
+            // The handshake has failed, so try the host's other addresses first next time.
             deprioritize(&url.authority, remote_address);
             Err(error)
         })
@@ -137,13 +138,14 @@ impl Client {
         let config = match &self.trust {
             Trust::NoTls => None,
             Trust::Cli(config) => url.tls.then(|| Arc::clone(config)),
+            // With `--tls-migration`, a peer that still has an http:// URL is reached without TLS.
             Trust::Node(tls) if tls.is_migrating() && !url.tls => None,
             // Ignore the URL's scheme, so that a typo cannot make a node send its log unencrypted.
             Trust::Node(tls) => tls
                 .current()
-                .nodes
+                .between_nodes
                 .as_ref()
-                .map(|nodes| Arc::clone(&nodes.dial)),
+                .map(|configs| Arc::clone(&configs.dial)),
         };
         if url.tls && config.is_none() {
             let reason = "https:// requires --cacert for a client, or --listen https:// for a node";

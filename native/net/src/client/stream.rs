@@ -81,8 +81,7 @@ impl ResponseStream {
             let authority = &self.authority;
             let interrupted = |err| {
                 ClientError::Unknown(format!(
-                    "the response from {authority} was interrupted: \
-                                                    {err}"
+                    "the response from {authority} was interrupted: {err}"
                 ))
             };
             match frame.map_err(|_| timeout_error(authority, self.limits))? {

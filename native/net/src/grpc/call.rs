@@ -48,15 +48,14 @@ async fn receive(
     id: u32,
     max_bytes: usize,
 ) -> Result<Option<Bytes>, Status> {
-    // The prefix is a compression flag, followed by the length in four bytes.
+    // The prefix is a compression flag, followed by the length in four bytes. `take` returns `None`
+    // if the server has dropped the stream's input for lack of memory.
     let length = match streams.take(id, 5, 5).await.ok_or(BUSY)?[..] {
         [] => return Ok(None),
         [0, a, b, c, d] => u32::from_be_bytes([a, b, c, d]) as usize,
         [_, _, _, _, _] => {
-            return Err(Code::Unimplemented.with_static(
-                "compression is not supported; send messages \
-                                                                uncompressed",
-            ));
+            return Err(Code::Unimplemented
+                .with_static("compression is not supported; send messages uncompressed"));
         }
         _ => return Err(TRUNCATED),
     };
@@ -75,8 +74,8 @@ async fn receive(
     Ok(Some(message))
 }
 
-/// Receives a message that needs inbound memory. A slow client is tolerated unless others wait for
-/// that memory.
+/// Receives a message that is large enough to need memory from the budget for requests. A slow
+/// client is tolerated unless other requests are waiting for that memory.
 async fn receive_large(streams: &SharedStreams, id: u32, length: usize) -> Result<Bytes, Status> {
     let reservation = INBOUND.wait_with_timeout(length).await.ok_or(BUSY)?;
     streams.lock().grow_window(id, length);
@@ -91,6 +90,7 @@ async fn receive_large(streams: &SharedStreams, id: u32, length: usize) -> Resul
         let step = async {
             while message.len() < goal {
                 match streams.take(id, 1, length - message.len()).await {
+                    // The server has dropped the stream's input for lack of memory.
                     None => return Err(BUSY),
                     Some(chunk) if chunk.is_empty() => return Err(TRUNCATED),
                     Some(chunk) => message.extend_from_slice(&chunk),
@@ -130,7 +130,8 @@ pub async fn respond(
             None => return streams.lock().reset(id, CANCEL),
         }
     };
-    // The call has succeeded after at least one message, so its trailers need no encoding.
+    // The common case: the headers were sent with a message, and the call has succeeded. Those
+    // trailers are a constant.
     if headers.is_none() && error.is_none() {
         return streams
             .lock()
@@ -154,16 +155,19 @@ pub async fn respond(
 async fn send(streams: &SharedStreams, id: u32, message: Outgoing) -> bool {
     let message_bytes = message.length();
     let length = (message_bytes as u64).to_be_bytes();
-    // The low five bytes form the prefix: a zero compression flag and the length.
+    // The gRPC prefix is a zero compression flag and a 32-bit length. That equals the last five
+    // bytes of the length as a big-endian `u64`.
     let mut prefix = &length[3..];
     let is_small = message_bytes <= BUDGET_SMALL;
     let holds_memory = message.reservation.is_counted();
-    // `Delivery` applies the slow-reader timeout. A small message without reserved memory has none.
+    // A `Delivery` cancels the response if the client reads it too slowly. A small message that
+    // holds no reserved memory needs none, and may wait indefinitely.
     let mut delivery = (holds_memory || !is_small)
         .then(|| Delivery::new(message.reservation.clone(), Instant::now()));
     let mut bytes_since_yield = 0;
     for chunk in message {
-        // Yield, so that other tasks run and the connection can move to the background.
+        // A large message moves this connection to the low-priority threads. That happens only
+        // between polls, so yield regularly, which also lets other tasks run.
         background::report_message_size(message_bytes);
         if bytes_since_yield >= HTTP2_BUFFER_BYTES {
             bytes_since_yield = 0;
@@ -192,6 +196,7 @@ async fn send_large(
 ) -> bool {
     delivery.advance(data.remaining());
     while !delivery.is_overdue() {
+        // The delivery's reservation is all the memory that this message holds.
         let is_charged_elsewhere = false;
         let before = data.remaining();
         // Completes as soon as any bytes are sent, so that the loop restarts the stall timer. Its

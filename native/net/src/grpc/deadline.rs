@@ -31,8 +31,11 @@ tokio::task_local! {
     static DEADLINE: Instant;
 }
 
-/// The time until which the current request may wait in a queue that it entered at `joined`. For a
-/// call with a deadline this is after the deadline, so that the call fails with `DeadlineExceeded`.
+/// When the current request must stop waiting in a queue that it entered at `joined`.
+///
+/// Without a gRPC deadline, that is [`QUEUE_WAIT`] later. With one, it is [`QUEUE_WAIT`] after the
+/// deadline. The deadline then always expires first, so the client gets `DeadlineExceeded` rather
+/// than an overload error.
 #[must_use]
 pub fn for_queue(joined: Instant) -> Instant {
     let deadline = DEADLINE.try_with(|deadline| *deadline);
@@ -95,6 +98,8 @@ mod tests {
         let deadline = Instant::now() + 100 * QUEUE_WAIT;
         for given in [Some(deadline), None] {
             let call = stream::once(async move {
+                // A call with a deadline may queue past that deadline. Any other call times out
+                // long before.
                 assert_eq!(for_queue(Instant::now()) > deadline, given.is_some());
                 Ok(bytes::Bytes::new().into())
             });

@@ -16,7 +16,9 @@ pub type Chunks = Box<dyn Iterator<Item = Bytes> + Send>;
 /// An encoded response message. Iterating over it yields its chunks.
 pub struct Outgoing {
     length: usize,
+    /// The whole message, if it is already encoded.
     buffered: Option<Bytes>,
+    /// Otherwise, the iterator that produces it chunk by chunk.
     chunks: Option<Chunks>,
     /// The memory that is reserved until the message is sent.
     pub reservation: Reservation,
@@ -25,7 +27,8 @@ pub struct Outgoing {
 type Encoder = Box<dyn FnOnce() -> Outgoing + Send>;
 
 impl Outgoing {
-    /// Encodes a message that occupies `memory` bytes, and charges it to the current request.
+    /// Encodes a response, and charges it to the memory budget until it is sent. `memory` is the
+    /// size of the data from which `encode` builds the message.
     ///
     /// # Errors
     /// It is too large for gRPC, or the node is stopping.
@@ -35,20 +38,23 @@ impl Outgoing {
     ) -> Result<Outgoing, Status> {
         let outgoing = match memory {
             ..=BUDGET_SMALL => encode().within_limit(),
-            _ => Box::pin(Outgoing::large(memory, Box::new(encode))).await,
+            _ => Box::pin(Outgoing::encode_large(memory, Box::new(encode))).await,
         };
         outgoing.map(|outgoing| outgoing.attach_reservation(memory))
     }
 
-    async fn large(memory: usize, encode: Encoder) -> Result<Outgoing, Status> {
+    /// Waits until the request has reserved `memory` bytes, and then encodes the message.
+    async fn encode_large(memory: usize, encode: Encoder) -> Result<Outgoing, Status> {
         response::grow(memory).await;
         match memory {
             ..=BUDGET_MEDIUM => encode().within_limit(),
-            // Freeing an oversized message takes time, too.
+            // Check the size in the background too, because dropping a message that is too large
+            // also takes time.
             _ => background::run(|| encode().within_limit()).await?,
         }
     }
 
+    /// Fails if the message is too large for gRPC.
     fn within_limit(self) -> Result<Outgoing, Status> {
         let too_large =
             Code::ResourceExhausted.with_static("the response exceeds 2 GiB; set a limit");
@@ -57,8 +63,8 @@ impl Outgoing {
 
     /// Moves the request's reservation to this message.
     fn attach_reservation(mut self, memory: usize) -> Outgoing {
-        // Keep memory for both the values and their encoding, because values that came from the
-        // leader do not share memory with the local store.
+        // Keep enough for both the data and its encoding. Data that was read locally shares its
+        // memory with the store, but data that a remote leader returned does not.
         response::shrink(memory + self.length);
         self.reservation = response::take();
         self

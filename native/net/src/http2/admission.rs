@@ -4,7 +4,9 @@
 //! excess requests wait, and are refused only if the queue is full or the wait times out.
 
 use super::hpack::Field;
-use crate::limits::{HTTP2_QUEUE_BYTES, HTTP2_REQUESTS, HTTP2_REQUESTS_OF_CONNECTION, QUEUE_WAIT};
+use crate::limits::{
+    HTTP2_QUEUE_BYTES, HTTP2_REQUESTS_OF_CONNECTION, HTTP2_REQUESTS_OF_NODE, QUEUE_WAIT,
+};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
@@ -12,7 +14,7 @@ use tokio::time::timeout;
 const REQUEST_BYTES: usize = 1 << 10;
 const HEADER_BYTES: usize = 96;
 
-static NODE_PERMITS: Semaphore = Semaphore::const_new(HTTP2_REQUESTS);
+static NODE_PERMITS: Semaphore = Semaphore::const_new(HTTP2_REQUESTS_OF_NODE);
 static QUEUED_BYTES: Semaphore = Semaphore::const_new(HTTP2_QUEUE_BYTES);
 
 /// The limits of one connection.
@@ -22,9 +24,10 @@ pub struct Admission {
     exempt_permit: Semaphore,
 }
 
-/// A request that is running or queued.
+/// A request that may run now, or that has a place in the queue.
 pub enum Ticket<'a> {
     Admitted(Permit<'a>),
+    /// The permit holds the memory that the request occupies in the queue.
     Queued(&'a Admission, SemaphorePermit<'static>),
 }
 
@@ -97,8 +100,8 @@ impl<'a> Ticket<'a> {
 }
 
 impl Permit<'_> {
-    /// Releases the per-connection permit, so that other requests do not wait for a watch that may
-    /// never end.
+    /// Stops counting this request toward its connection's limit. A watch may never end, and other
+    /// requests on the connection must not wait for it.
     pub fn release_connection_permit(&mut self) {
         drop(self.connection.take());
     }

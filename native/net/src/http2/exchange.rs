@@ -38,7 +38,8 @@ const HTTP1_ONLY_HEADERS: [&str; 5] = [
 /// HPACK for a dynamic table size of 0 and `:status: 100`.
 const CONTINUE: &[u8] = b"\x20\x08\x03100";
 
-/// Marks a response whose body continues to read the request body.
+/// Marks a response that streams while its request is still being read. For any other response, the
+/// server discards the rest of the request first.
 #[derive(Clone, Copy, Debug)]
 pub struct Duplex;
 
@@ -125,15 +126,18 @@ impl HttpBody for Incoming {
     ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
         let body = self.get_mut();
         let mut streams = body.streams.lock();
-        // `request_body` reserves memory after the first chunk, so the window may grow only then.
+        // `request_body::read_limited` reserves memory for the body once it has the first chunk.
+        // Only after that may the client send more than the initial window.
         if body.has_first_chunk {
             let expected = body.remaining.unwrap_or(usize::MAX);
             streams.grow_window(body.id, expected.min(HTTP2_BODY_WINDOW_BYTES));
         }
+        // `None` means that the server has dropped the stream's input for lack of memory.
         let Some(chunk) = ready!(streams.take(body.id, 1, SLOW_BYTES, context.waker())) else {
             return Poll::Ready(Some(Err(io::ErrorKind::OutOfMemory.into())));
         };
         if let Some(remaining) = &mut body.remaining {
+            // The body must have exactly its declared length. An empty chunk marks its end.
             if chunk.len() > *remaining || (chunk.is_empty() && *remaining > 0) {
                 return Poll::Ready(Some(Err(io::ErrorKind::InvalidData.into())));
             }
@@ -159,6 +163,7 @@ pub async fn respond(
     cancel: AbortRegistration,
     ticket: Ticket<'_>,
 ) {
+    // This future completes only when the client resets the stream or disconnects.
     let mut cancelled = pin!(Abortable::new(pending::<()>(), cancel));
     let permit = tokio::select! {
         biased;
@@ -171,7 +176,8 @@ pub async fn respond(
     let is_head = request.as_ref().map(Request::method) == Some(&Method::HEAD);
     let response = match request {
         Some(request) => {
-            // Send it immediately, because every body is read before its response is sent.
+            // Send `100 Continue` without waiting for the handler. Even if the handler rejects the
+            // request, its body is read before the response is sent.
             if expects_continue(&request) && !streams.lock().has_ended(id) {
                 streams.lock().headers(id, CONTINUE);
             }
@@ -188,8 +194,8 @@ pub async fn respond(
             ApiError::new(ErrorKind::BadRequest, message).into_response()
         }
     };
-    // This header marks an event stream, which may stay open indefinitely and so must not count
-    // toward the connection's request limit.
+    // The header that disables proxy buffering is set on streamed responses, such as watches. They
+    // may stay open indefinitely, so they must not count toward the connection's request limit.
     if response.headers().contains_key(UNBUFFERED.0) {
         permit.release_connection_permit();
     }
@@ -206,7 +212,8 @@ fn expects_continue(request: &Request<Body>) -> bool {
 }
 
 async fn deliver(streams: &SharedStreams, id: u32, response: Response<Body>, is_head: bool) {
-    // Drain the request first, because a client that is still sending may lose the response.
+    // Read and discard the rest of the request first, because a client that is still sending may
+    // lose the response. A `Duplex` response reads the request itself.
     let has_more = |chunk: bytes::BytesMut| !chunk.is_empty();
     let drain = async { while streams.take(id, 1, usize::MAX).await.is_some_and(has_more) {} };
     if response.extensions().get::<Duplex>().is_none() {
@@ -223,7 +230,7 @@ async fn deliver(streams: &SharedStreams, id: u32, response: Response<Body>, is_
 
 /// Encodes the response headers with HPACK.
 fn encode_headers(head: Parts) -> Vec<u8> {
-    // The first byte turns the dynamic table off.
+    // 0x20 sets the size of HPACK's dynamic table to 0, because this server never uses it.
     let mut block = vec![0x20];
     hpack::encode(&mut block, ":status", head.status.as_str());
     if !head.headers.contains_key(header::DATE) {

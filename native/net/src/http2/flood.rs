@@ -20,13 +20,14 @@ impl TokenBucket {
         }
     }
 
-    /// Adds a token as credit for useful work.
-    pub fn earn(&mut self) {
+    /// Adds a token, so that a client may send one more frame in return for useful work.
+    pub fn add_token(&mut self) {
         self.tokens = self.rate.burst.min(self.tokens + 1);
     }
 
     /// Takes a token. Returns false if none is left.
-    pub fn spend(&mut self) -> bool {
+    pub fn take_token(&mut self) -> bool {
+        // Refill only when the bucket is empty, so that most frames need not read the clock.
         if self.tokens == 0 {
             let accrued =
                 self.refilled_at.elapsed().as_millis() * u128::from(self.rate.per_second) / 1_000;

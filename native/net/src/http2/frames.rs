@@ -63,6 +63,7 @@ pub struct Reader {
     has_preface: bool,
     /// The last stream ID in the GOAWAY frame, once one was sent.
     last_served: Option<u32>,
+    /// The highest stream ID that the client has used.
     last_id: u32,
     decoder: Decoder,
     /// The header block that is being assembled.
@@ -111,11 +112,16 @@ impl Reader {
                 (CONTINUATION, Some((block_stream, _))) if block_stream == id => {
                     request = self.headers(streams, flags, payload)?;
                 }
+                // A CONTINUATION frame must continue an unfinished header block, and no other frame
+                // may interrupt one.
                 (CONTINUATION, _) | (_, Some(_)) => return Err(PROTOCOL_ERROR),
                 (DATA, _) => data(streams, id, flags, payload)?,
                 (RST_STREAM, _) => cancel(streams, id)?,
                 (SETTINGS | PING, _) if flags & ACK != 0 => {}
-                (SETTINGS | PING, _) if !streams.pings.spend() => return Err(ENHANCE_YOUR_CALM),
+                // The client has exceeded the rate limit on these frames.
+                (SETTINGS | PING, _) if !streams.ping_limit.take_token() => {
+                    return Err(ENHANCE_YOUR_CALM);
+                }
                 (SETTINGS, _) => settings(streams, payload)?,
                 (PING, _) => streams.frame(PING, ACK, 0, payload),
                 (WINDOW_UPDATE, _) => window_update(streams, id, payload)?,
@@ -178,6 +184,8 @@ impl Reader {
         if self.block.len() > REQUEST_HEAD_BYTES {
             return Err(PROTOCOL_ERROR);
         }
+        // The block is complete once a fragment has END_HEADERS. From here on, `flags` are those of
+        // the HEADERS frame that started the block.
         let Some((id, flags)) = self.unfinished.take_if(|_| flags & END_HEADERS != 0) else {
             return Ok(None);
         };
@@ -186,21 +194,24 @@ impl Reader {
         self.block.clear();
         let is_last = flags & END_STREAM != 0;
         if id <= self.last_id {
-            // These are trailers, whose content is ignored.
+            // A second header block on a stream holds the request's trailers. They must end the
+            // request, and their content is ignored.
             if !is_last {
                 return Err(PROTOCOL_ERROR);
             }
             return streams.receive(id, &[], 0, true).map(|()| None);
         }
         self.last_id = id;
+        // Refuse the stream if GOAWAY has been sent, or if too many streams are open.
         if self.last_served.is_some() || streams.open.len() >= streams.max_streams {
             streams.reset(id, REFUSED_STREAM);
             return count_reset(streams).map(|()| None);
         }
-        Ok(Some((id, streams.begin(id, is_last))))
+        Ok(Some((id, streams.open_stream(id, is_last))))
     }
 }
 
+/// Removes a frame's padding, whose length is in the first byte.
 fn unpadded(mut payload: &[u8], flags: u8) -> Result<&[u8], u32> {
     if flags & PADDED == 0 {
         return Ok(payload);
@@ -223,8 +234,9 @@ fn cancel(streams: &mut Streams, id: u32) -> Result<(), u32> {
     count_reset(streams)
 }
 
+/// Counts a cancelled or refused stream, and fails if the client has exceeded their rate limit.
 fn count_reset(streams: &mut Streams) -> Result<(), u32> {
-    let is_allowed = streams.resets.spend();
+    let is_allowed = streams.reset_limit.take_token();
     if is_allowed {
         Ok(())
     } else {
@@ -235,7 +247,7 @@ fn count_reset(streams: &mut Streams) -> Result<(), u32> {
 fn settings(streams: &mut Streams, payload: &[u8]) -> Result<(), u32> {
     for mut setting in payload.chunks(6) {
         match (setting.get_u16(), setting.get_u32()) {
-            (INITIAL_WINDOW_SIZE, size @ ..=MAX_U31) => streams.stream_window = size.into(),
+            (INITIAL_WINDOW_SIZE, size @ ..=MAX_U31) => streams.initial_send_window = size.into(),
             (INITIAL_WINDOW_SIZE, _) => return Err(FLOW_CONTROL_ERROR),
             // MAX_FRAME_SIZE must be from 2^14 to 2^24 - 1.
             (ENABLE_PUSH, 2..) | (MAX_FRAME_SIZE, ..0x4000 | 0x100_0000..) => {
@@ -244,6 +256,7 @@ fn settings(streams: &mut Streams, payload: &[u8]) -> Result<(), u32> {
             _ => {}
         }
     }
+    // A larger initial window may have unblocked any stream.
     for stream in streams.open.values_mut() {
         wake(&mut stream.writer);
     }
@@ -256,12 +269,13 @@ fn window_update(streams: &mut Streams, id: u32, mut payload: &[u8]) -> Result<(
     if increment == 0 {
         return Err(PROTOCOL_ERROR);
     }
+    // Stream ID 0 stands for the whole connection.
     let window = if id == 0 {
         streams.wake_next_writer();
-        &mut streams.window
+        &mut streams.send_window
     } else if let Some(stream) = streams.open.get_mut(&id) {
         wake(&mut stream.writer);
-        &mut stream.credit
+        &mut stream.send_window_change
     } else {
         return Ok(());
     };

@@ -82,6 +82,8 @@ impl Decoder {
         Some(())
     }
 
+    /// Looks up a field. Indexes start at 1, with the static table first and then the dynamic
+    /// table.
     fn entry(&self, index: usize) -> Option<Field> {
         let index = index.checked_sub(1)?;
         let Some(&name) = NAMES.get(index) else {
@@ -91,6 +93,8 @@ impl Decoder {
         Some((name.into(), value.into()))
     }
 
+    /// Decodes a literal field. It starts with an integer with a prefix of `bits` bits: the table
+    /// index of the name, or 0 if the name follows as a string.
     fn literal(&self, block: &mut &[u8], bits: u32) -> Option<Field> {
         let name = match integer(block, bits)? {
             0 => string(block)?,
@@ -126,6 +130,7 @@ fn integer(block: &mut &[u8], bits: u32) -> Option<usize> {
         .checked_add(prefix_max)
 }
 
+/// Decodes a string. The top bit of its first byte says whether it is Huffman-coded.
 fn string(block: &mut &[u8]) -> Option<Bytes> {
     let huffman = *block.first()? >= 0x80;
     let length = integer(block, 7)?;
@@ -138,11 +143,13 @@ fn string(block: &mut &[u8]) -> Option<Bytes> {
     Some(text.into())
 }
 
-/// Appends a header as a literal without indexing or Huffman coding.
+/// Appends a header as a literal without indexing or Huffman coding (RFC 7541, section 6.2.2).
 pub fn encode(block: &mut Vec<u8>, name: &str, value: impl AsRef<[u8]>) {
+    // A zero byte announces a literal name, followed by a literal value.
     block.push(0);
     for text in [name.as_bytes(), value.as_ref()] {
-        // The length is an integer with a 7-bit prefix.
+        // A length below 127 takes one byte. Otherwise that byte is 127, and the remainder follows
+        // in the same format as a protobuf varint.
         block.push(text.len().min(127) as u8);
         if let Some(rest) = text.len().checked_sub(127) {
             prost::encode_length_delimiter(rest, block).expect("writing to a vector cannot fail");

@@ -8,7 +8,7 @@ use super::frames::{
 };
 use super::unread::Share;
 use crate::limits::{
-    HTTP2_BUFFER_BYTES, HTTP2_PINGS, HTTP2_RESETS, HTTP2_WINDOW_BYTES, REQUEST_HEAD_BYTES,
+    HTTP2_BUFFER_BYTES, HTTP2_PING_RATE, HTTP2_RESET_RATE, HTTP2_WINDOW_BYTES, REQUEST_HEAD_BYTES,
 };
 use bytes::{Buf, BufMut, BytesMut};
 use futures_util::future::{AbortHandle, AbortRegistration};
@@ -33,22 +33,25 @@ pub struct Streams {
     /// The maximum number of open streams.
     pub max_streams: usize,
     pub open: BTreeMap<u32, Stream>,
+    /// Frames that are waiting to be written to the socket.
     pub output: BytesMut,
     /// The connection's send window.
-    pub window: i64,
-    /// The client's initial send window for each stream.
-    pub stream_window: i64,
+    pub send_window: i64,
+    /// The send window with which every stream starts. The client can change it at any time, which
+    /// also affects the open streams.
+    pub initial_send_window: i64,
     /// The rate limit on PING and SETTINGS frames.
-    pub pings: TokenBucket,
+    pub ping_limit: TokenBucket,
     /// The rate limit on streams that the client cancels or that the server refuses.
-    pub resets: TokenBucket,
-    /// The total size of all input buffers, which `share` accounts for.
-    unread: usize,
-    share: Share,
+    pub reset_limit: TokenBucket,
+    /// The memory of all streams' input buffers.
+    unread_bytes: usize,
+    /// This connection's part of the process-wide limit on that memory.
+    unread_share: Share,
     /// Bytes received since the last connection-level WINDOW_UPDATE.
     received: usize,
-    /// The queue of responses that wait for `window` or for space in `output`, by position. Each
-    /// sends one frame per turn, so that a large response does not block the others.
+    /// The queue of responses that wait for `send_window` or for space in `output`, by position.
+    /// Each sends one frame per turn, so that a large response does not block the others.
     writers: BTreeMap<u64, Waker>,
 }
 
@@ -56,14 +59,16 @@ pub struct Streams {
 pub struct Stream {
     /// Buffered request data, or `None` if it was dropped for lack of memory.
     input: Option<BytesMut>,
-    /// The capacity of `input`, which is freed only once it is fully read.
-    unread: usize,
+    /// The memory that `input` occupies. It stays allocated until the request has read all of
+    /// `input`.
+    input_capacity: usize,
     /// The client has finished sending.
     ended: bool,
     /// The stream's receive window.
     receive_window: usize,
-    /// The stream's send window, relative to `stream_window`.
-    pub credit: i64,
+    /// The client's window updates for this stream, minus the bytes sent on it. The stream's send
+    /// window is this plus `initial_send_window`.
+    pub send_window_change: i64,
     /// Wakes the request when input arrives.
     reader: Option<Waker>,
     /// Wakes the response when its send window grows.
@@ -88,12 +93,12 @@ impl SharedStreams {
             max_streams,
             open: BTreeMap::new(),
             output: BytesMut::new(),
-            window: INITIAL_WINDOW as i64,
-            stream_window: INITIAL_WINDOW as i64,
-            pings: TokenBucket::new(HTTP2_PINGS),
-            resets: TokenBucket::new(HTTP2_RESETS),
-            unread: 0,
-            share: Share::default(),
+            send_window: INITIAL_WINDOW as i64,
+            initial_send_window: INITIAL_WINDOW as i64,
+            ping_limit: TokenBucket::new(HTTP2_PING_RATE),
+            reset_limit: TokenBucket::new(HTTP2_RESET_RATE),
+            unread_bytes: 0,
+            unread_share: Share::default(),
             received: 0,
             writers: BTreeMap::new(),
         };
@@ -150,46 +155,51 @@ impl Streams {
         while data.has_remaining()
             && let Some(stream) = self.open.get_mut(&id)
         {
-            // `credit` is the stream's window updates minus the bytes sent on it.
-            let send_window = self.stream_window + stream.credit;
-            if send_window <= 0 {
+            let stream_send_window = self.initial_send_window + stream.send_window_change;
+            if stream_send_window <= 0 {
+                // Only this stream is blocked. Wait for its WINDOW_UPDATE outside the queue of
+                // writers, so that the other responses can proceed.
                 stream.writer = Some(waker.clone());
                 let queue_position = stream.queue_position.take();
                 self.leave_queue(queue_position);
                 return Poll::Pending;
             }
-            // Wait in the queue unless this stream is at its front and the connection can send.
+            // Responses take turns, one frame each. This stream may send if it is first in
+            // `writers`, or if that queue is empty. It also needs room in the connection's window
+            // and in the output buffer. Otherwise it joins the queue, or keeps its place there.
             let is_next = self.writers.keys().next() == stream.queue_position.as_ref();
-            if !is_next || self.window <= 0 || self.output.len() >= HTTP2_BUFFER_BYTES {
-                let last = self.writers.keys().next_back().unwrap_or(&0);
-                let queue_position = *stream.queue_position.get_or_insert(last + 1);
+            if !is_next || self.send_window <= 0 || self.output.len() >= HTTP2_BUFFER_BYTES {
+                let last_position = self.writers.keys().next_back().unwrap_or(&0);
+                let queue_position = *stream.queue_position.get_or_insert(last_position + 1);
                 self.writers.insert(queue_position, waker.clone());
                 return Poll::Pending;
             }
-            let length = send_window
-                .min(self.window)
+            let length = stream_send_window
+                .min(self.send_window)
                 .min(data.remaining().min(FRAME_BYTES) as i64);
-            stream.credit -= length;
-            self.window -= length;
+            stream.send_window_change -= length;
+            self.send_window -= length;
             let queue_position = stream.queue_position.take();
             self.leave_queue(queue_position);
-            // gRPC clients estimate bandwidth by sending a ping after each DATA frame.
-            self.pings.earn();
+            // gRPC clients estimate bandwidth by sending a ping after each DATA frame, so allow one
+            // more ping.
+            self.ping_limit.add_token();
             self.frame_head(DATA, 0, id, length as usize);
             self.output.put(data.take(length as usize));
         }
         Poll::Ready(())
     }
 
-    /// Opens a stream, and returns the cancellation handle for its request.
-    pub fn begin(&mut self, id: u32, ended: bool) -> AbortRegistration {
+    /// Opens a stream, and returns the cancellation handle for its request. `ended` is true for a
+    /// request without a body.
+    pub fn open_stream(&mut self, id: u32, ended: bool) -> AbortRegistration {
         let (cancel, cancelled) = AbortHandle::new_pair();
         let stream = Stream {
             input: Some(BytesMut::new()),
-            unread: 0,
+            input_capacity: 0,
             ended,
             receive_window: INITIAL_WINDOW,
-            credit: 0,
+            send_window_change: 0,
             reader: None,
             writer: None,
             queue_position: None,
@@ -227,9 +237,9 @@ impl Streams {
         stream.ended = last;
         if let Some(input) = &mut stream.input {
             input.extend_from_slice(data);
-            let grown = input.capacity().saturating_sub(stream.unread);
-            stream.unread += grown;
-            self.unread += grown;
+            let grown = input.capacity().saturating_sub(stream.input_capacity);
+            stream.input_capacity += grown;
+            self.unread_bytes += grown;
         }
         wake(&mut stream.reader);
         Ok(())
@@ -257,9 +267,12 @@ impl Streams {
         } else if input.len() > max {
             Poll::Ready(Some(input.split_to(max)))
         } else {
-            self.unread -= mem::take(&mut stream.unread);
+            // The caller takes the whole buffer, so its memory no longer counts as unread.
+            self.unread_bytes -= mem::take(&mut stream.input_capacity);
             Poll::Ready(Some(mem::take(input)))
         };
+        // Once the buffered input plus what the client may still send is down to half a window, let
+        // the client send more.
         if input.len() + stream.receive_window <= INITIAL_WINDOW / 2 {
             self.grow_window(id, INITIAL_WINDOW);
         }
@@ -277,23 +290,24 @@ impl Streams {
         }
     }
 
-    /// Drops the input of the newest streams until the rest fits in memory. Requests have just read
-    /// what they can, so this affects only blocked ones.
+    /// Enforces the memory limit on input that requests have not read yet, by dropping the input of
+    /// the newest streams. Those requests then fail. This is called after all requests were polled,
+    /// so only blocked requests still have unread input.
     pub fn limit_unread(&mut self) {
-        let granted = self.share.resize(self.unread);
-        if granted == self.unread {
+        let granted = self.unread_share.resize(self.unread_bytes);
+        if granted == self.unread_bytes {
             return;
         }
         let streams = self.open.values_mut().rev();
-        for stream in streams.filter(|stream| stream.unread > 0) {
-            self.unread -= mem::take(&mut stream.unread);
+        for stream in streams.filter(|stream| stream.input_capacity > 0) {
+            self.unread_bytes -= mem::take(&mut stream.input_capacity);
             stream.input = None;
             wake(&mut stream.reader);
-            if self.unread <= granted {
+            if self.unread_bytes <= granted {
                 break;
             }
         }
-        self.share.resize(self.unread);
+        self.unread_share.resize(self.unread_bytes);
     }
 
     fn send_window_update(&mut self, id: u32, bytes: usize) {
@@ -304,14 +318,16 @@ impl Streams {
     pub fn close(&mut self, id: u32) -> Option<Stream> {
         let stream = self.open.remove(&id)?;
         self.leave_queue(stream.queue_position);
-        self.unread -= stream.unread;
+        self.unread_bytes -= stream.input_capacity;
         Some(stream)
     }
 
-    /// Queues the last frame of a stream, and stops a client that is still sending.
+    /// Queues the last frame of a response and closes the stream. If the client is still sending
+    /// its request, RST_STREAM tells it to stop.
     pub fn finish(&mut self, kind: u8, flags: u8, id: u32, payload: &[u8]) {
         self.frame(kind, flags, id, payload);
-        self.resets.earn();
+        // Each completed stream allows the client one more cancellation.
+        self.reset_limit.add_token();
         if self.close(id).is_some_and(|stream| !stream.ended) {
             self.reset(id, super::frames::NO_ERROR);
         }
@@ -328,10 +344,11 @@ impl Streams {
         mem::take(&mut self.open)
             .into_values()
             .for_each(Stream::cancel);
-        self.unread = 0;
-        self.share.resize(0);
+        self.unread_bytes = 0;
+        self.unread_share.resize(0);
     }
 
+    /// Removes a response from the queue of those waiting to send, if it is in it.
     fn leave_queue(&mut self, queue_position: Option<u64>) {
         if let Some(queue_position) = queue_position {
             self.writers.remove(&queue_position);

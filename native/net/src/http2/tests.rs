@@ -120,6 +120,8 @@ fn framed(message: &[u8]) -> Vec<u8> {
 async fn concurrent_calls_of_all_sizes_exceed_every_window() {
     let _guard = UNREAD_LOCK.lock().await;
     let client = &Client::new().await;
+    // Each round sends a message of the maximum size. With its five-byte prefix, a message of
+    // 16,379 bytes fills exactly one frame.
     for _ in 0..=HTTP2_WINDOW_BYTES / GRPC_MESSAGE_BYTES {
         let sizes = [
             0,
@@ -132,7 +134,8 @@ async fn concurrent_calls_of_all_sizes_exceed_every_window() {
             GRPC_MESSAGE_BYTES,
         ];
         let calls = sizes.map(|size| async move {
-            // Some tokens are larger than the HPACK dynamic table, or than a frame.
+            // The token is a header that the server echoes. Some tokens are larger than the HPACK
+            // dynamic table, or than a frame.
             let token: String = ('!'..='~').cycle().take(size % 40_000).collect();
             let body = [framed(&vec![size as u8; size]), framed(b"next")].concat();
             let (echo, trailers) = client.call(&token, body.clone()).await;
@@ -147,7 +150,8 @@ async fn concurrent_calls_of_all_sizes_exceed_every_window() {
 async fn headers_survive_dynamic_table_eviction() {
     let client = Client::new().await;
     for number in 0..600_usize {
-        // Tokens recur, and are padded to various lengths, so the table both hits and evicts.
+        // The server echoes the `token` header. Its values recur and have various lengths, so that
+        // the HPACK dynamic table both finds entries and evicts them.
         let token = format!("{:x>1$}", number * number % 97, number % 5 * 30);
         assert_eq!(
             client.call(&token, vec![]).await.0,
@@ -187,9 +191,11 @@ async fn cancelled_call_ends_and_open_call_survives_goaway() {
     assert_eq!(client.busy.recv().await, Some(false));
     let (response, mut stream) = client.sender.send_request(request(""), false).unwrap();
     let body = response.await.unwrap().into_body();
+    // The server sends GOAWAY, but the call that is already open still completes.
     client.close.send(()).unwrap();
     stream.send_data(framed(b"last").into(), true).unwrap();
     assert!(read_with_trailers(body).await.0.ends_with(b"last"));
+    // The channel closes when the server has finished with the connection.
     while client.busy.recv().await.is_some() {}
 }
 

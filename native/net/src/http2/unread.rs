@@ -4,31 +4,33 @@
 //! requests that they wait for would never receive the rest of their input (RFC 9113, section
 //! 5.2.2).
 
-use crate::limits::{HTTP2_UNREAD_BYTES, HTTP2_UNREAD_OWN_BYTES};
+use crate::limits::{HTTP2_UNREAD_BYTES_PER_CONNECTION, HTTP2_UNREAD_BYTES_SHARED};
 use std::sync::{Mutex, PoisonError};
 
 /// The sum of all shares.
 static TOTAL: Mutex<usize> = Mutex::new(0);
 
-/// One connection's usage beyond [`HTTP2_UNREAD_OWN_BYTES`].
+/// One connection's usage beyond [`HTTP2_UNREAD_BYTES_PER_CONNECTION`].
 #[derive(Default)]
 pub struct Share(usize);
 
 impl Share {
-    /// Requests a new total size, and returns how much is granted. A share can grow to three
-    /// quarters of what the others leave, so that no connection takes everything.
+    /// Asks to buffer `bytes` of unread input on this connection, and returns how many are allowed.
+    /// The first [`HTTP2_UNREAD_BYTES_PER_CONNECTION`] are always allowed. The rest comes from
+    /// memory that all connections share.
     pub fn resize(&mut self, bytes: usize) -> usize {
-        let wanted = bytes.saturating_sub(HTTP2_UNREAD_OWN_BYTES);
+        let wanted = bytes.saturating_sub(HTTP2_UNREAD_BYTES_PER_CONNECTION);
         if wanted != self.0 {
             let mut total = TOTAL.lock().unwrap_or_else(PoisonError::into_inner);
             let others = *total - self.0;
             // A connection may grow to three quarters of the memory that the other connections
             // leave, so that some always remains for the next one.
-            let limit = (HTTP2_UNREAD_BYTES - others) / 4 * 3;
+            let limit = (HTTP2_UNREAD_BYTES_SHARED - others) / 4 * 3;
+            // The limit only restricts growth. A connection may keep what it already has.
             self.0 = wanted.min(limit.max(self.0));
             *total = others + self.0;
         }
-        bytes.min(HTTP2_UNREAD_OWN_BYTES + self.0)
+        bytes.min(HTTP2_UNREAD_BYTES_PER_CONNECTION + self.0)
     }
 }
 

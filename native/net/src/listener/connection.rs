@@ -2,14 +2,14 @@
 
 use super::Protocols;
 use super::hangup::Hangup;
-use super::parse_errors::{ExplainErrors, Phase};
+use super::parse_errors::{ExplainErrors, ResponsePhase};
 use super::permits::{ConnectionPermit, ConnectionState, Permits};
 use super::policy::{ListenerPolicy, Stream};
 use crate::grpc::{self, Code};
 use crate::http2;
 use crate::limits::{
-    FIRST_REQUEST_TIMEOUT, HTTP2_REQUESTS_OF_CONNECTION, LAST_REQUEST, PERMIT_WAIT, REQUEST_HEAD,
-    REQUEST_HEAD_BYTES,
+    FIRST_REQUEST_TIMEOUT, HTTP2_REQUESTS_OF_CONNECTION, LAST_REQUEST_GRACE, PERMIT_WAIT,
+    REQUEST_HEAD_BYTES, REQUEST_HEAD_TIMEOUT,
 };
 use crate::problem::ApiError;
 use crate::shutdown::{ShutdownPhase, ShutdownPhases, reached};
@@ -42,7 +42,8 @@ use tokio_util::either::Either;
 /// An evicted connection closes within this time, unless a request is in progress.
 const EVICTION_GRACE: Duration = Duration::from_millis(100);
 
-/// The paths that may use a reserved permit: cluster traffic, probes and administration.
+/// Once the limit on client connections is reached, further connections get a *reserved* permit. It
+/// serves forwarded requests and these paths: cluster traffic, probes and administration.
 const RESERVED_PATHS: [&str; 11] = [
     "/health",
     "/healthz",
@@ -68,7 +69,8 @@ const PROBE_PATHS: [&str; 6] = [
     "/health", "/healthz", "/livez", "/metrics", "/readyz", "/version",
 ];
 
-/// Whether a reserved permit may serve this request.
+/// Whether a connection beyond the client limit may send this request: it is from another node, a
+/// probe or an operator.
 pub fn is_reserved_for<T>(request: &Request<T>) -> bool {
     let path = request.uri().path();
     let is_under = |reserved: &str| {
@@ -86,6 +88,7 @@ fn is_for_nodes<T>(request: &Request<T>) -> bool {
     ) || request.headers().contains_key(HEADER_FORWARDED)
 }
 
+/// Whether another node asks to upgrade this connection, to forward requests over it.
 fn opens_forwarding<T>(request: &Request<T>) -> bool {
     let upgrade = request.headers().get(header::UPGRADE);
     request.uri().path() == FORWARDING_PATH && upgrade.is_some_and(|to| to == FORWARDING_PROTOCOL)
@@ -104,13 +107,13 @@ const ENDLESS_CALLS: [&[u8]; 3] = [b"/Watch", b"/Observe", b"/LeaseKeepAlive"];
 /// The service of an HTTP/2 connection.
 struct Http2<'a> {
     context: &'a Context,
-    /// `None` if this connection does not serve gRPC.
-    node: Option<Arc<dyn Protocols>>,
+    /// Handles gRPC calls. `None` if this connection does not serve gRPC.
+    protocols: Option<Arc<dyn Protocols>>,
 }
 
 impl http2::Service for Http2<'_> {
     fn call(&self, head: grpc::CallHeaders, requests: grpc::Messages) -> grpc::Responses {
-        let Some(node) = self.node.clone() else {
+        let Some(protocols) = self.protocols.clone() else {
             let message = "this connection does not serve gRPC. Nothing was done; try another member \
                        of the cluster";
             return stream::iter([Err(Code::Unavailable.with_static(message))]).boxed();
@@ -122,11 +125,11 @@ impl http2::Service for Http2<'_> {
             ..
         } = self.context;
         let is_endless = ENDLESS_CALLS.iter().any(|name| head.path.ends_with(name));
-        let responses = node.call(head, remote, requests);
+        let responses = protocols.call(head, remote, requests);
         if !is_endless {
             return responses;
         }
-        let permit = permits.begin_stream(state);
+        let permit = permits.begin_watch(state);
         // The closure keeps the permit alive until the response stream is dropped.
         let hold = move |_: &_| {
             let _held = &permit;
@@ -139,13 +142,15 @@ impl http2::Service for Http2<'_> {
     }
 
     fn max_streams(&self) -> usize {
-        let node = self.node.as_ref();
-        node.map_or(HTTP2_REQUESTS_OF_CONNECTION, |node| node.max_calls())
+        let protocols = self.protocols.as_ref();
+        protocols.map_or(HTTP2_REQUESTS_OF_CONNECTION, |protocols| {
+            protocols.max_calls()
+        })
     }
 
     fn max_message_bytes(&self) -> usize {
-        let node = self.node.as_ref();
-        node.map_or(0, |node| node.max_message_bytes())
+        let protocols = self.protocols.as_ref();
+        protocols.map_or(0, |protocols| protocols.max_message_bytes())
     }
 
     fn set_busy(&self, busy: bool) {
@@ -158,6 +163,7 @@ struct Context {
     permits: Arc<Permits>,
     state: Arc<ConnectionState>,
     remote: Arc<Remote>,
+    /// Detects that the client has disconnected.
     hangup: Hangup,
     /// Whether all client permits were taken when the connection was accepted.
     is_over_limit: bool,
@@ -174,7 +180,7 @@ pub async fn connection(
     permit: ConnectionPermit,
     policy: ListenerPolicy,
     routes: Router,
-    node: Option<Arc<dyn Protocols>>,
+    protocols: Option<Arc<dyn Protocols>>,
     phases: ShutdownPhases,
 ) {
     let state = Arc::clone(permit.state());
@@ -196,30 +202,34 @@ pub async fn connection(
         phases: phases.clone(),
         forwarding_upgrade: Mutex::default(),
     };
-    let phase = Phase::default();
+    // `ExplainErrors` adds a body to the errors that hyper sends by itself. It recognizes them by
+    // this phase: they are written while no route is responding.
+    let response_phase = ResponsePhase::default();
     let mut http = Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(if context.is_over_limit {
             FIRST_REQUEST_TIMEOUT
         } else {
-            REQUEST_HEAD
+            REQUEST_HEAD_TIMEOUT
         })
         .max_buf_size(REQUEST_HEAD_BYTES)
         // A client that has shut down its sending side may still want its response. Requests that
         // can wait forever detect disconnects themselves (`hangup`).
         .half_close(true)
         .serve_connection(
-            TokioIo::new(ExplainErrors::new(stream, phase.clone())),
+            TokioIo::new(ExplainErrors::new(stream, response_phase.clone())),
             service_fn(|request| {
-                phase.track_response(request, |request| context.handle_http1(request))
+                response_phase.track_response(request, |request| context.handle_http1(request))
             }),
         )
         .with_upgrades();
     let mut connection = Pin::new(&mut http);
+    // Every connection starts as HTTP/1. hyper fails with a specific parse error if the client
+    // sends the HTTP/2 preface instead.
     let mut is_http2 = false;
     let closing = async {
         reached(phases.clone(), ShutdownPhase::Closing).await;
-        sleep(LAST_REQUEST).await;
+        sleep(LAST_REQUEST_GRACE).await;
     };
     // Errors are not logged: they mean that the client disconnected or does not speak HTTP/1.
     tokio::select! {
@@ -236,11 +246,12 @@ pub async fn connection(
     }
     // HTTP/1 has ended. Continue if it was upgraded, or if the client sent the HTTP/2 preface.
     let upgrade = context.forwarding_upgrade().take();
-    match (upgrade, node, http.into_parts()) {
-        (Some(upgrade), Some(node), _) => node.serve_forwarded(upgrade).await,
-        (None, node, Some(parts)) if is_http2 => {
+    match (upgrade, protocols, http.into_parts()) {
+        (Some(upgrade), Some(protocols), _) => protocols.serve_forwarded(upgrade).await,
+        (None, protocols, Some(parts)) if is_http2 => {
+            // Unwrap `TokioIo` and `ExplainErrors`. `read_buf` holds what hyper has already read.
             let socket = parts.io.into_inner().into_inner();
-            Box::pin(context.serve_http2(socket, parts.read_buf.into(), node)).await;
+            Box::pin(context.serve_http2(socket, parts.read_buf.into(), protocols)).await;
         }
         _ => {}
     }
@@ -257,13 +268,16 @@ impl Context {
         &self,
         mut socket: Stream,
         mut input: BytesMut,
-        node: Option<Arc<dyn Protocols>>,
+        protocols: Option<Arc<dyn Protocols>>,
     ) {
+        // A connection that was accepted beyond the client limit holds a permit that is reserved
+        // for peers and operators. It may serve gRPC only if it now gets a client permit.
         let has_client_permit =
             !self.is_over_limit || self.permits.acquire_client_permit(&self.state).await;
-        let node = node.filter(|_| has_client_permit && !self.probes_only);
-        // Without gRPC, the connection is kept only briefly, and only for plain requests.
-        let is_short_lived = node.is_none();
+        let protocols = protocols.filter(|_| has_client_permit && !self.probes_only);
+        // A connection that cannot serve gRPC is closed at once if it starts with a gRPC call.
+        // Otherwise it serves ordinary HTTP requests for a short time.
+        let is_short_lived = protocols.is_none();
         if is_short_lived && !http2::starts_with_plain_request(&mut socket, &mut input).await {
             return;
         }
@@ -271,14 +285,14 @@ impl Context {
             tokio::select! {
                 () = reached(self.phases.clone(), ShutdownPhase::Closing) => {}
                 () = self.state.evicted() => {}
-                // A connection without gRPC may hold a permit that is reserved for peers, which
-                // must be freed soon. Or this node is still joining, and the client should
-                // reconnect once the node serves gRPC.
+                // The time is short for two reasons. A reserved permit must be freed for peers. And
+                // a node that is still joining has no gRPC service yet, so its client should
+                // reconnect later.
                 () = sleep(FIRST_REQUEST_TIMEOUT), if is_short_lived => {}
             }
         };
         let context = self;
-        let _ = http2::serve(socket, input, Http2 { context, node }, closing).await;
+        let _ = http2::serve(socket, input, Http2 { context, protocols }, closing).await;
     }
 
     /// Handles an HTTP/1 request, and updates the connection's idle state.
@@ -296,6 +310,7 @@ impl Context {
         // A WebSocket keeps its permit and is never idle.
         if response.status() != StatusCode::SWITCHING_PROTOCOLS {
             if is_event_stream(&response) {
+                // Make the stream of server-sent events end soon after its client has gone.
                 response = response.map(|events| self.hangup.clone().probe(events));
             }
             // The connection is idle now, unless it goes on streaming a watch.
@@ -315,8 +330,8 @@ impl Context {
     /// Admits a request of either HTTP version, and passes it to the routes.
     async fn handle(&self, mut request: Request<Body>) -> Response<Body> {
         request.extensions_mut().insert(Arc::clone(&self.remote));
-        // A connection over the client limit holds a reserved permit, which serves only cluster and
-        // operator requests.
+        // A connection beyond the client limit holds a reserved permit, which serves only peers,
+        // probes and operators. For any other request, it must first get a client permit.
         let is_admitted = !self.state.is_reserved()
             || is_reserved_for(&request)
             || self.permits.acquire_client_permit(&self.state).await;
@@ -347,7 +362,7 @@ impl Context {
             response.headers_mut().insert(name, value);
         }
         if is_watch(&response) {
-            let permit = self.permits.begin_stream(&self.state);
+            let permit = self.permits.begin_watch(&self.state);
             // The closure keeps the permit alive until the body is dropped.
             let hold = move |frame| {
                 let _held = &permit;
@@ -368,8 +383,9 @@ fn is_event_stream(response: &Response<Body>) -> bool {
     content_type.is_some_and(|content_type| content_type == EVENT_STREAM)
 }
 
-/// Responds with 503. The body is drained first, because a client that is still sending would lose
-/// the response, but only briefly, because this connection holds a reserved permit.
+/// Responds with 503. The request body is read and discarded first, because a client that is still
+/// sending would lose the response. That may take only [`PERMIT_WAIT`], because this connection
+/// holds a permit that is reserved for peers and operators.
 async fn reject_overloaded(request: Request<Body>) -> Response<Body> {
     // With a limit of 0 bytes, the body is read and discarded.
     let body = crate::request_body::read_limited(request.into_body(), 0);

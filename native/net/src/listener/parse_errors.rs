@@ -22,7 +22,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// What is being written to a connection: [`IDLE`], [`RESPONDING`] or [`FLUSHING`].
 #[derive(Clone, Default)]
-pub struct Phase(Arc<AtomicU8>);
+pub struct ResponsePhase(Arc<AtomicU8>);
 
 /// No route's response is pending, so any output is hyper's own.
 const IDLE: u8 = 0;
@@ -31,7 +31,7 @@ const RESPONDING: u8 = 1;
 /// hyper has the whole response, but may not have sent all of it.
 const FLUSHING: u8 = 2;
 
-impl Phase {
+impl ResponsePhase {
     /// Calls `route`, and tracks when its response has been written.
     pub async fn track_response<B, E, F: Future<Output = Result<Response<Body>, E>>>(
         &self,
@@ -61,10 +61,10 @@ fn check_host_header<B>(request: &Request<B>) -> Result<(), ApiError> {
     Err(ApiError::new(ErrorKind::BadHost, message))
 }
 
-/// A response body that updates the [`Phase`] when it is dropped.
+/// A response body that updates the [`ResponsePhase`] when it is dropped.
 pub struct TrackedBody {
     body: Body,
-    phase: Option<Phase>,
+    phase: Option<ResponsePhase>,
 }
 
 impl Drop for TrackedBody {
@@ -98,14 +98,14 @@ impl hyper::body::Body for TrackedBody {
 /// Wraps a connection's stream, and replaces hyper's own error responses.
 pub struct ExplainErrors<S> {
     stream: S,
-    phase: Phase,
+    phase: ResponsePhase,
     /// The unsent part of the replacement response.
     replacement: Vec<u8>,
 }
 
 impl<S> ExplainErrors<S> {
     /// Wraps the stream of a connection.
-    pub fn new(stream: S, phase: Phase) -> ExplainErrors<S> {
+    pub fn new(stream: S, phase: ResponsePhase) -> ExplainErrors<S> {
         ExplainErrors {
             stream,
             phase,
@@ -133,7 +133,8 @@ impl<S> ExplainErrors<S> {
     }
 }
 
-/// The replacement response for one of hyper's status codes.
+/// hyper rejects a malformed request with one of these status codes and no body. Returns a response
+/// with an explanation, to send instead.
 fn replacement_for(status: &[u8]) -> Option<Vec<u8>> {
     let (kind, detail) = match status {
         b"400" => (
@@ -196,7 +197,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for ExplainErrors<S> {
         context: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        // A response without a body is a single buffer.
+        // hyper's own error responses have no body, so they arrive as a single buffer.
         if let [only] = parts
             && self.intercept(only)
         {
@@ -220,6 +221,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for ExplainErrors<S> {
             this.replacement.drain(..sent);
         }
         ready!(Pin::new(&mut this.stream).poll_flush(context))?;
+        // If a route's whole response was waiting for this flush, the connection is now idle.
         let _ = this
             .phase
             .0

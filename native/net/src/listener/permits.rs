@@ -8,7 +8,7 @@
 //!   connection takes over the client permit of the longest idle connection, which is evicted. If
 //!   none is idle, the response is 503.
 //! - When all reserved permits are taken too, new connections wait in the accept queue.
-//! - A connection with a watch is never idle. It counts against a separate allowance for streams
+//! - A connection with a watch is never idle. It counts against a separate allowance for watches
 //!   while that lasts, which frees its client permit.
 //!
 //! A pool that leaks connections therefore loses its oldest ones, instead of locking out other
@@ -30,7 +30,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub struct Permits {
     max_clients: usize,
     max_reserved: usize,
-    /// How many connections with a watch do not count as clients.
+    /// How many connections with a watch may be open in addition to `max_clients`.
     max_watching: usize,
     table: Mutex<PermitTable>,
     freed: Notify,
@@ -73,7 +73,7 @@ pub struct ConnectionPermit {
 }
 
 /// Counts one watch. Once a connection's last watch is dropped, it needs a client permit again.
-pub struct StreamPermit {
+pub struct WatchPermit {
     permits: Arc<Permits>,
     state: Arc<ConnectionState>,
 }
@@ -81,11 +81,11 @@ pub struct StreamPermit {
 impl Permits {
     /// Creates the permits for these connection limits.
     #[must_use]
-    pub fn new(shares: SocketLimits) -> Permits {
+    pub fn new(limits: SocketLimits) -> Permits {
         Permits {
-            max_clients: shares.clients,
-            max_reserved: shares.reserved,
-            max_watching: shares.streams,
+            max_clients: limits.clients,
+            max_reserved: limits.reserved,
+            max_watching: limits.watch_connections,
             table: Mutex::default(),
             freed: Notify::new(),
             epoch: Instant::now(),
@@ -145,13 +145,15 @@ impl Permits {
                     }
                     return true;
                 }
-                // This connection keeps its reserved permit while it waits. If over half of those
-                // are in use, give up at once, so that waiting clients cannot lock out peers.
+                // This connection keeps its reserved permit while it waits. If over half of the
+                // reserved permits are in use, wait only for an eviction, so that waiting clients
+                // cannot lock out peers.
                 let deadline = if table.reserved_count > self.max_reserved / 2 {
                     started_at
                 } else {
                     started_at + PERMIT_WAIT
                 };
+                // An evicted connection will free its permit soon, so keep waiting in that case.
                 if !table.evict_longest_idle() && Instant::now() >= deadline {
                     return false;
                 }
@@ -160,10 +162,11 @@ impl Permits {
         }
     }
 
-    /// Counts a watch on a connection until the result is dropped, which may free a client permit
-    /// for another connection. Returns `None` if the connection has only a reserved permit.
+    /// Records that a connection carries a watch, until the result is dropped. Up to `max_watching`
+    /// such connections need no client permit, so this may free one for another connection. Returns
+    /// `None` if the connection holds only a permit that is reserved for peers and operators.
     #[must_use]
-    pub fn begin_stream(self: &Arc<Self>, state: &Arc<ConnectionState>) -> Option<StreamPermit> {
+    pub fn begin_watch(self: &Arc<Self>, state: &Arc<ConnectionState>) -> Option<WatchPermit> {
         if state.is_reserved() {
             return None;
         }
@@ -173,7 +176,7 @@ impl Permits {
         self.freed.notify_waiters();
         let permits = Arc::clone(self);
         let state = Arc::clone(state);
-        Some(StreamPermit { permits, state })
+        Some(WatchPermit { permits, state })
     }
 
     /// Whether a client permit is free. Up to `max_watching` connections with watches need none.
@@ -220,7 +223,7 @@ impl ConnectionState {
         self.writing.store(writing, Relaxed);
     }
 
-    /// Whether it has a reserved permit.
+    /// Whether the connection holds one of the permits that are reserved for peers and operators.
     pub fn is_reserved(&self) -> bool {
         self.reserved.load(Relaxed)
     }
@@ -240,6 +243,8 @@ impl ConnectionState {
     fn is_idle(&self) -> bool {
         let last_activity = Duration::from_millis(self.last_activity_ms.load(Relaxed));
         let idle_time = self.epoch.elapsed().saturating_sub(last_activity);
+        // Evicting a reserved connection would free no client permit, and one that is already
+        // evicted is about to close.
         let is_exempt = self.is_reserved() || self.evicted.load(Relaxed);
         !self.is_active() && !is_exempt && idle_time >= IDLE_CLOSED_AFTER
     }
@@ -271,7 +276,7 @@ impl Drop for ConnectionPermit {
     }
 }
 
-impl Drop for StreamPermit {
+impl Drop for WatchPermit {
     fn drop(&mut self) {
         let mut table = self.permits.lock();
         let was_last_watch = self.state.watch_count.fetch_sub(1, Relaxed) == 1;
@@ -289,25 +294,28 @@ mod tests {
         Arc::new(Permits::new(SocketLimits {
             clients,
             reserved,
-            streams: 1,
+            watch_connections: 1,
             ..SocketLimits::for_file_limit(0)
         }))
     }
 
-    /// With one client permit and an allowance of one stream, only the first watch frees a permit.
+    /// The server allows one client connection, plus one connection that carries a watch.
     #[tokio::test]
-    async fn watch_frees_client_permit_up_to_stream_limit() {
+    async fn watch_frees_client_permit_up_to_watch_allowance() {
         let permits = permits(1, 0);
         let first = permits.acquire().await;
-        let watch = permits.begin_stream(first.state());
+        // A watch moves the first connection to the watch allowance, which frees the client permit.
+        let watch = permits.begin_watch(first.state());
         let second = permits.try_acquire().expect("the permit is free");
-        let other = permits.begin_stream(second.state());
+        // The allowance is used up, so a watch on the second connection frees nothing.
+        let other = permits.begin_watch(second.state());
         assert!(permits.try_acquire().is_none());
         drop((first, watch, second, other));
         let client = permits.acquire().await;
         assert!(permits.try_acquire().is_none());
-        // An HTTP/2 connection can carry several watches, and outlive them.
-        let [one, last] = [(); 2].map(|()| permits.begin_stream(client.state()));
+        // An HTTP/2 connection can carry several watches. It needs a client permit again only when
+        // its last watch ends.
+        let [one, last] = [(); 2].map(|()| permits.begin_watch(client.state()));
         drop(one);
         assert!(permits.try_acquire().is_some());
         drop(last);
@@ -341,6 +349,7 @@ mod tests {
             close_on_eviction
         );
         assert!(acquired && !third.state().is_reserved());
+        // The third has given up the reserved permit, which a new connection now gets.
         assert!(permits.acquire().await.state().is_reserved());
         drop((first, third));
         assert!(

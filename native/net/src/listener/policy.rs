@@ -3,7 +3,7 @@
 use super::parse_errors::closing_response;
 use super::permits::ConnectionPermit;
 use super::socket::Socket;
-use crate::limits::{FIRST_REQUEST_TIMEOUT, LAST_REQUEST, TLS_HANDSHAKE};
+use crate::limits::{FIRST_REQUEST_TIMEOUT, LAST_REQUEST_GRACE, TLS_HANDSHAKE_TIMEOUT};
 use crate::shutdown::{ShutdownPhase, ShutdownPhases, reached};
 use crate::tls::{CertifiedConnection, NODE_PROTOCOL, Remote, Tls, common_name, explain};
 use raftwerk_wire::problem::ErrorKind;
@@ -69,19 +69,21 @@ impl ListenerPolicy {
             return Some((Either::Left(Socket::new(stream, permit)), Arc::new(remote)));
         };
         let state = Arc::clone(permit.state());
-        let limit = if state.is_reserved() {
+        // A connection beyond the client limit holds a permit that is reserved for peers and
+        // operators, so it gets less time.
+        let handshake_timeout = if state.is_reserved() {
             FIRST_REQUEST_TIMEOUT
         } else {
-            TLS_HANDSHAKE
+            TLS_HANDSHAKE_TIMEOUT
         };
         // The handshake future is large, and would otherwise enlarge every plain connection's task.
         let handshake = Box::pin(self.tls_handshake(tls, stream, permit, &mut remote));
         let closing = async {
             reached(phases.clone(), ShutdownPhase::Closing).await;
-            sleep(LAST_REQUEST).await;
+            sleep(LAST_REQUEST_GRACE).await;
         };
         let stream = tokio::select! {
-            stream = timeout(limit, handshake) => stream.ok()??,
+            stream = timeout(handshake_timeout, handshake) => stream.ok()??,
             () = state.evicted() => return None,
             () = closing => return None,
         };
@@ -131,11 +133,12 @@ impl ListenerPolicy {
             .alpn()
             .is_some_and(|names| names.eq([NODE_PROTOCOL]));
         let configs = tls.current();
-        let nodes = configs
-            .nodes
+        // This is `Some` if the connection is treated as one from another node.
+        let node_configs = configs
+            .between_nodes
             .as_ref()
             .filter(|_| claims_node && self.accepts_nodes);
-        let config = nodes.map_or(&configs.clients, |nodes| &nodes.accept);
+        let config = node_configs.map_or(&configs.clients, |node| &node.accept);
         let stream = match start.into_stream(Arc::clone(config)).into_fallible().await {
             Ok(stream) => stream,
             Err((error, socket)) => {
@@ -145,11 +148,14 @@ impl ListenerPolicy {
             }
         };
         if let Some(chain @ [certificate, ..]) = stream.get_ref().1.peer_certificates() {
-            if let Some(Err(err)) = nodes.map(|nodes| nodes.verify_as_server(chain)) {
+            // One CA may sign for both nodes and clients. Only a node's certificate is also valid
+            // for a server.
+            if let Some(Err(err)) = node_configs.map(|node| node.verify_as_server(chain)) {
                 tls.log_rejection(address, &format!("it is not a node: {}", explain(&err)));
                 return None;
             }
-            let is_node = nodes.is_some();
+            let is_node = node_configs.is_some();
+            // From now on, the connection is closed if its certificate expires or is revoked.
             let tracked = tls.track_connection(CertifiedConnection {
                 address,
                 connection,
@@ -175,8 +181,9 @@ impl ListenerPolicy {
     }
 }
 
-/// Sends `response` and closes. Input is drained first, because closing with unread data would
-/// reset the connection and lose the response.
+/// Sends `response` and closes the connection. Always returns `None`, for the caller to pass on.
+/// Input is drained before closing, because unread data would cause a TCP reset, and the client
+/// would lose the response.
 async fn reject(mut socket: Socket, response: &[u8]) -> Option<Stream> {
     socket.write_all(response).await.ok()?;
     socket.shutdown().await.ok()?;

@@ -30,6 +30,7 @@ struct StallTimer {
 impl Socket {
     /// Wraps an accepted connection.
     pub fn new(stream: TcpStream, permit: ConnectionPermit) -> Socket {
+        // Limit the unsent data that the kernel buffers for a client that does not read.
         #[cfg(target_os = "linux")]
         let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(crate::limits::UNSENT_BYTES);
         let (input, output) = stream.into_split();

@@ -81,7 +81,8 @@ fn new_key() -> Result<KeyPair, rcgen::Error> {
     KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
 }
 
-/// The CA certificate's parameters. Existing directories depend on this common name.
+/// The CA certificate's parameters. Do not change the common name: new node certificates name it as
+/// their issuer, so it must match the `ca.pem` files that already exist.
 fn ca_params() -> CertificateParams {
     let mut params = CertificateParams::default();
     params

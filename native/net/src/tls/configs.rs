@@ -19,7 +19,8 @@ use tokio_rustls::rustls::{ClientConfig, Error, RootCertStore, ServerConfig};
 /// HTTP/2 is preferred, because a proxy that offers both may carry gRPC calls.
 const CLIENT_PROTOCOLS: [&[u8]; 3] = [b"h2", b"http/1.1", b"http/1.0"];
 
-type Revoked = [CertificateRevocationListDer<'static>];
+/// Certificate revocation lists.
+type Crls = [CertificateRevocationListDer<'static>];
 
 /// A node's TLS configurations. A reload replaces all of them, which also discards the sessions
 /// that a revoked client could resume.
@@ -28,7 +29,8 @@ pub struct Configs {
     /// For connections of clients.
     pub clients: Arc<ServerConfig>,
     /// For connections between nodes, if they use TLS.
-    pub nodes: Option<NodeConfigs>,
+    pub between_nodes: Option<NodeConfigs>,
+    /// Checks the certificates of clients.
     verifier: Arc<dyn ClientCertVerifier>,
     pub(super) files: Files,
 }
@@ -40,15 +42,17 @@ pub struct NodeConfigs {
     pub dial: Arc<ClientConfig>,
     verifier: Arc<dyn ClientCertVerifier>,
     roots: Arc<RootCertStore>,
+    /// The certificates in the CA file. A node may also present one of these directly.
     trusted: Vec<CertificateDer<'static>>,
+    /// This node's certificate and key.
     identity: Arc<CertifiedKey>,
-    /// Why other nodes would reject that identity, if they would.
-    peer_rejection: Option<TlsError>,
+    /// Why other nodes would reject that certificate, if they would.
+    own_cert_error: Option<TlsError>,
 }
 
 impl NodeConfigs {
     /// Checks that a certificate is also valid for server authentication. If one CA signs for both
-    /// nodes and clients, that is the only difference between them.
+    /// nodes and clients, only this distinguishes a node's certificate from a client's.
     pub fn verify_as_server(&self, chain: &[CertificateDer]) -> Result<(), Error> {
         let (leaf, intermediates) = chain.split_first().ok_or(Error::NoCertificatesPresented)?;
         let leaf = ParsedCertificate::try_from(leaf)?;
@@ -86,25 +90,27 @@ fn verify(verifier: &dyn ClientCertVerifier, chain: &[CertificateDer]) -> Result
 impl Configs {
     /// Repeats the handshake's certificate check for an open connection.
     pub(super) fn verify(&self, chain: &[CertificateDer], is_node: bool) -> Result<(), Error> {
-        match self.nodes.as_ref().filter(|_| is_node) {
-            Some(nodes) => verify(&*nodes.verifier, chain),
+        match self.between_nodes.as_ref().filter(|_| is_node) {
+            Some(configs) => verify(&*configs.verifier, chain),
             None => verify(&*self.verifier, chain),
         }
     }
 
     /// Why other nodes would reject this node's certificate, if they would.
-    pub(super) fn peer_rejection(&self) -> Option<&TlsError> {
-        self.nodes.as_ref()?.peer_rejection.as_ref()
+    pub(super) fn own_cert_error(&self) -> Option<&TlsError> {
+        self.between_nodes.as_ref()?.own_cert_error.as_ref()
     }
 
-    /// Fails if a reload would replace a working peer certificate with one that peers reject. A CRL
-    /// that revokes the current certificate is accepted, because it may revoke others too.
+    /// Decides whether these reloaded configurations may replace `old`. Fails if the node's
+    /// certificate has changed from one that other nodes accept to one that they would reject.
     pub(super) fn check_renewal(&self, old: &Configs) -> Result<(), TlsError> {
-        match (&self.nodes, &old.nodes) {
+        match (&self.between_nodes, &old.between_nodes) {
+            // An unchanged certificate can become invalid too, if a new revocation list names it.
+            // That reload must succeed, or the list's other revocations would not take effect.
             (Some(new), Some(old))
-                if old.peer_rejection.is_none() && new.identity.cert != old.identity.cert =>
+                if old.own_cert_error.is_none() && new.identity.cert != old.identity.cert =>
             {
-                new.peer_rejection.clone().map_or(Ok(()), Err)
+                new.own_cert_error.clone().map_or(Ok(()), Err)
             }
             _ => Ok(()),
         }
@@ -112,73 +118,74 @@ impl Configs {
 
     /// Reads all files, and builds the configurations for clients and, if enabled, for peers.
     pub(super) fn read(sources: &Sources) -> Result<Configs, TlsError> {
-        let given = &sources.options;
+        let options = &sources.options;
         let mut files = Files::default();
-        let revoked = given
+        let crls = options
             .client_crl
             .as_ref()
             .map(|path| files.revocations(path));
-        let revoked = revoked.transpose()?.unwrap_or_default();
-        let identity = match (&given.tls_cert, &given.tls_key) {
+        let crls = crls.transpose()?.unwrap_or_default();
+        let identity = match (&options.tls_cert, &options.tls_key) {
             (Some(cert), Some(key)) => files.identity(cert, key)?,
             _ => node_identity(sources, &mut files)?,
         };
-        let verifier = match &given.client_ca {
+        let verifier = match &options.client_ca {
             None => WebPkiClientVerifier::no_client_auth(),
             Some(path) => {
                 let mut verifier = WebPkiClientVerifier::builder_with_provider(
                     files.authorities(path)?,
                     provider(),
                 );
-                if !given.require_client_cert {
+                if !options.require_client_cert {
                     verifier = verifier.allow_unauthenticated();
                 }
-                let verifier = verifier.with_crls(revoked.clone());
-                // With revocation lists, a client must pass two verifiers. `leaf` requires a known
-                // revocation status for the client's own certificate. `chain` checks the CAs too,
-                // but lets their status be unknown, because a root rarely publishes a revocation
-                // list for its intermediates.
-                let leaf = verifier.clone().only_check_end_entity_revocation().build();
-                let chain = verifier.allow_unknown_revocation_status().build();
-                let inner = chain.map_err(|err| file_error(path, err))?;
+                let verifier = verifier.with_crls(crls.clone());
+                // With revocation lists, a client must pass two verifiers. `leaf_verifier` requires
+                // a known revocation status for the client's own certificate. `chain_verifier`
+                // checks the CAs too, but lets their status be unknown, because a root rarely
+                // publishes a revocation list for its intermediates.
+                let leaf_verifier = verifier.clone().only_check_end_entity_revocation().build();
+                let chain_verifier = verifier.allow_unknown_revocation_status().build();
+                let inner = chain_verifier.map_err(|err| file_error(path, err))?;
                 // `SelfSignedVerifier` also accepts a certificate that is itself in the CA file. It
                 // would not check the revocation lists for it, so it is used only if there are
                 // none.
-                if revoked.is_empty() {
+                if crls.is_empty() {
                     let trusted = files.certificates(path)?;
                     Arc::new(SelfSignedVerifier { inner, trusted })
                 } else {
-                    let second = leaf.map_err(|err| file_error(path, err))?;
+                    let second = leaf_verifier.map_err(|err| file_error(path, err))?;
                     Arc::new(BothVerifiers { inner, second }) as Arc<dyn ClientCertVerifier>
                 }
             }
         };
-        let nodes = sources
+        let between_nodes = sources
             .node_host
             .as_ref()
-            .map(|host| peer_configs(sources, host, &mut files, &revoked));
+            .map(|host| node_configs(sources, host, &mut files, &crls));
         Ok(Configs {
-            clients: server_config(given, identity, Arc::clone(&verifier), &CLIENT_PROTOCOLS)?,
+            clients: server_config(options, identity, Arc::clone(&verifier), &CLIENT_PROTOCOLS)?,
             verifier,
-            nodes: nodes.transpose()?,
+            between_nodes: between_nodes.transpose()?,
             files,
         })
     }
 }
 
 impl TlsOptions {
-    /// Validates the files as a node would, but does not create the built-in CA. `nodes` says
-    /// whether peers use TLS.
-    pub fn check_files(&self, nodes: bool) -> Result<(), TlsError> {
-        if !self.needs_built_in_ca(nodes) {
+    /// Validates the files as a node would, but does not create the built-in CA.
+    pub fn check_files(&self, nodes_use_tls: bool) -> Result<(), TlsError> {
+        if !self.needs_built_in_ca(nodes_use_tls) {
+            // No certificate is generated, so the CA directory and the host names are not needed.
             let sources = Sources {
                 options: self.clone(),
                 ca_dir: PathBuf::new(),
                 hosts: Vec::new(),
-                node_host: nodes.then(String::new),
+                node_host: nodes_use_tls.then(String::new),
             };
             return Configs::read(&sources).map(drop);
         }
+        // `Configs::read` would need the built-in CA, so check each given file by itself.
         let mut files = Files::default();
         if let (Some(cert), Some(key)) = (&self.tls_cert, &self.tls_key) {
             files.identity(cert, key)?;
@@ -215,28 +222,29 @@ fn node_identity(sources: &Sources, files: &mut Files) -> Result<Arc<CertifiedKe
 }
 
 /// Builds the mutual TLS configurations for peers, and checks this node's certificate against them.
-fn peer_configs(
+fn node_configs(
     sources: &Sources,
     host: &str,
     files: &mut Files,
-    revoked: &Revoked,
+    crls: &Crls,
 ) -> Result<NodeConfigs, TlsError> {
     let built_in_ca = sources.ca_dir.join(authority::CERTIFICATE);
     let ca = sources.options.peer_ca.as_ref().unwrap_or(&built_in_ca);
     let identity = node_identity(sources, files)?;
     let roots = files.authorities(ca)?;
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider());
-    // `SelfSignedVerifier` accepts the `trusted` certificates without checking revocation lists, so
-    // it gets none if there are any lists.
-    let trusted = match revoked {
+    // `SelfSignedVerifier` also accepts a node that presents one of the `trusted` certificates from
+    // the CA file itself. It does not check those against revocation lists, so `trusted` is empty
+    // if there are any lists.
+    let trusted = match crls {
         [] => files.certificates(ca)?,
         _ => Vec::new(),
     };
-    let with_exception = |inner: Arc<dyn ClientCertVerifier>| -> Arc<dyn ClientCertVerifier> {
+    let allow_self_signed = |inner: Arc<dyn ClientCertVerifier>| -> Arc<dyn ClientCertVerifier> {
         let trusted = trusted.clone();
         Arc::new(SelfSignedVerifier { inner, trusted })
     };
-    let without_crls = with_exception(
+    let without_crls = allow_self_signed(
         verifier
             .clone()
             .build()
@@ -254,12 +262,12 @@ fn peer_configs(
     // Apply the clients' revocation lists to peers too. If one CA signs for both, a revoked client
     // could otherwise connect as a node.
     let verifier = verifier
-        .with_crls(revoked.to_vec())
+        .with_crls(crls.to_vec())
         .allow_unknown_revocation_status();
-    let verifier = with_exception(verifier.build().map_err(|err| file_error(ca, err))?);
+    let verifier = allow_self_signed(verifier.build().map_err(|err| file_error(ca, err))?);
     let mut dial = dial_config(Some(Arc::clone(&identity)), ca, files)?;
     dial.alpn_protocols = vec![NODE_PROTOCOL.to_vec()];
-    let mut nodes = NodeConfigs {
+    let mut configs = NodeConfigs {
         accept: server_config(
             &sources.options,
             Arc::clone(&identity),
@@ -271,11 +279,13 @@ fn peer_configs(
         roots,
         trusted,
         identity,
-        peer_rejection: None,
+        own_cert_error: None,
     };
-    let peer_rejection = |err: Error| TlsError::RejectedByPeers(err.to_string());
-    nodes.peer_rejection = nodes.verify_own(host).err().map(peer_rejection);
-    Ok(nodes)
+    // A certificate that other nodes would reject is not an error here. The caller decides whether
+    // to warn about it or to refuse it.
+    let rejected = |err: Error| TlsError::RejectedByPeers(err.to_string());
+    configs.own_cert_error = configs.verify_own(host).err().map(rejected);
+    Ok(configs)
 }
 
 fn server_config(

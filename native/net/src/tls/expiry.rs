@@ -28,6 +28,7 @@ impl Validity {
                 der.collect_sequence_of(|element| element.read_der())
             })
         };
+        // A certificate is a sequence whose first element is the sequence of signed fields.
         let outer = parts(certificate).ok()?;
         let fields = parts(outer.first()?).ok()?;
         let first = yasna::parse_der(fields.first()?, |der| der.read_tagged_der()).ok()?;
@@ -66,8 +67,9 @@ pub struct Expiry {
 }
 
 impl Expiry {
-    /// Returns a warning during the last fifth of the lifetime, at most [`MAX_NOTICE`] ahead.
-    /// Automatic renewal usually happens with a third left, so it causes no warning.
+    /// Returns a warning once the certificate is in the last fifth of its lifetime, and also within
+    /// [`MAX_NOTICE`] of its end. Automatic renewal usually happens with a third of the lifetime
+    /// left, so it causes no warning.
     pub fn warning(&self, now: i64) -> Option<String> {
         let Validity { start, end } = self.validity;
         let when = match end - now {

@@ -29,6 +29,7 @@ pub struct Files {
 }
 
 impl Files {
+    /// Reads all files again, and returns whether each still has the same content.
     pub fn are_unchanged(&self) -> bool {
         let mut current = Files::default();
         self.hashes
@@ -62,6 +63,7 @@ impl Files {
         key.ok_or_else(|| file_error(path, "expected an unencrypted private key in PEM format"))
     }
 
+    /// Reads a bundle of CA certificates.
     pub fn authorities(&mut self, path: &Path) -> Result<Arc<RootCertStore>, TlsError> {
         let mut roots = RootCertStore::empty();
         let certificates = self.certificates(path)?;
@@ -77,6 +79,7 @@ impl Files {
         Ok(Arc::new(roots))
     }
 
+    /// Reads certificate revocation lists: several in PEM format, or a single one in DER format.
     pub fn revocations(
         &mut self,
         path: &Path,
@@ -97,6 +100,7 @@ impl Files {
             .ok_or_else(|| file_error(path, "expected certificates in PEM format"))
     }
 
+    /// Remembers when a file expires. A file that is read several times is recorded only once.
     fn record_expiry(&mut self, file: &Path, validity: Option<Validity>) {
         let file = file.to_path_buf();
         let expiry = validity.map(|validity| Expiry { file, validity });

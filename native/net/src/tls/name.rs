@@ -14,6 +14,7 @@ pub fn common_name(certificate: &CertificateDer) -> Option<String> {
     let subject = yasna::construct_der(|der| {
         der.write_sequence(|parts| parts.next().write_der(certificate.subject()));
     });
+    // The subject is a sequence of sets of attributes, each a pair of an object ID and a value.
     let attribute = |der: BERReader| {
         der.read_sequence(|pair| Ok((pair.next().read_oid()?, pair.next().read_tagged_der()?)))
     };

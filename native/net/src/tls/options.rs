@@ -48,10 +48,12 @@ pub struct TlsOptions {
 }
 
 impl TlsOptions {
-    /// Whether the node must generate a certificate. `nodes` says whether peers use TLS.
+    /// Whether the node must generate a certificate, because it needs one that no flag provides.
+    /// Connections between nodes need `--peer-cert`. Those from clients can use either that or
+    /// `--tls-cert`.
     #[must_use]
-    pub fn needs_built_in_ca(&self, nodes: bool) -> bool {
-        self.peer_cert.is_none() && (nodes || self.tls_cert.is_none())
+    pub fn needs_built_in_ca(&self, nodes_use_tls: bool) -> bool {
+        self.peer_cert.is_none() && (nodes_use_tls || self.tls_cert.is_none())
     }
 }
 

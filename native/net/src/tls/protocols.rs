@@ -65,7 +65,7 @@ impl Protocols {
 
     fn allows(&self, suite: &SupportedCipherSuite) -> bool {
         let name = name(suite);
-        // Go also accepts the names of the ChaCha20 suites without their hash suffix.
+        // etcd uses Go's suite names, which may omit the hash suffix of the ChaCha20 suites.
         let names = [name.replace("POLY1305_SHA256", "POLY1305"), name];
         let is_listed = |name: &String| self.cipher_suites.iter().any(|given| given.trim() == name);
         self.cipher_suites.is_empty() || names.iter().any(is_listed)

@@ -81,11 +81,15 @@ mod tests {
         let mut log = RejectionLog::default();
         let now = Instant::now();
         let from = |last: u8| IpAddr::from([192, 0, 2, last]);
+        // The first rejection from an address is logged, and its repeats are not. `count` returns
+        // how many rejections were suppressed since the last line.
         assert_eq!(log.count(from(0), "expired", now), Some(0));
         assert!((0..100).all(|_| log.count(from(0), "expired", now).is_none()));
         assert_eq!(log.count(from(1), "expired", now), Some(100));
+        // Of 254 further addresses, only as many are logged as the period has lines left.
         let logged = (2..=255).filter_map(|last| log.count(from(last), "expired", now));
         assert_eq!(logged.count(), MAX_LINES - 2);
+        // The next period's first line reports the 224 that were not.
         assert_eq!(log.count(from(0), "expired", now + PERIOD), Some(224));
     }
 }

@@ -14,6 +14,7 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 /// An open connection whose remote end presented a certificate.
 pub struct CertifiedConnection {
     pub address: SocketAddr,
+    /// A handle with which the connection can be closed.
     pub connection: Hangup,
     pub chain: Vec<CertificateDer<'static>>,
     pub is_node: bool,
@@ -21,8 +22,8 @@ pub struct CertifiedConnection {
     pub configs: Arc<Configs>,
 }
 
-/// All such connections, each with the next expiry time in its chain. The connection limit bounds
-/// their number.
+/// All open connections that presented a certificate. Each comes with the time, in Unix seconds, at
+/// which the next certificate in its chain expires. The connection limit bounds their number.
 #[derive(Default)]
 pub struct CertifiedConnections(Mutex<Vec<(CertifiedConnection, i64)>>);
 
@@ -33,6 +34,8 @@ impl CertifiedConnections {
     /// The connection resumed a session whose certificate has since expired.
     pub fn add(&self, tracked: CertifiedConnection) -> Result<(), Error> {
         let now = now();
+        // Resuming a TLS session skips the certificate check, so repeat it if anything in the chain
+        // has expired.
         if tracked.expiry_times().any(|expiry| expiry < now) {
             tracked.configs.verify(&tracked.chain, tracked.is_node)?;
         }
@@ -49,6 +52,8 @@ impl CertifiedConnections {
         let mut connections = std::mem::take(&mut *self.lock());
         connections.retain(|(tracked, _)| tracked.connection.is_open());
         connections.retain_mut(|(tracked, expiry)| {
+            // Skip the check if nothing has expired and the files were not reloaded since the last
+            // one.
             if now <= *expiry && Arc::ptr_eq(&tracked.configs, configs) {
                 return true;
             }

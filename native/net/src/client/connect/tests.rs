@@ -84,7 +84,8 @@ async fn cached_addresses_are_used_while_dns_is_down() {
     );
 }
 
-/// The first address drops connection attempts, because its accept queue is full.
+/// The host has three addresses. The first drops connection attempts, because the test fills its
+/// accept queue. Nothing listens on the second, and the third has the server.
 #[cfg(target_os = "linux")] // Elsewhere, loopback has only one address.
 #[tokio::test]
 async fn unresponsive_address_does_not_delay_the_next() {

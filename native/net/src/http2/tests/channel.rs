@@ -17,12 +17,14 @@ enum State {
     Frozen,
 }
 
-/// Echoes messages. `/fail` adds an error, and `/endless` counts the bytes that it produces.
+/// A server that echoes messages. `/fail` returns an error after the first one. `/endless` produces
+/// messages forever, and adds their size to the value in the channel.
 struct Replica(watch::Sender<usize>);
 
 impl Service for Replica {
     fn call(&self, head: CallHeaders, requests: Messages) -> Responses {
         let echo = requests.map(|message| message.map(Into::into));
+        // An `/endless` call holds this receiver, so the channel closes when the call is dropped.
         let running = self.0.subscribe();
         let produced = self.0.clone();
         let produce = move || {
@@ -49,6 +51,7 @@ impl Service for Replica {
 
 type Call = (channel::Requests, channel::Responses);
 
+/// A client's channel to one `Replica`, with the controls of that server.
 struct Proxy {
     channel: Channel,
     url: PeerUrl,
@@ -77,6 +80,7 @@ impl Proxy {
             let mut serving = Box::pin(serve(socket, BytesMut::new(), replica, stopping));
             tokio::select! {
                 _ = &mut serving => {}
+                // A frozen server keeps its socket open, but is no longer polled.
                 () = frozen => pending().await,
             }
         });
@@ -125,6 +129,7 @@ async fn unread_stream_blocks_no_other_and_is_cancelled_on_drop() {
         echo(&mut call).await;
     }
     let produced = *proxy.produced.borrow();
+    // The unread call has stopped after one flow control window, plus up to two messages.
     assert!((1..=WINDOW_BYTES + 2_000).contains(&produced), "{produced}");
     drop(unread);
     proxy.produced.closed().await;
@@ -136,6 +141,7 @@ async fn stopping_node_finishes_open_streams_only() {
     let mut call = proxy.open("/echo").await.unwrap();
     echo(&mut call).await;
     proxy.state.send_replace(State::Stopping);
+    // New calls are accepted until the client has seen the server's GOAWAY.
     while proxy.open("/echo").await.is_some() {
         echo(&mut call).await;
     }

@@ -3,7 +3,9 @@
 use super::super::frames::*;
 use super::super::streams::INITIAL_WINDOW;
 use super::*;
-use crate::limits::{HTTP2_PINGS, HTTP2_RESETS, HTTP2_UNREAD_BYTES, HTTP2_UNREAD_OWN_BYTES};
+use crate::limits::{
+    HTTP2_PING_RATE, HTTP2_RESET_RATE, HTTP2_UNREAD_BYTES_PER_CONNECTION, HTTP2_UNREAD_BYTES_SHARED,
+};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use std::time::Duration;
@@ -11,6 +13,13 @@ use tokio::io::{AsyncWriteExt, DuplexStream};
 
 /// The `grpc-status` value of a successful call.
 const GRPC_OK: &str = "0";
+
+// Whether the client has finished sending on a stream.
+const REQUEST_ENDED: bool = true;
+const MORE_FOLLOWS: bool = false;
+
+/// Matches a frame whatever its flags are.
+const ANY_FLAGS: u8 = 0;
 
 fn frame(kind: u8, flags: u8, id: u32, payload: &[u8]) -> Vec<u8> {
     let length = (payload.len() as u32).to_be_bytes();
@@ -84,7 +93,7 @@ impl Raw {
     }
 
     async fn window_update(&mut self, id: u32) -> usize {
-        (&self.next(WINDOW_UPDATE, 0, id).await[..]).get_u32() as usize
+        (&self.next(WINDOW_UPDATE, ANY_FLAGS, id).await[..]).get_u32() as usize
     }
 
     /// Returns a response header from the next HEADERS frame with these flags.
@@ -102,7 +111,7 @@ impl Raw {
 }
 
 /// The GOAWAY error code that these frames cause, if any.
-fn error(frames: &[u8]) -> Option<u32> {
+fn goaway_code(frames: &[u8]) -> Option<u32> {
     let mut input = BytesMut::from(&[PREFACE, frames].concat()[..]);
     let mut reader = Reader::default();
     let streams = SharedStreams::new(10);
@@ -156,7 +165,7 @@ async fn large_request_gets_window_for_whole_body() {
         raw.send(&[data(id, rest), end(id)].concat()).await;
         match id {
             1 => assert_eq!(raw.status(id).await, GRPC_OK),
-            _ => assert_eq!(raw.header(0, id, ":status").await, "200"),
+            _ => assert_eq!(raw.header(ANY_FLAGS, id, ":status").await, "200"),
         }
     }
 }
@@ -165,6 +174,7 @@ async fn large_request_gets_window_for_whole_body() {
 async fn blocked_calls_do_not_delay_others() {
     let _guard = UNREAD_LOCK.lock().await;
     let mut raw = Raw::new().await;
+    // Three calls fill their windows with input that the server never reads.
     for id in [1, 3, 5] {
         raw.send(&[call(id, "/wait"), data(id, &[0; INITIAL_WINDOW])].concat())
             .await;
@@ -174,17 +184,24 @@ async fn blocked_calls_do_not_delay_others() {
     assert_eq!(raw.status(7).await, GRPC_OK);
 }
 
-/// Three connections each try to buffer the whole process-wide limit.
+/// Three connections each try to buffer as much unread input as the whole process may. Each gets
+/// less than the one before, and loses the input of its newest streams.
 #[test]
 fn unread_input_limit_drops_newest_streams() {
     let window = vec![0; INITIAL_WINDOW];
-    let ids = (1..).step_by(2).take(HTTP2_UNREAD_BYTES / INITIAL_WINDOW);
+    let ids = (1..)
+        .step_by(2)
+        .take(HTTP2_UNREAD_BYTES_SHARED / INITIAL_WINDOW);
+    // Opens a connection, and fills the window of each stream without reading any of it. Clients
+    // use odd stream IDs.
     let fill = || {
         let shared = SharedStreams::new(usize::MAX);
         for id in ids.clone() {
             let mut streams = shared.lock();
-            streams.begin(id, false);
-            streams.receive(id, &window, window.len(), false).unwrap();
+            streams.open_stream(id, MORE_FOLLOWS);
+            streams
+                .receive(id, &window, window.len(), MORE_FOLLOWS)
+                .unwrap();
         }
         shared.lock().limit_unread();
         shared
@@ -198,11 +215,11 @@ fn unread_input_limit_drops_newest_streams() {
     let _guard = UNREAD_LOCK.blocking_lock();
     let connections = [fill(), fill(), fill()];
     let [first, second, third] = connections.each_ref().map(kept);
-    assert!(first > second && second > third && third > HTTP2_UNREAD_OWN_BYTES);
-    assert!(first + second + third <= HTTP2_UNREAD_BYTES);
+    assert!(first > second && second > third && third > HTTP2_UNREAD_BYTES_PER_CONNECTION);
+    assert!(first + second + third <= HTTP2_UNREAD_BYTES_SHARED);
     drop(connections);
     assert!(
-        kept(&fill()) > HTTP2_UNREAD_BYTES / 2,
+        kept(&fill()) > HTTP2_UNREAD_BYTES_SHARED / 2,
         "the memory should be released"
     );
 }
@@ -232,11 +249,16 @@ async fn malformed_request_fails_only_its_stream() {
     // Each request has one invalid extra header, or lacks one of the four pseudo-headers.
     let malformed = added.map(with).into_iter().chain((0..4).map(without));
     let requests = malformed.map(|fields| (fields, "400"));
+    // A valid request then still succeeds on the same connection. Its body has four bytes.
     let requests = requests.chain([(with(("content-length", "4")), "200")]);
     for (id, (fields, status)) in (1..).step_by(2).zip(requests) {
         raw.send(&[headers(id, &fields), data(id, b"body"), end(id)].concat())
             .await;
-        assert_eq!(raw.header(0, id, ":status").await, status, "{fields:?}");
+        assert_eq!(
+            raw.header(ANY_FLAGS, id, ":status").await,
+            status,
+            "{fields:?}"
+        );
     }
 }
 
@@ -245,9 +267,9 @@ async fn expect_header_gets_100_continue() {
     let mut raw = Raw::new().await;
     let fields = [&PUT[..], &[("expect", "100-Continue")]].concat();
     raw.send(&headers(1, &fields)).await;
-    assert_eq!(raw.header(0, 1, ":status").await, "100");
+    assert_eq!(raw.header(ANY_FLAGS, 1, ":status").await, "100");
     raw.send(&[data(1, b"body"), end(1)].concat()).await;
-    assert_eq!(raw.header(0, 1, ":status").await, "200");
+    assert_eq!(raw.header(ANY_FLAGS, 1, ":status").await, "200");
 }
 
 /// The newest stream's body is dropped at the limit on unread input, which is reported as overload.
@@ -256,11 +278,14 @@ async fn body_dropped_for_memory_returns_503() {
     let _guard = UNREAD_LOCK.lock().await;
     let shared = SharedStreams::new(usize::MAX);
     let window = vec![0; INITIAL_WINDOW];
-    let newest = (HTTP2_UNREAD_BYTES / INITIAL_WINDOW) as u32;
+    // Fill the window of so many streams that the connection exceeds its part of the limit.
+    let newest = (HTTP2_UNREAD_BYTES_SHARED / INITIAL_WINDOW) as u32;
     for id in 1..=newest {
         let mut streams = shared.lock();
-        streams.begin(id, false);
-        streams.receive(id, &window, window.len(), false).unwrap();
+        streams.open_stream(id, MORE_FOLLOWS);
+        streams
+            .receive(id, &window, window.len(), MORE_FOLLOWS)
+            .unwrap();
     }
     shared.lock().limit_unread();
     let fields = PUT.map(|(name, value)| (name.into(), value.into()));
@@ -273,7 +298,8 @@ async fn body_dropped_for_memory_returns_503() {
     assert_eq!(error.into_response().status(), 503);
 }
 
-/// The connection window opens one byte at a time, and three blocked responses get two bytes each.
+/// Three responses wait for the connection's send window, which then opens six times by one byte.
+/// Each response must get two bytes, although they are always polled in the same order.
 #[test]
 fn responses_take_turns_regardless_of_poll_order() {
     let shared = SharedStreams::new(3);
@@ -281,11 +307,11 @@ fn responses_take_turns_regardless_of_poll_order() {
     let long = [0; INITIAL_WINDOW];
     let mut responses = [1, 3, 5].map(|id| (id, &long[..]));
     for (id, _) in responses {
-        streams.begin(id, true);
+        streams.open_stream(id, REQUEST_ENDED);
     }
     // The first round has no window, and only puts the three responses in the queue.
     for window in [0, 1, 1, 1, 1, 1, 1] {
-        streams.window = window;
+        streams.send_window = window;
         for (id, rest) in &mut responses {
             assert!(
                 streams
@@ -358,27 +384,34 @@ fn malformed_frame_closes_connection() {
         (frame(RST_STREAM, 0, 3, &[0; 4]), PROTOCOL_ERROR),
         (frame(CONTINUATION, 0, 1, &[]), PROTOCOL_ERROR),
         (frame(HEADERS, END_HEADERS, 3, &bomb), COMPRESSION_ERROR),
+        // Stream 1 is already open, and a client must use odd stream IDs.
         (call(1, "/again"), PROTOCOL_ERROR),
         (call(2, "/even"), PROTOCOL_ERROR),
         (data(0, b"x"), PROTOCOL_ERROR),
         (data(1, &[0; INITIAL_WINDOW + 1]), FLOW_CONTROL_ERROR),
     ] {
         let all = [&call(1, "/echo")[..], &frames].concat();
-        assert_eq!(error(&all), Some(code), "{:?}", &frames[..9]);
+        assert_eq!(goaway_code(&all), Some(code), "{:?}", &frames[..9]);
     }
 }
 
 #[test]
 fn control_frame_flood_closes_connection() {
+    // A client may send `burst` of these frames at once, but not three times as many. `build_frame`
+    // is given a new stream ID each time.
     let check = |burst: u32, build_frame: fn(u32) -> Vec<u8>| {
         let flood = |count| Vec::from_iter((1..).step_by(2).take(count).map(build_frame)).concat();
-        assert_eq!(error(&flood(burst as usize)), None);
-        assert_eq!(error(&flood(3 * burst as usize)), Some(ENHANCE_YOUR_CALM));
+        assert_eq!(goaway_code(&flood(burst as usize)), None);
+        assert_eq!(
+            goaway_code(&flood(3 * burst as usize)),
+            Some(ENHANCE_YOUR_CALM)
+        );
     };
-    check(HTTP2_PINGS.burst, |_| frame(PING, 0, 0, &[0; 8]));
-    check(HTTP2_PINGS.burst, |_| frame(SETTINGS, 0, 0, &[]));
-    check(HTTP2_RESETS.burst, |id| headers(id, &[]));
-    check(HTTP2_RESETS.burst, |id| {
+    check(HTTP2_PING_RATE.burst, |_| frame(PING, 0, 0, &[0; 8]));
+    check(HTTP2_PING_RATE.burst, |_| frame(SETTINGS, 0, 0, &[]));
+    // Streams beyond the limit on open streams are refused, which counts like a cancellation.
+    check(HTTP2_RESET_RATE.burst, |id| headers(id, &[]));
+    check(HTTP2_RESET_RATE.burst, |id| {
         [headers(id, &[]), frame(RST_STREAM, 0, id, &[0; 4])].concat()
     });
 }
@@ -386,7 +419,7 @@ fn control_frame_flood_closes_connection() {
 #[tokio::test]
 async fn ping_after_each_response_is_not_a_flood() {
     let mut raw = Raw::new().await;
-    for id in (1..).step_by(2).take(3 * HTTP2_PINGS.burst as usize) {
+    for id in (1..).step_by(2).take(3 * HTTP2_PING_RATE.burst as usize) {
         raw.send(&[frame(PING, 0, 0, &[0; 8]), call(id, "/echo"), end(id)].concat())
             .await;
         assert_eq!(raw.status(id).await, GRPC_OK);

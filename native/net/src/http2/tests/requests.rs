@@ -58,6 +58,7 @@ async fn oversized_body_returns_413() {
 async fn excess_requests_queue_without_blocking_calls() {
     let mut client = Client::new().await;
     let mut responses = Vec::new();
+    // Fill the connection's limit with requests that never finish.
     for _ in 0..HTTP2_REQUESTS_OF_CONNECTION {
         let request = Request::get("http://node/wait").body(()).unwrap();
         poll_fn(|context| client.sender.poll_ready(context))
@@ -65,11 +66,13 @@ async fn excess_requests_queue_without_blocking_calls() {
             .unwrap();
         responses.push(client.sender.send_request(request, true).unwrap().0);
     }
+    // The next request has to wait, but gRPC calls still succeed.
     let mut queued = pin!(send(&client, Request::get("http://node/"), b""));
     for _ in 0..2 {
         assert!(queued.as_mut().now_or_never().is_none());
         assert_eq!(client.call("", vec![]).await.1["grpc-status"], "0");
     }
+    // Cancelling one of the first requests lets the queued one run.
     drop(responses.pop());
     assert_eq!(queued.await.status(), 200);
 }
