@@ -48,10 +48,11 @@ pub struct User {
     pub roles: BTreeSet<String>,
     /// Without a password, the user can authenticate only with a client certificate.
     pub password: Option<Password>,
-    /// The revision at which the password was set. Older tokens are invalid.
+    /// The [`Access::revision`] at which the password was last set. Older tokens are invalid.
     pub since: u64,
-    /// The first value of `since`, once the password has changed. Callers from that revision on are this
-    /// user, and not a deleted one of the same name. If an older node drops the field, their streams end.
+    /// The revision at which the user was added, or `None` if that is still `since`. A caller that
+    /// was authenticated before this revision belongs to a deleted user of the same name. If an
+    /// older node drops this field, streams that were opened with an earlier password end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_since: Option<u64>,
 }

@@ -165,13 +165,15 @@ mod tests {
 
     #[test]
     fn node_disarms_only_its_own_memory_alarm() {
-        // The arguments are (memory is full, alarm is raised). At first the alarm has another
-        // cause.
+        // The arguments are (memory is full, alarm is raised). At first someone else has raised the
+        // alarm, so this node leaves it alone.
         let mut alarm = MemoryAlarm::default();
         assert_eq!(alarm.next_action(true, true), None);
         assert_eq!(alarm.next_action(false, true), None);
+        // The memory fills up while no alarm is raised, so this node raises it.
         assert_eq!(alarm.next_action(true, false), Some(AlarmChange::Raise));
-        // The outcome of that change is unknown, and the first attempt to undo it fails.
+        // Memory is free again. The node disarms the alarm even before it sees the alarm raised,
+        // and repeats that until it succeeds.
         assert_eq!(alarm.next_action(false, false), Some(AlarmChange::Disarm));
         assert_eq!(alarm.next_action(false, true), Some(AlarmChange::Disarm));
         alarm.disarmed();

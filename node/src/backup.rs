@@ -44,15 +44,16 @@ pub enum RoundStep {
         /// Each leader first begins to hold writes back.
         pauses_writes: bool,
     },
-    /// Resume writes, and confirm the range map with `main`. The copies are a valid backup if that
-    /// map [`fits`](BackupRounds::is_valid_for).
+    /// Two rounds agree. Resume writes, and read the current range map from `main`. The copies are
+    /// a valid backup if [`BackupRounds::is_valid_for`] accepts that map.
     Confirm,
     /// Give up: no two rounds agreed before the deadline.
     TimedOut,
 }
 
 impl RoundStep {
-    /// The first round holds no writes, because it may have to connect or wait for a leader.
+    /// The first round does not hold writes back, because it may be slow: it may have to connect,
+    /// or wait for a leader.
     pub const FIRST: RoundStep = RoundStep::Round {
         pause: Span(0),
         pauses_writes: false,
@@ -80,8 +81,9 @@ impl BackupRounds {
         Some(ReadPath::Leader)
     }
 
-    /// Whether to include a group's staged keys. During a migration both groups may have them
-    /// staged, so they are saved with their owner according to the map.
+    /// Whether to include the keys that a group has set aside (staged) for a key migration. Both
+    /// the source and the target may have them, so they are saved only with the group that owns
+    /// them according to the map.
     #[must_use]
     pub fn owns_staged_keys(&self, group: u32) -> bool {
         let state = self.map.migration.as_ref();
@@ -154,18 +156,23 @@ mod tests {
     #[test]
     fn expired_write_pause_backs_off_until_deadline() {
         let mut rounds = BackupRounds::new(RangeMap::default(), Span(10), Time(60));
-        let round = |pause, hold| RoundStep::Round {
-            pause: Span(pause),
-            pauses_writes: hold,
+        let same_hold = RoundStep::Round {
+            pause: Span(0),
+            pauses_writes: false,
         };
-        let mut after = |now| rounds.after_round(Time(now), vec![now]);
-        assert_eq!(after(1), round(0, true));
-        // The round that begins a hold is always compared with the next one.
-        assert_eq!(after(12), round(0, false));
-        assert_eq!(after(13), round(20, true));
-        assert_eq!(after(34), round(0, false));
-        assert_eq!(after(35), round(0, false));
-        assert_eq!(after(35), RoundStep::Confirm);
-        assert_eq!(after(44), RoundStep::TimedOut);
+        let new_hold_after = |pause| RoundStep::Round {
+            pause,
+            pauses_writes: true,
+        };
+        let mut after_round_at = |now| rounds.after_round(Time(now), vec![now]);
+        assert_eq!(after_round_at(1), new_hold_after(Span(0)));
+        // The hold has expired, but every hold gets at least two rounds.
+        assert_eq!(after_round_at(12), same_hold);
+        // The hold has expired after two rounds, so clients may write for 20 µs.
+        assert_eq!(after_round_at(13), new_hold_after(Span(20)));
+        assert_eq!(after_round_at(34), same_hold);
+        assert_eq!(after_round_at(35), same_hold);
+        assert_eq!(after_round_at(35), RoundStep::Confirm);
+        assert_eq!(after_round_at(44), RoundStep::TimedOut);
     }
 }

@@ -37,7 +37,8 @@ use raftwerk_core::{Span, Time};
 /// The timeout of an attempt at the local replica.
 pub const REQUEST_TIMEOUT: Span = Span::millis(5_000);
 
-/// The timeout of a forwarded attempt. It is shorter, so that this node still responds in time.
+/// The timeout of a forwarded attempt. It is shorter than `REQUEST_TIMEOUT`, so that this node can
+/// still respond to its own client in time.
 pub const FORWARD_TIMEOUT: Span = Span::millis(4_500);
 
 /// How long a request waits if no leader is known, since an election may be about to finish.
@@ -97,8 +98,8 @@ pub enum Effect {
 pub enum RetryWindow {
     /// For [`FORWARD_TIMEOUT`], or for [`LEADERLESS_TIMEOUT`] if no leader was known until then.
     Short,
-    /// For [`ELECTION_WAIT`], while nothing was executed. etcd clients never retry a write, and expect
-    /// the server to wait.
+    /// For [`ELECTION_WAIT`], unless an attempt may have been executed. This is for etcd clients,
+    /// which never retry a write, and expect the server to wait through an election.
     Election,
     /// Like `Election` while a leader is known, and like `Short` otherwise.
     WithLeader,
@@ -115,8 +116,9 @@ pub enum Executor {
     Local,
     /// Any remote replica, because this node has none. Retried like a leader.
     Any,
-    /// The replica on this node, as in the Raft paper: one attempt without a timeout, admission or
-    /// membership safety checks. The caller gets rejections, too, and finds the leader itself.
+    /// The local replica, exactly as in the Raft paper: one attempt, with no timeout, no check that
+    /// the node is admitted, and no safety check of a membership change. Rejections go to the
+    /// caller, which has to find the leader itself.
     Direct,
 }
 
@@ -295,8 +297,8 @@ impl<E> Retry<E> {
                 self.retry_later(now, leadership, RequestError::NoLeader)
             }
             AttemptOutcome::NotExecuted => {
-                // This counts as having had a leader, which gives the request a longer retry
-                // window.
+                // A leader existed, even if it is gone now. `retry_deadline` then allows more time
+                // than for a group that had no leader at all.
                 self.had_leader = true;
                 self.retry_later(now, leadership, error)
             }

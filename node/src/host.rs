@@ -16,9 +16,11 @@ pub struct ReplicaOptions {
     pub node: u64,
     /// The group number. 0 is `main`.
     pub group: u32,
-    /// The replica pauses unless its node's range map is confirmed: see `Replica::confirm_map`.
+    /// The replica serves only while `main` has recently confirmed its node's range map: see
+    /// `Replica::confirm_map`.
     pub needs_confirmed_map: bool,
-    /// Ticket numbers start after this one, so that they stay unique across restarts in a trace.
+    /// The core numbers its requests with tickets. They start after this number, so that they stay
+    /// unique across restarts in a trace.
     pub last_ticket: u64,
     /// The store has not caught up with its state before the restart.
     pub starting: bool,
@@ -88,7 +90,7 @@ pub trait Host {
         false
     }
 
-    /// Whether this node runs a version that cannot read the log.
+    /// Whether the given node runs a version that cannot read the log.
     fn is_too_old(&self, _node: NodeId) -> bool {
         false
     }
@@ -97,7 +99,7 @@ pub trait Host {
     ///
     /// # Errors
     ///
-    /// Returns the oldest member if there is no such format.
+    /// Returns the ID of the member with the oldest version if there is no such format.
     fn negotiate_format(
         &mut self,
         command: Payload,
@@ -121,9 +123,9 @@ pub trait Host {
     /// Drops old copies of the store, which may be slow.
     fn free(&mut self, _stores: Vec<Arc<Store>>) {}
 
-    /// Whether this command can execute now. The host may defer it, or start it on a clone of the
-    /// store ([`crate::apply_budget`]). The replica then stops before the command, and calls this
-    /// again on its next apply.
+    /// Whether this command can execute now. If not, the replica stops before the command, and asks
+    /// again the next time that it applies entries. The host uses this to limit the work per loop
+    /// iteration, and to run a large command on another thread ([`crate::apply_budget`]).
     fn can_execute(
         &mut self,
         _store: &Store,

@@ -22,6 +22,7 @@ mod shared;
 
 use raftwerk_core::{LogId, Span, Time};
 use raftwerk_kv::{CommandResult, Lease, LeaseCheckpoint, Request, Store, StoreError};
+use shared::SharedLeaseState;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Bounds the size of an expiry entry.
@@ -34,20 +35,23 @@ const MAX_LEASES_PER_CHECKPOINT: usize = 4_096;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LeaseDeadlines {
     /// The term of the last applied entry.
-    term: u64,
-    /// Whether a `LeaseCheckpoint` entry of `term` was applied. Checkpoints tell the followers
-    /// which leases the leader renews, because renewals themselves are not logged.
+    applied_term: u64,
+    /// Whether a checkpoint of `applied_term` was applied. A checkpoint is a log entry that tells
+    /// the followers which leases the leader renews, because the renewals themselves are not
+    /// logged.
     has_checkpoint: bool,
     /// The deadline of each lease, as a time on `clock`.
     deadlines: BTreeMap<i64, u64>,
-    /// For each lease, a log index at or after the entry that granted it.
+    /// For each lease, the log index of its grant, or of the snapshot, import or key migration that
+    /// brought it here. This tells a lease from an earlier lease with the same ID.
     grant_indexes: BTreeMap<i64, u64>,
-    /// The leases that the leader of `term` may have renewed.
+    /// The leases that the leader of `applied_term` may have renewed.
     renewed: BTreeSet<i64>,
     clock: LeaseClock,
-    leader: Leadership,
-    /// The periods in which this group had a leader. Only the group `main` uses this: it renews the
-    /// leases that several groups share, and those must not expire during its outages.
+    leader: LeaderState,
+    /// When this group last had an outage. Only the group `main` uses this: clients renew the
+    /// leases that several groups share through `main`, so those leases must not expire during its
+    /// outages.
     pub availability: shared::Availability,
 }
 
@@ -68,47 +72,52 @@ impl LeaseClock {
 
 /// State that exists only while this member leads.
 #[derive(Clone, Debug, Default)]
-struct Leadership {
-    /// 0 on a non-leader.
+struct LeaderState {
+    /// The term that this member leads, or 0 if it is not the leader.
     term: u64,
-    /// The expiry queue of (deadline, lease). Excludes leases whose expiry is already proposed.
-    by_deadline: BTreeSet<(u64, i64)>,
+    /// The leases as (deadline, lease ID), earliest deadline first. A lease leaves the queue when
+    /// its expiry is proposed.
+    expiry_queue: BTreeSet<(u64, i64)>,
     has_proposed_checkpoint: bool,
     /// Leases whose renewal cannot be acknowledged until an applied checkpoint lists them.
     awaiting_checkpoint: BTreeSet<i64>,
     /// The leases in `awaiting_checkpoint` that no proposed checkpoint lists yet.
-    unlogged: Vec<i64>,
-    /// The number of proposed TTL checkpoints that are not applied yet.
-    ttls_in_flight: usize,
-    /// Leases with an unapplied revocation by a client, and the index of that entry.
-    revoking: BTreeMap<i64, u64>,
-    /// Expired leases that wait for such a revocation.
-    deferred: Vec<i64>,
-    shared: shared::SharedLeaseState,
+    unproposed_renewals: Vec<i64>,
+    /// The number of `RemainingTtls` checkpoints that are proposed but not applied yet.
+    unapplied_ttl_checkpoints: usize,
+    /// The leases that a client is revoking, each with the log index of the unapplied revocation.
+    pending_revocations: BTreeMap<i64, u64>,
+    /// Expired leases that are also in `pending_revocations`. Their expiry is not proposed until
+    /// the client's revocation is applied.
+    blocked_expiries: Vec<i64>,
+    shared: SharedLeaseState,
 }
 
 impl LeaseDeadlines {
-    /// Resets the deadlines after loading a snapshot whose last entry is `last`.
+    /// Resets the deadlines after loading a snapshot whose last entry is `last`. A snapshot has no
+    /// deadlines, so every lease counts as possibly renewed.
     pub fn load(&mut self, store: &Store, last: LogId) {
-        self.term = last.term.0;
+        self.applied_term = last.term.0;
         self.has_checkpoint = false;
         self.deadlines.clear();
         self.grant_indexes.clear();
         self.renewed.clear();
         for lease in store.leases().map(|lease| lease.id) {
             // Deadline 0 is a placeholder that never takes effect. This member can expire leases
-            // only as the leader of a later term, and entering that term restarts the TTL.
+            // only as the leader of a later term, and `enter_term` first restarts the TTL of every
+            // lease in `renewed`.
             self.deadlines.insert(lease, 0);
             self.grant_indexes.insert(lease, last.index.0);
             self.renewed.insert(lease);
         }
-        // A member can be elected while it is still loading.
+        // This member may have been elected while it was loading the snapshot. Its state as leader
+        // then describes the old store.
         self.rebuild_expiry_queue();
+        self.leader.shared = SharedLeaseState::default();
     }
 
     /// Call in every loop iteration. `leader_term` is the current term if this member leads, and
-    /// `contact` is when it last led or heard from a leader. A gap longer than `election_timeout` pauses
-    /// the clock.
+    /// `contact` is when this member last led or heard from a leader.
     pub fn tick(
         &mut self,
         leader_term: Option<u64>,
@@ -117,7 +126,8 @@ impl LeaseDeadlines {
     ) {
         let term = leader_term.unwrap_or(0);
         let is_still_leader = term > 0 && term == self.leader.term;
-        // Clients could not renew during a gap in leader contact, so it does not count toward TTLs.
+        // A gap in leader contact that exceeds the election timeout means that the group may have
+        // had no leader. Clients could not renew then, so the gap does not count toward TTLs.
         if let Some((before, now)) = self.clock.contact.zip(contact)
             && !is_still_leader
             && now.since(before) > election_timeout
@@ -128,41 +138,50 @@ impl LeaseDeadlines {
         if term == self.leader.term {
             return;
         }
-        self.leader = Leadership {
+        // This member was elected, or has lost its leadership.
+        self.leader = LeaderState {
             term,
-            ..Leadership::default()
+            ..LeaderState::default()
         };
         self.rebuild_expiry_queue();
     }
 
+    /// Refills the expiry queue from `deadlines`. Only a leader has a queue.
     fn rebuild_expiry_queue(&mut self) {
-        self.leader.by_deadline.clear();
-        self.leader.shared = shared::SharedLeaseState::default();
+        self.leader.expiry_queue.clear();
         if self.leader.term > 0 {
             for (lease, deadline) in &self.deadlines {
-                self.leader.by_deadline.insert((*deadline, *lease));
+                self.leader.expiry_queue.insert((*deadline, *lease));
             }
         }
     }
 
-    /// Whether this member leads `term` and has applied all earlier terms. Until then, its
-    /// deadlines may be too early.
-    pub fn is_authoritative(&self, term: u64) -> bool {
-        term > 0 && self.leader.term == term && self.term == term
+    /// Whether this member leads `term` and has begun to apply that term's entries. Until then it
+    /// does not know which leases its predecessor renewed, so its deadlines may be too early.
+    pub fn is_caught_up_leader(&self, term: u64) -> bool {
+        term > 0 && self.leader.term == term && self.applied_term == term
+    }
+
+    /// Whether this member is the leader of the term whose entries it is applying. Only then may it
+    /// act on its deadlines.
+    fn leads_applied_term(&self) -> bool {
+        self.is_caught_up_leader(self.applied_term)
     }
 
     // Applying the log.
 
-    /// Call before applying an entry of `term`. Renewals are not replicated, so a new term restarts
-    /// the TTL of every lease that the previous leader may have renewed. Those are the leases that
-    /// its checkpoints listed, or all leases if it logged no checkpoint.
+    /// Call before applying an entry of `term`.
+    ///
+    /// Renewals are not replicated, so the first entry of a new term restarts the TTL of every
+    /// lease that the previous leader may have renewed. Those are the leases that the previous
+    /// leader listed in its checkpoints, or all leases if it logged no checkpoint.
     pub fn enter_term(&mut self, term: u64, store: &Store, now: Time) {
-        if term == self.term {
+        if term == self.applied_term {
             return;
         }
         let renewed = std::mem::take(&mut self.renewed);
         let restart_all = !self.has_checkpoint;
-        self.term = term;
+        self.applied_term = term;
         self.has_checkpoint = false;
         if restart_all {
             store
@@ -177,20 +196,22 @@ impl LeaseDeadlines {
     /// Updates the deadlines after the store has applied a command.
     pub fn on_applied(&mut self, store: &Store, command: &[u8], result: &CommandResult, now: Time) {
         match result {
-            CommandResult::LeaseGranted { lease, .. } => self.grant(*lease, store, now),
-            CommandResult::LeasesRevoked { .. } => self.revoke(command, store),
-            // A checkpoint is encoded as a request in a session that cannot exist, so that the
-            // store ignores it. This is therefore the result of every checkpoint.
+            CommandResult::LeaseGranted { lease, .. } => self.track_if_new(*lease, store, now),
+            CommandResult::LeasesRevoked { .. } => self.forget_revoked(command, store),
+            // A checkpoint (the leader's log entry about renewals) is encoded as a request in a
+            // session that cannot exist, so that the store ignores it. Every checkpoint therefore
+            // has this result.
             CommandResult::UnknownSession => self.apply_checkpoint(command, now),
             CommandResult::Imported { replaced: true, .. } => self.reset_after_import(store, now),
-            // A step of an import or a key migration. A migration may have added leases, which need
-            // deadlines, and whose renewals in the lease log this leader has skipped so far.
+            // A step of an import, or the end of a key migration. A migration may have brought
+            // leases from another group. They need deadlines, and the leader must read their
+            // renewals and ends in `main`, which it skipped while it did not have these leases.
             CommandResult::Imported { .. } => {
-                self.grant_all(store, now);
+                self.track_new_leases(store, now);
                 self.rewind_lease_log();
             }
-            // The store rejected an expiry, because a key migration copied one of its leases to
-            // another group after it was proposed. The leases must be expired again.
+            // The store rejects the expiry of a lease that a key migration has meanwhile copied to
+            // another group. None of the entry's leases was revoked, so queue them again.
             CommandResult::Rejected(StoreError::Sealed) if self.leader.term > 0 => {
                 self.requeue(Request::revoked_leases(command));
             }
@@ -198,9 +219,11 @@ impl LeaseDeadlines {
         }
     }
 
-    fn grant(&mut self, id: i64, store: &Store, now: Time) {
-        // A retried grant returns its cached result, even if the lease is expiring or gone. It must
-        // not restart the TTL, so only a lease that exists and has no deadline yet gets one.
+    /// Starts the TTL of a lease that the store has just granted or received.
+    fn track_if_new(&mut self, id: i64, store: &Store, now: Time) {
+        // If a client retries a grant, the store returns the cached result, even if the lease is
+        // expiring or gone. Such a retry must not restart the TTL, so skip a lease that is gone or
+        // already has a deadline.
         if let Some(lease) = store.lease(id)
             && !self.deadlines.contains_key(&id)
         {
@@ -209,28 +232,31 @@ impl LeaseDeadlines {
         }
     }
 
-    /// After an import, all leases are new, even those that reuse an ID.
+    /// Starts over after an import (such as a restored backup) has replaced the whole store. Every
+    /// lease is then new, even if a replaced lease had the same ID.
     fn reset_after_import(&mut self, store: &Store, now: Time) {
         (self.deadlines, self.grant_indexes, self.renewed) = Default::default();
-        // This also makes the leader read the lease log (the renewals and ends of shared leases)
-        // from its start again, because an imported lease may have ended during the import.
         self.rebuild_expiry_queue();
-        self.grant_all(store, now);
+        // An imported lease may be shared with other groups, and may have ended during the import.
+        // The group `main` records such ends in its lease log. Forget how far this leader has read
+        // that log, so that it reads every record again.
+        self.leader.shared = SharedLeaseState::default();
+        self.track_new_leases(store, now);
     }
 
-    fn grant_all(&mut self, store: &Store, now: Time) {
+    fn track_new_leases(&mut self, store: &Store, now: Time) {
         for lease in store.leases() {
-            self.grant(lease.id, store, now);
+            self.track_if_new(lease.id, store, now);
         }
     }
 
     /// Forgets the leases that an applied command has removed from the store.
-    fn revoke(&mut self, command: &[u8], store: &Store) {
+    fn forget_revoked(&mut self, command: &[u8], store: &Store) {
         let leases = Request::revoked_leases(command);
         let revoked = leases.into_iter().filter(|id| store.lease(*id).is_none());
         for lease in revoked {
             if let Some(deadline) = self.deadlines.remove(&lease) {
-                self.leader.by_deadline.remove(&(deadline, lease));
+                self.leader.expiry_queue.remove(&(deadline, lease));
             }
             self.grant_indexes.remove(&lease);
             self.leader.shared.overdue.remove(&lease);
@@ -249,18 +275,20 @@ impl LeaseDeadlines {
             LeaseCheckpoint::Renewed(leases) => {
                 for lease in leases {
                     self.leader.awaiting_checkpoint.remove(&lease);
+                    // The lease may have been revoked since the checkpoint was proposed.
                     if self.deadlines.contains_key(&lease) {
                         self.renewed.insert(lease);
                     }
                 }
             }
             LeaseCheckpoint::RemainingTtls { applied, times } => {
-                // Only the leader that proposed this checkpoint has added it to `ttls_in_flight`.
-                if self.is_authoritative(self.term) {
-                    self.leader.ttls_in_flight -= 1;
+                // The checkpoint is an entry of `applied_term`. If this member leads that term, it
+                // proposed the checkpoint itself, and counted it in `on_proposed`.
+                if self.leads_applied_term() {
+                    self.leader.unapplied_ttl_checkpoints -= 1;
                 }
-                // The checkpoint may miss renewals of shared leases, which are recorded in the
-                // lease log of `main`, so read that log again.
+                // A lease that several groups share is renewed in the group `main`, and the logged
+                // TTL may predate such a renewal. Read the renewals from `main` again.
                 self.rewind_lease_log();
                 for (lease, remaining) in times {
                     // `applied` is the leader's applied index when it measured the TTLs. A lease
@@ -268,7 +296,7 @@ impl LeaseDeadlines {
                     // it.
                     let grant_index = self.grant_indexes.get(&lease);
                     if grant_index.is_some_and(|index| *index <= applied) {
-                        self.set_time_left(lease, remaining, now);
+                        self.adopt_logged_ttl(lease, remaining, now);
                     }
                 }
             }
@@ -276,11 +304,11 @@ impl LeaseDeadlines {
     }
 
     /// Adopts the remaining TTL, in microseconds, that the leader has logged for a lease.
-    fn set_time_left(&mut self, lease: i64, remaining: u64, now: Time) {
+    fn adopt_logged_ttl(&mut self, lease: i64, remaining: u64, now: Time) {
         let deadline = self.clock.at(now).saturating_add(remaining);
-        // This deadline is a little too late, because the checkpoint took time to arrive. Keep an
-        // earlier local deadline, unless the leader may have renewed the lease without this
-        // member's knowledge.
+        // The new deadline is a little too late, because the checkpoint took time to arrive. An
+        // earlier local deadline is therefore kept, unless the leader may have renewed the lease
+        // without this member's knowledge.
         let may_be_renewed = self.renewed.remove(&lease);
         let local_deadline = self.deadlines.get(&lease);
         if may_be_renewed || local_deadline.is_some_and(|local| deadline < *local) {
@@ -290,25 +318,29 @@ impl LeaseDeadlines {
 
     // Leader only.
 
-    /// Renews a lease. Returns false if the renewal must be retried after the next commit: either
-    /// the lease's expiry is already proposed, or its checkpoint is not applied yet.
+    /// Renews a lease, and returns whether the client may be told so now. If not, call this again
+    /// after the next entry is applied.
+    ///
+    /// Renewals are not logged one by one. But before the leader acknowledges a lease's first
+    /// renewal in a term, a checkpoint entry must tell the next leader to restart that lease's TTL.
     pub fn renew(&mut self, lease: &Lease, now: Time) -> bool {
         let id = lease.id;
         self.requeue_if_overdue(id);
-        // A lease that has left the expiry queue already has its revocation in the log.
+        // If the lease has left the expiry queue, its expiry is already in the log. The client has
+        // to wait for the outcome of that entry.
         let deadline = self.deadlines.get(&id);
-        if !deadline.is_some_and(|deadline| self.leader.by_deadline.contains(&(*deadline, id))) {
+        if !deadline.is_some_and(|deadline| self.leader.expiry_queue.contains(&(*deadline, id))) {
             return false;
         }
         self.restart_ttl(lease, now);
         if self.renewed.contains(&id) {
-            // A proposed TTL checkpoint has the lease's old TTL, and would hide this renewal from
-            // the next leader. Acknowledge the renewal only if there is no such checkpoint.
-            return self.leader.ttls_in_flight == 0;
+            // A checkpoint already lists this lease as renewed. But an unapplied `RemainingTtls`
+            // checkpoint would override that with the TTL from before this renewal.
+            return self.leader.unapplied_ttl_checkpoints == 0;
         }
-        // The first renewal in this term must be logged before it is acknowledged.
+        // No applied checkpoint lists this lease yet, so add it to the next checkpoint.
         if self.leader.awaiting_checkpoint.insert(id) {
-            self.leader.unlogged.push(lease.id);
+            self.leader.unproposed_renewals.push(lease.id);
         }
         false
     }
@@ -320,23 +352,24 @@ impl LeaseDeadlines {
         let leader = &self.leader;
         let is_first_of_term =
             leader.term > 0 && !leader.has_proposed_checkpoint && !self.deadlines.is_empty();
-        let leases = &leader.unlogged[..leader.unlogged.len().min(MAX_LEASES_PER_CHECKPOINT)];
+        let unproposed = &leader.unproposed_renewals;
+        let leases = &unproposed[..unproposed.len().min(MAX_LEASES_PER_CHECKPOINT)];
         (is_first_of_term || !leases.is_empty()).then(|| LeaseCheckpoint::Renewed(leases.to_vec()))
     }
 
     /// The checkpoint that passes the remaining TTLs to the next leader before a leadership
-    /// transfer. If there are too many leases, it lists those that expire last.
+    /// transfer. If the leases do not fit into one checkpoint, it lists those that expire last.
     pub fn ttl_checkpoint(&self, applied: u64, now: Time) -> Option<LeaseCheckpoint> {
         let expiring_last = self
             .leader
-            .by_deadline
+            .expiry_queue
             .iter()
             .rev()
             .take(MAX_LEASES_PER_CHECKPOINT);
         let now = self.clock.at(now);
         let times = expiring_last.map(|(deadline, lease)| (*lease, deadline.saturating_sub(now)));
         let times: Vec<(i64, u64)> = times.collect();
-        let knows_ttls = self.is_authoritative(self.term);
+        let knows_ttls = self.leads_applied_term();
         (knows_ttls && !times.is_empty())
             .then_some(LeaseCheckpoint::RemainingTtls { applied, times })
     }
@@ -345,8 +378,10 @@ impl LeaseDeadlines {
     pub fn on_proposed(&mut self, checkpoint: &LeaseCheckpoint) {
         self.leader.has_proposed_checkpoint = true;
         match checkpoint {
-            LeaseCheckpoint::Renewed(leases) => drop(self.leader.unlogged.drain(..leases.len())),
-            LeaseCheckpoint::RemainingTtls { .. } => self.leader.ttls_in_flight += 1,
+            LeaseCheckpoint::Renewed(leases) => {
+                drop(self.leader.unproposed_renewals.drain(..leases.len()))
+            }
+            LeaseCheckpoint::RemainingTtls { .. } => self.leader.unapplied_ttl_checkpoints += 1,
         }
     }
 
@@ -361,46 +396,51 @@ impl LeaseDeadlines {
     /// Takes a batch of expired leases from the queue. They can no longer be renewed.
     pub fn pop_expired(&mut self, now: Time) -> Vec<i64> {
         let mut due = Vec::new();
-        while self.is_authoritative(self.term)
+        while self.leads_applied_term()
             && due.len() < MAX_EXPIRIES_PER_ENTRY
-            && let Some((deadline, lease)) = self.leader.by_deadline.first().copied()
+            && let Some((deadline, lease)) = self.leader.expiry_queue.first().copied()
             && deadline <= self.clock.at(now)
         {
-            self.leader.by_deadline.remove(&(deadline, lease));
+            self.leader.expiry_queue.remove(&(deadline, lease));
             due.push(lease);
         }
         due
     }
 
     /// Records that the leader has proposed a client's revocation at `index`.
-    pub fn revoking(&mut self, lease: i64, index: u64) {
-        self.leader.revoking.insert(lease, index);
+    pub fn on_revocation_proposed(&mut self, lease: i64, index: u64) {
+        self.leader.pending_revocations.insert(lease, index);
     }
 
-    /// The expired leases that the leader may revoke now.
+    /// Takes the expired leases that the leader may revoke now. `applied` is its applied index.
     ///
-    /// A lease with an unapplied revocation has to wait. A new grant of its ID may follow that entry,
-    /// and an expiry appended after both would revoke the new lease.
-    pub fn take_expired(&mut self, applied: u64, now: Time) -> Vec<i64> {
-        self.leader.revoking.retain(|_, index| *index > applied);
+    /// A lease stays in the queue while a client's revocation of it is unapplied. Suppose that the
+    /// log ends with "revoke lease 7, grant lease 7". An expiry that is appended now for the old
+    /// lease 7 would revoke the new lease.
+    pub fn take_revocable(&mut self, applied: u64, now: Time) -> Vec<i64> {
+        self.leader
+            .pending_revocations
+            .retain(|_, index| *index > applied);
         let due = self.pop_expired(now).into_iter();
-        let (deferred, expired) = due.partition(|id| self.leader.revoking.contains_key(id));
-        self.leader.deferred.clone_from(&deferred);
-        self.requeue(deferred);
+        let (blocked, expired) =
+            due.partition(|id| self.leader.pending_revocations.contains_key(id));
+        self.leader.blocked_expiries.clone_from(&blocked);
+        self.requeue(blocked);
         expired
     }
 
-    /// Whether the expiry of a lease waits for a revocation. Further revocations must not be proposed
-    /// meanwhile: if the store kept rejecting them, the lease would never expire.
-    pub fn is_deferred(&self, lease: i64) -> bool {
-        self.leader.deferred.contains(&lease)
+    /// Whether a lease has expired, but its expiry waits until a client's revocation is applied.
+    /// Further revocations must not be proposed meanwhile: if the store kept rejecting them, the
+    /// lease would never expire.
+    pub fn is_expiry_blocked(&self, lease: i64) -> bool {
+        self.leader.blocked_expiries.contains(&lease)
     }
 
-    /// Puts leases back into the expiry queue after their revocation failed.
+    /// Puts leases back into the expiry queue, because their expiry was not proposed or has failed.
     pub fn requeue(&mut self, leases: Vec<i64>) {
         for lease in leases {
             if let Some(deadline) = self.deadlines.get(&lease) {
-                self.leader.by_deadline.insert((*deadline, lease));
+                self.leader.expiry_queue.insert((*deadline, lease));
             }
         }
     }
@@ -414,13 +454,14 @@ impl LeaseDeadlines {
     }
 
     fn set_deadline(&mut self, lease: i64, deadline: u64) {
-        // Only a leader has an expiry queue, and a lease whose expiry is proposed stays out of it.
+        // A new lease is queued if this member leads. An existing lease is queued again only if it
+        // is in the queue now, and not if its expiry is already proposed.
         let is_queued = match self.deadlines.insert(lease, deadline) {
-            Some(before) => self.leader.by_deadline.remove(&(before, lease)),
+            Some(before) => self.leader.expiry_queue.remove(&(before, lease)),
             None => self.leader.term > 0,
         };
         if is_queued {
-            self.leader.by_deadline.insert((deadline, lease));
+            self.leader.expiry_queue.insert((deadline, lease));
         }
     }
 }

@@ -124,7 +124,7 @@ mod tests {
     }
 
     /// Treats all IDs up to `last` as used.
-    fn used(last: u64) -> impl Fn(u64) -> bool {
+    fn used_up_to(last: u64) -> impl Fn(u64) -> bool {
         move |id| id <= last
     }
 
@@ -146,9 +146,9 @@ mod tests {
                 members(&[1, 3, 4], &[]),
             ),
         ] {
-            let once = apply_change(&current, &change, used(4));
+            let once = apply_change(&current, &change, used_up_to(4));
             assert_eq!(once.as_ref(), Ok(&next), "{change:?}");
-            let twice = apply_change(&next, &change, used(5));
+            let twice = apply_change(&next, &change, used_up_to(5));
             assert_eq!(twice, once, "{change:?} again");
         }
     }
@@ -195,7 +195,7 @@ mod tests {
             ),
         ] {
             assert_eq!(
-                apply_change(&current, &change, used(4)),
+                apply_change(&current, &change, used_up_to(4)),
                 Err(expected),
                 "{change:?}"
             );
@@ -205,7 +205,7 @@ mod tests {
             MemberChange::Remove { id: 1 },
             MemberChange::Demote { id: 1 },
         ] {
-            let result = apply_change(&single_voter, &change, used(4));
+            let result = apply_change(&single_voter, &change, used_up_to(4));
             assert_eq!(result, Err(MembershipError::LastVoter(1)));
         }
     }

@@ -80,7 +80,7 @@ pub struct Node<C> {
     /// The core of `main` has been stopped because this node lost its data.
     is_excluded: bool,
     peer_set: PeerSet,
-    /// The settings revision whose range map placement has seen.
+    /// The revision of the settings whose range map was last passed to `placement`.
     settings_revision: u64,
     replica_steps: ReplicaSteps,
     /// There is work for [`advance`](Self::advance).
@@ -99,7 +99,7 @@ impl<C: fmt::Debug> fmt::Debug for Node<C> {
     }
 }
 
-/// Whether the replicas of this node match its map.
+/// The progress in creating, starting and destroying local replicas to match the range map.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ReplicaSteps {
     Done,
@@ -159,8 +159,8 @@ impl<C: Caller> Node<C> {
             self.advance_member_changes(now, env);
             self.confirm_map(now);
             self.advance_placement(now, env);
-            // Time does not advance here, so a round that is immediately due again must not loop
-            // forever.
+            // `now` is fixed in this loop, so a timer that is due again at once would keep it
+            // running forever. Repeat only if a step has created new work.
             if !self.is_dirty {
                 break;
             }

@@ -43,7 +43,8 @@ use view::ReportState;
 pub(crate) struct Placement {
     options: PlacementConfig,
     view: RangesView,
-    /// The view's members were read after its map.
+    /// The members in `view` were read after its map, so a node that only the map lists was really
+    /// removed.
     members_are_current: bool,
     health: Vec<(u64, HealthTracker)>,
     is_disk_full: bool,
@@ -93,7 +94,7 @@ impl Placement {
         }
     }
 
-    /// Starts the campaigns and the round that are due.
+    /// Starts the early elections of new ranges and the periodic placement round, if they are due.
     pub fn advance(&mut self, now: Time) {
         self.campaign(now);
         if now < self.next_round || !self.is_active() {
@@ -102,7 +103,7 @@ impl Placement {
         self.next_round = now + self.options.timing.round;
         self.send_reports(now);
         self.check_leave_timeouts(now);
-        if !self.has_job(|purpose| matches!(purpose, JobKind::Round)) {
+        if !self.has_job(|kind| matches!(kind, JobKind::Round)) {
             self.start_job(now, JobKind::Round, Task::RefreshView);
         }
     }
@@ -112,6 +113,8 @@ impl Placement {
         (!self.outputs.is_empty()).then(|| self.outputs.remove(0))
     }
 
+    /// Whether placement rounds are needed: the cluster has a range map, or this node is leaving,
+    /// or one of its options has to be recorded in a map.
     fn is_active(&self) -> bool {
         let options = &self.options;
         !self.view.map.is_unused()

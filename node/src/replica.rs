@@ -58,7 +58,7 @@ pub enum Input {
     SnapshotFailed,
     /// The current snapshot is unreadable, so a new one is needed.
     SnapshotCorrupt,
-    /// A received snapshot is verified and on disk.
+    /// A snapshot that was received in this replication session (`Lane`) is verified and on disk.
     Staged(Lane, SnapshotMeta),
     /// A snapshot was sent to a peer, or cannot be.
     Streamed(NodeId, Lane, Streamed),
@@ -82,9 +82,10 @@ pub struct Replica<C> {
     options: ReplicaOptions,
     raft: Raft,
     store: Store,
-    /// The last applied index, and the last index that may be applied.
     applied: Index,
+    /// The last index that the core has released for applying.
     applicable: Index,
+    /// The core identifies each request by a ticket. This is the number of the latest ticket.
     last_ticket: u64,
     batcher: Batcher<(Request, C)>,
     waiting: Waiting<C>,
@@ -92,19 +93,21 @@ pub struct Replica<C> {
     committed: VecDeque<(Index, Ticket)>,
     /// Requests that complete once an index is applied, in ticket order.
     due: Vec<(Ticket, Index)>,
-    /// Renewals that wait for their lease's expiry or checkpoint to commit.
-    late_renewals: Vec<(C, i64, ReadPermit)>,
+    /// Lease renewals that cannot be acknowledged until another entry commits, as (caller, lease
+    /// ID, permit).
+    waiting_renewals: Vec<(C, i64, ReadPermit)>,
     replies: VecDeque<(C, Reply)>,
-    /// At the leader: the unapplied entries that a lease guard has to consider.
+    /// At the leader: the unapplied entries that may change who is allowed to modify a lease.
     pending_changes: PendingChanges,
     /// Lease deadlines.
     pub(crate) leases: LeaseDeadlines,
-    /// The time of an expiry check that waits for the store, and the commit index at that time.
+    /// While the store lags: the time up to which leases may expire, and the index that must be
+    /// applied first. See `expiry_cutoff`.
     expiry_check: Option<(Time, Index)>,
     pending_transfer: Option<admin::PendingTransfer<C>>,
-    /// The compaction policy's state, and the index of this leader's last compaction.
     compactor: Compactor,
-    compacting: Index,
+    /// The log index of the last compaction that this leader proposed.
+    compaction_index: Index,
     /// The history size that the node's memory allows.
     history_limit: u64,
     /// The snapshot threshold when memory is plentiful.
@@ -113,7 +116,7 @@ pub struct Replica<C> {
     snapshots: snapshots::SnapshotState,
     /// In `main`: the applied settings, which determine which commands are admitted.
     settings: Option<Arc<Settings>>,
-    /// The replica pauses at this time unless the range map is confirmed again.
+    /// A range replica pauses at this time, unless `main` confirms the range map again first.
     confirmed_until: Time,
     /// The store has not caught up with its state before the restart.
     starting: bool,
@@ -142,14 +145,14 @@ impl<C> Replica<C> {
             waiting: Waiting::new(),
             committed: VecDeque::new(),
             due: Vec::new(),
-            late_renewals: Vec::new(),
+            waiting_renewals: Vec::new(),
             replies: VecDeque::new(),
             pending_changes: PendingChanges::default(),
             leases,
             expiry_check: None,
             pending_transfer: None,
             compactor: Compactor::default(),
-            compacting: Index(0),
+            compaction_index: Index(0),
             sent: applying::LastSent::default(),
             snapshots: snapshots::SnapshotState::default(),
             settings: None,
@@ -195,13 +198,14 @@ impl<C> Replica<C> {
         }
     }
 
-    /// Fires the core's due timers. A range's heartbeat fires early, to coincide with other
-    /// groups'.
+    /// Fires the core's due timers. A range's heartbeat fires a little early, so that all ranges on
+    /// this node send their heartbeats together.
     fn expire(&mut self, now: Time) {
         let is_heartbeat_due = now >= self.aligned_heartbeat();
         if is_heartbeat_due {
             self.raft.fire(now, Timer::Heartbeat);
         }
+        // After an early heartbeat, call the core again only if another timer is due.
         if !is_heartbeat_due || now >= self.raft.deadline() {
             self.raft.expire(now);
         }
@@ -224,8 +228,9 @@ impl<C> Replica<C> {
     pub(crate) fn advance(&mut self, now: Time, host: &mut impl Host) {
         if self.options.batch_writes {
             let view = self.raft.view();
-            let busy = view.role() == Role::Leader && view.commit() < view.last().index;
-            self.batcher.decide(busy, now);
+            let is_round_in_flight =
+                view.role() == Role::Leader && view.commit() < view.last().index;
+            self.batcher.decide(is_round_in_flight, now);
             while let Some((request, caller)) = self.batcher.pop() {
                 self.begin(now, request, caller, host);
             }
@@ -320,6 +325,7 @@ impl<C> Replica<C> {
         self.due = due;
         self.checkpoint_renewals(now, host);
         self.resume_transfer(now, host);
+        // A new ticket means that the core has accepted a request, such as a repeated read.
         self.last_ticket > last_ticket
     }
 

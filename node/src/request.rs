@@ -21,7 +21,8 @@ pub enum Request {
     },
     /// Change the membership or the leader.
     Admin(AdminRequest),
-    /// A write or leader read that the leader begins only if the guard holds.
+    /// A write or leader read that changes leases. The leader begins it only if the guard holds:
+    /// the caller may write every key of those leases.
     Guarded(Arc<LeaseGuard>, Box<Request>),
 }
 
@@ -54,7 +55,7 @@ pub enum AdminRequest {
     Change(MemberChange),
     /// Replace the membership.
     Reconfigure(Box<Members>),
-    /// Transfer leadership, to this node or to one that the leader picks.
+    /// Transfer leadership, to the given member or to one that the leader picks.
     Transfer(Option<u64>),
 }
 
@@ -88,7 +89,8 @@ pub enum WriteOutcome {
     Lost,
     /// Leadership was lost while it was in the log: it may or may not be committed.
     Unknown,
-    /// Not executed: its [`LeaseGuard`] may not hold.
+    /// Not executed: the caller may lack permission for a key of a lease that it changes (see
+    /// [`LeaseGuard`]).
     Unauthorized,
 }
 
@@ -125,7 +127,8 @@ pub enum ReadError {
     Rejected(Refusal),
     /// The store has not caught up yet with what it held before the last restart.
     Starting,
-    /// The [`LeaseGuard`] of a leader read may not hold.
+    /// The caller may lack permission for a key of the lease that it renews or checks (see
+    /// [`LeaseGuard`]).
     Unauthorized,
 }
 

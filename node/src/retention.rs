@@ -66,11 +66,11 @@ pub enum CompactionCause {
 /// Tracks the age of one member's history.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Compactor {
-    /// (time, revision), oldest first.
+    /// The store's revision at past times, oldest first.
     samples: VecDeque<(Time, u64)>,
     /// The store's revision one [`Retention::time`] ago.
     expired_revision: u64,
-    /// Consecutive steps that left the history above its limit.
+    /// The number of consecutive compactions that began with the history above its limit.
     steps_behind: usize,
 }
 

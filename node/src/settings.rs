@@ -33,20 +33,24 @@ pub struct Settings {
     /// The IDs of past and present members. If an older node drops them, the leader records them again.
     #[serde(skip_serializing_if = "UsedIds::is_empty")]
     pub used_ids: UsedIds,
-    /// For each group, the last compaction that an etcd client requested. It needs no feature level: if an
-    /// older node drops it, repeating that compaction merely succeeds once more.
+    /// For each group, the last compaction that an etcd client requested. An older node drops
+    /// fields that it does not know when it writes the settings. That is harmless here: repeating
+    /// the compaction merely succeeds once more.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub compacted: BTreeMap<u32, u64>,
-    /// How far a restore has put the revisions ahead of the clock. Every backup records it. If an older
-    /// node drops it, a restore estimates it from the backup and warns.
+    /// A restore derives new revisions from the clock. This is how far the revisions are ahead of
+    /// the clock, which every backup records. If an older node drops this field, a restore
+    /// estimates it from the backup and warns.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision_lead: Option<u64>,
-    /// The URL with which each member was added, reserved before its membership entry. If an older node drops
-    /// it, the address tables remain.
+    /// The URL with which each member was added. It is written before the membership entry, to
+    /// reserve the URL. If an older node drops this field, each node still has its own table of
+    /// peer addresses.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub member_urls: BTreeMap<u64, String>,
-    /// For each group, the replicas whose stores differ. A cleared entry stays, so that a node can tell it
-    /// from one that an older node has dropped. The next comparison records a dropped one again.
+    /// For each group, the replicas whose stores differ. When they agree again, the entry stays but
+    /// is empty, so that a node can tell this from an entry that an older node has dropped. The
+    /// next comparison restores a dropped entry.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub diverged: BTreeMap<u32, Divergence>,
 }
@@ -138,11 +142,14 @@ impl Settings {
     }
 
     /// A log entry that tells the replicas of a range that authentication is enabled, even if their
-    /// nodes have not applied that change in `main` yet. The entry is a `SetSettings` command that
+    /// nodes have not applied that change in `main` yet. Returns `None` if it is disabled.
+    ///
+    /// The entry must not change the range's store. It is therefore a `SetSettings` command that
     /// always fails its comparison: it expects a revision above 0, and the settings of a range stay
     /// at revision 0.
     #[must_use]
     pub fn authentication_notice(&self) -> Option<Command> {
+        // Like the real change in `main`, the command expects the previous revision.
         let mut notice = Settings {
             revision: self.revision.saturating_sub(1),
             ..Settings::default()
@@ -211,8 +218,9 @@ pub fn hides_keys(map: &RangeMap, next: &RangeMap, store: &Store) -> bool {
         .iter()
         .filter(|range| map.group(range.group).is_none());
     new.any(|range| {
-        // An anchor is a key through which other groups find `main`'s copy of a shared lease. If
-        // the new range covered an anchor, they would look for the lease in the wrong group.
+        // A lease that several groups share lists "anchors": keys whose only purpose is to be
+        // routed to a group that has a copy of the lease. If the new range covered an anchor,
+        // requests for `main`'s copy would go to the wrong group.
         let keys = range_keys(&range.from, &range.to);
         let has_anchor = store.leases().any(|lease| lease.is_anchored_in(&keys));
         store.is_importing() || has_anchor || range.hides_keys_of(store)

@@ -93,8 +93,9 @@ impl LeaseGuard {
     }
 }
 
-/// How a leader's unapplied entries may affect a [`LeaseGuard`]. Each entry is decoded at most once, and
-/// only if a guarded request arrives before it is applied.
+/// A summary of the leader's unapplied entries, as far as they may change who is allowed to modify
+/// a lease ([`LeaseGuard`]). Each entry is decoded at most once, and only if a guarded request
+/// arrives before the entry is applied.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PendingChanges {
     /// The term of the last scan. In another term, the log may have different entries.
@@ -140,9 +141,9 @@ impl PendingChanges {
                 !guard.leases.contains(lease) || permissions.key(PermissionType::Write, key).is_ok()
             });
         let term = raft.view().term().0;
-        // A lease that several groups share also needs a reservation at the leader that appends the
-        // write. `admit` makes, cancels or consumes reservations, and fails if a write has lost its
-        // reservation.
+        // If other groups have keys of the same lease, the request has a `ticket` for its step in
+        // the reservation protocol (see `tickets`). `admit` performs that step, and fails if a
+        // write has lost its reservation to a concurrent request of another user.
         is_satisfied
             && guard.ticket.as_ref().is_none_or(|ticket| {
                 let mut leases = guard.leases.iter();

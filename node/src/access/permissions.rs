@@ -13,8 +13,8 @@ pub enum Caller {
     /// No credentials. Accepted only while authentication is disabled.
     #[default]
     Anonymous,
-    /// A user, with the revision of its password when it was authenticated. It stays valid when the
-    /// password changes, so that running work continues.
+    /// A user name, and the revision at which the password that it logged in with was set. The
+    /// caller stays valid when the password changes, so that running work continues.
     User(String, u64),
     /// The node itself, or the `raftwerk play` process that started it.
     Supervisor,

@@ -34,7 +34,8 @@ pub struct ServedRead<'a> {
     pub group: u32,
     /// `None` for a stale read, which may use stale permissions.
     pub path: Option<ReadPath>,
-    /// Another step of the request reads `main`, for example at the node that has forwarded it.
+    /// Another step of the same request reads `main` anyway, for example at the node that forwarded
+    /// it.
     pub is_confirmed_elsewhere: bool,
 }
 
@@ -42,7 +43,9 @@ impl KnownSettings {
     /// Whether authentication is enabled in the applied settings, or in newer ones.
     #[must_use]
     pub fn may_require_auth(self) -> bool {
-        // `enabled` is 0 if authentication was never seen enabled, which `max(1)` excludes.
+        // `self.enabled` is the newest revision that is known to enable authentication. If a later
+        // revision is applied, that one has disabled it. `max(1)` excludes the case that it was
+        // never enabled, in which `self.enabled` is 0.
         self.applied.max(1) <= self.enabled
     }
 
@@ -67,8 +70,9 @@ impl KnownSettings {
         if !may_be_enabled || *read.caller == Caller::Supervisor {
             return None;
         }
-        // A quorum read must work without a leader, so `main` is read by quorum too. This is never
-        // left to a node that forwarded the read, because older nodes do not read `main` for it.
+        // A quorum read must work without a leader, so `main` is read by quorum too. This node
+        // always does that itself, because an older node that forwards a quorum read does not read
+        // `main`.
         if path == ReadPath::Quorum {
             return Some(ReadPath::Quorum);
         }

@@ -1,9 +1,9 @@
 //! Orders the permission checks of a lease that several groups share.
 //!
-//! A [`LeaseGuard`](super::LeaseGuard) covers one log, but a shared lease has keys in several. A request
-//! that attaches a key or revokes the lease still takes effect with one entry in one *deciding*
-//! group: the
-//! key's group, or `main` for a revocation. It uses optimistic concurrency control for the others:
+//! A [`LeaseGuard`](super::LeaseGuard) covers one log, but a shared lease has keys in several. A
+//! request that attaches a key or revokes the lease still takes effect with one entry in one
+//! *deciding* group: the key's group, or `main` for a revocation. It uses optimistic concurrency
+//! control for the others:
 //!
 //! 1. **Reserve** the lease at the deciding group's leader.
 //! 2. **Check** the guard at the leader of each copy, and of `main`. This cancels the reservations that
@@ -42,7 +42,8 @@ pub struct LeaseTicket {
     pub step: TicketStep,
 }
 
-/// A step of the protocol in the module's description.
+/// A step in changing a shared lease: reserve the lease in the group that gets the write, check the
+/// caller's permissions in each group that has a copy, and then write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TicketStep {
     /// A leader read that reserves the lease.
@@ -82,8 +83,9 @@ impl LeaseTicket {
     }
 }
 
-/// The user of each reservation in a leader's term, by lease and ticket ID. A canceled one stays as `None`,
-/// so that a delayed duplicate of its request cannot restore it.
+/// The reservations that a leader has accepted in its term: the user, by (lease ID, attempt ID). A
+/// canceled reservation stays as `None`, so that a delayed duplicate of its request cannot restore
+/// it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reservations(BTreeMap<(i64, u64), Option<Caller>>);
 

@@ -21,7 +21,8 @@ pub const AGREED: &str = "has agreed to bootstrap a new cluster";
 pub struct BootstrapPlan {
     /// The cluster ID, which is random for each proposal.
     pub cluster: String,
-    /// The tokens of the initial members, in node ID order. Node 1 is the proposer.
+    /// The tokens of the initial members (see [`UnassignedNode::token`]). The first token belongs
+    /// to the proposer, which becomes node 1, the second to node 2, and so on.
     #[serde(rename = "founders")]
     pub member_tokens: Vec<u64>,
 }
@@ -39,7 +40,8 @@ impl BootstrapPlan {
 /// The state that a node without an ID publishes to its peers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnassignedNode {
-    /// A random identifier, stored in its data directory.
+    /// A random number that identifies the node until it has an ID. It is stored in the data
+    /// directory.
     pub token: u64,
     /// Its URL.
     pub url: String,
@@ -73,8 +75,12 @@ pub enum BootstrapStep {
     Bootstrap(BootstrapPlan),
 }
 
-/// Decides what to do after a round that discovered no cluster. `unreachable` lists the addresses
-/// that did not respond.
+/// Takes the next step toward bootstrapping a cluster, after polling the `--join` addresses has
+/// found no existing cluster. `local` is this node, `others` are the new nodes that responded, and
+/// `unreachable` lists the addresses that did not.
+///
+/// The node with the lowest token (a random number that identifies it) proposes a plan with the
+/// initial members. It starts the cluster once all the others have accepted the plan.
 pub fn step(
     local: &UnassignedNode,
     others: &[UnassignedNode],
@@ -100,7 +106,8 @@ pub fn step(
             ),
         };
     }
-    // Accept the proposal with the lowest token. A proposer yields only to a lower token.
+    // Accept the plan of the proposer with the lowest token. If this node has proposed a plan
+    // itself, it gives that up only for a proposer with a lower token.
     let proposers = others.iter().filter(|other| other.proposal().is_some());
     let best_proposer = proposers.min_by_key(|other| other.token);
     let best_proposer =
@@ -121,22 +128,18 @@ pub fn step(
             other.url
         ));
     }
-    // A token is the random number that identifies a node until it has an ID.
     let tokens: BTreeSet<u64> = others
         .iter()
         .chain([local])
         .map(|node| node.token)
         .collect();
     // Every address has responded. Any plan at this point is this node's own proposal.
+    let names_missing_node = |plan: &BootstrapPlan| {
+        let mut planned = plan.member_tokens.iter();
+        planned.any(|token| !tokens.contains(token))
+    };
     match &local.plan {
-        Some(plan)
-            if !plan
-                .member_tokens
-                .iter()
-                .all(|token| tokens.contains(token)) =>
-        {
-            BootstrapStep::DropPlan
-        }
+        Some(plan) if names_missing_node(plan) => BootstrapStep::DropPlan,
         Some(plan) if others.iter().all(|other| other.plan == local.plan) => {
             BootstrapStep::Bootstrap(plan.clone())
         }
@@ -146,6 +149,7 @@ pub fn step(
              through --join",
             tokens.len()
         )),
+        // The node with the lowest token proposes, and the others wait for its plan.
         None if tokens.first() == Some(&local.token) => {
             BootstrapStep::Propose(tokens.into_iter().take(expect).collect())
         }
@@ -158,9 +162,10 @@ mod tests {
     use super::*;
     use raftwerk_core::rng::Rng;
 
-    /// Rounds overlap, so responses are stale when they are used. At first, each lookup returns a
-    /// random majority, and nodes time out or crash. Nobody ever discovers the running cluster, so
-    /// only the protocol prevents a second one.
+    /// Simulates new nodes that poll each other, one address per time step, so a response may be
+    /// stale when it is used. Until time 2,000, a node may see only a random majority in a round,
+    /// polls time out, and nodes crash. No node ever discovers a cluster that has started, so only
+    /// the protocol prevents a second cluster.
     #[test]
     fn overlapping_lookups_bootstrap_one_cluster() {
         for seed in 0..300 {
@@ -180,6 +185,7 @@ mod tests {
             for time in 0..3_000 {
                 let node_index = random_below(count);
                 let inject_faults = time < 2_000;
+                // A node that has bootstrapped stops polling, and a crash discards the round.
                 if bootstrappers.contains(&node_index) || (inject_faults && random_below(30) == 0) {
                     rounds[node_index] = None;
                     continue;
@@ -188,6 +194,7 @@ mod tests {
                     rounds[node_index].get_or_insert_with(|| {
                         let mut listed: Vec<usize> =
                             (0..count).filter(|other| *other != node_index).collect();
+                        // Hide some nodes, but keep a majority (counting the polling node).
                         while inject_faults && listed.len() > count / 2 && random_below(4) > 0 {
                             listed.swap_remove(random_below(listed.len()));
                         }

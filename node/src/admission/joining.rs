@@ -74,10 +74,12 @@ pub struct DiscoveryRound {
 pub enum JoinDecision {
     /// Do nothing, for this reason.
     Wait(String),
-    /// Persist this plan (or its withdrawal) before publishing it, and log the message.
+    /// Persist this bootstrap plan (`None` withdraws the plan) before other nodes can see it, and
+    /// log the message.
     Plan(Option<BootstrapPlan>, &'static str),
-    /// Request an ID from these [`DiscoveryRound::members`], which belong to one cluster. Try them in
-    /// sequence, because each response consumes an ID, and persist the first one.
+    /// Request an ID from the nodes at these indexes of [`DiscoveryRound::members`], which belong
+    /// to one cluster. Try one node at a time, because each successful request uses up an ID.
+    /// Persist the first ID that is received.
     RequestId(Vec<usize>),
     /// Persist this assignment, and start.
     Start(Assignment),
@@ -153,9 +155,10 @@ impl Discovery {
         }
     }
 
-    /// Picks the discovered cluster to join. An initial member of the accepted plan already has its
-    /// ID.
+    /// Picks the cluster to join, given the `members` of existing clusters that have responded.
     fn join(&self, members: &[Status]) -> JoinDecision {
+        // This node accepted a bootstrap plan that lists it, and the proposer has since started
+        // that cluster. The plan already assigns this node's ID.
         if let Some(plan) = &self.state.plan
             && let Some(id) = plan.id_of(self.state.token)
             && let Some(status) = members.iter().find(|status| status.cluster == plan.cluster)
@@ -182,6 +185,7 @@ impl Discovery {
                 "found the clusters {first} and {other}: choose one with --cluster"
             ));
         }
+        // Reserving an ID is a write, so only a member that knows a leader can do it.
         candidates.retain(|index| members[*index].leader.is_some());
         if candidates.is_empty() {
             return JoinDecision::Wait(format!(
@@ -257,7 +261,8 @@ impl fmt::Display for UrlTaken {
 
 /// Checks that no other member has the URL of a new node. `id` is `None` until the node has one.
 ///
-/// Otherwise a wiped member would return as a learner, while its voter stays dead and looks started.
+/// Without this check, a member whose disk was wiped would join again as a learner with a new ID.
+/// Its old ID would remain a voter that never responds, although its URL is reachable.
 ///
 /// # Errors
 /// Another member has it.
@@ -269,7 +274,8 @@ pub fn check_url(id: Option<u64>, url: &str, members: &[MemberStatus]) -> Result
     let wanted = socket(url);
     let has_url = |member: &&MemberStatus| wanted.is_some() && socket(&member.url) == wanted;
     let mut owners = members.iter().filter(has_url);
-    // Earlier releases allowed duplicates, and such a member must be able to restart.
+    // Earlier releases let two members have the same URL. If this node is one of them, it must
+    // still be able to restart.
     if owners.clone().any(|member| Some(member.id) == id) {
         return Ok(());
     }
@@ -285,8 +291,9 @@ fn was_used(id: u64, status: &Status) -> bool {
     UsedIds(status.used_ids.clone()).contains(id)
 }
 
-/// Whether `status` is from a leader whose latest membership lacks this former member. The node
-/// discards its data only once a later status shows that this [`is_committed`].
+/// Whether `status` is from a leader whose latest membership no longer includes node `id`. That
+/// membership may be uncommitted, so the node keeps its data until [`is_committed`] holds for a
+/// later status of the same leader.
 #[must_use]
 pub fn has_removed(status: &Status, id: u64) -> bool {
     status.leader == Some(status.node)
@@ -294,7 +301,8 @@ pub fn has_removed(status: &Status, id: u64) -> bool {
         && status.members.iter().all(|member| member.id != id)
 }
 
-/// Whether the same leader has committed everything that was in its log `before`.
+/// Whether `now` is from the same leader and term as `before`, and that leader has committed all
+/// entries that it had at the time of `before`.
 #[must_use]
 pub fn is_committed(before: &Status, now: &Status) -> bool {
     (now.node, now.term) == (before.node, before.term) && now.commit >= before.last

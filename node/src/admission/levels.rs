@@ -25,10 +25,10 @@
 //! - For the same reason the layout of the data directory rises to that level: an older version
 //!   does not open it.
 //!
-//! **To add something that older versions do not understand**: add a row, raise `LEVEL`, and
-//! write the new form only if `all_support` it. A new request format gets the number of its
-//! level. A request that a member cannot read is rejected, and the error names the node that has to be
-//! upgraded.
+//! **To add something that older versions do not understand**: add a row, raise `LEVEL`, and write
+//! the new form only if `require_if_supported` returns true. A new request format gets the number
+//! of its level. A request that a member cannot read is rejected, and the error names the node that
+//! has to be upgraded.
 
 use super::HandshakeError;
 use raftwerk_core::{Entry, EntryBody, Members, Payload};
@@ -45,10 +45,12 @@ pub const FIRST_LEVEL: u8 = 2;
 /// The lowest level that a server accepts from a peer. Stored data of every level remains readable.
 pub const MIN_PEER_LEVEL: u8 = 6;
 
-/// The levels of a node, of its peers and of its log.
+/// The feature levels of this node, its peers and its log. A feature level is a number that says
+/// which formats a version can read: level N reads request formats up to N.
 #[derive(Clone, Debug)]
 pub struct Levels {
     me: u64,
+    /// The level of this node.
     local: u8,
     /// The last known level of each peer.
     peers: BTreeMap<u64, u8>,
@@ -121,16 +123,19 @@ impl Levels {
         self.require(store.request_version());
     }
 
-    /// The lowest level among the members, and that member. An unknown level counts as the first.
+    /// The lowest level among the members, and the ID of a member with that level. A member that
+    /// never connected is assumed to run the first release.
     fn oldest(&self, members: &Members) -> Option<(u8, u64)> {
         let members = members.all().into_iter();
         let levels = members.map(|node| (self.of(node.0).unwrap_or(FIRST_LEVEL), node.0));
         levels.min()
     }
 
-    /// Whether all members support this level. If so, older nodes are rejected from now on.
-    fn all_support(&mut self, level: u8, members: &Members) -> bool {
-        // A level that the log already contains does not wait for a member that never connected.
+    /// Returns whether all members support this feature level. If so, the level becomes required,
+    /// and older nodes are rejected from now on.
+    fn require_if_supported(&mut self, level: u8, members: &Members) -> bool {
+        // If the log already requires this level, there is no need to wait for a member whose level
+        // is unknown: that member is rejected if it turns out to be older.
         let all = level <= self.required
             || level <= self.oldest(members).map_or(FIRST_LEVEL, |(level, _)| level);
         if all {
@@ -139,15 +144,19 @@ impl Levels {
         all
     }
 
-    /// Checks that all members can read a request. If they all support a newer format than the
-    /// store uses (`store_format`), this also re-encodes the request in that format, because
-    /// applying it enables the format's features. Any request may enable format 6 (imports). Only
-    /// compactions and migrations may enable format 7 (the lease log), and only migrations format
-    /// 8.
+    /// Checks that all members can read a request, and returns the request to propose.
+    ///
+    /// A store enables the features of a format when it first applies a request in that format. So
+    /// if all members support a newer format than the store uses (`store_format`), the request is
+    /// re-encoded in the newest such format that it may enable:
+    ///
+    /// - Format 6 (`IMPORT_VERSION`): any request.
+    /// - Format 7 (`LEASE_LOG_VERSION`): a compaction or a key migration.
+    /// - Format 8 (`MIGRATED_VERSION`): only a key migration.
     ///
     /// # Errors
     ///
-    /// Returns the oldest member if it cannot read the request.
+    /// Returns the ID of the member with the lowest level, if that member cannot read the request.
     pub fn negotiate_format(
         &mut self,
         request: Payload,
@@ -162,14 +171,14 @@ impl Levels {
             if format > store_format
                 && format <= self.local
                 && request_may_enable
-                && self.all_support(format, members)
+                && self.require_if_supported(format, members)
                 && let Some(upgraded) = Request::upgrade_format(&request, format)
             {
                 return Ok(upgraded.into());
             }
         }
         let level = Request::version_of(&request);
-        if self.all_support(level, members) {
+        if self.require_if_supported(level, members) {
             return Ok(request);
         }
         Err(self.oldest(members).map_or(self.me, |(_, member)| member))
@@ -192,19 +201,25 @@ mod tests {
     use raftwerk_core::NodeId;
     use raftwerk_kv::{Command, Detail, Transaction};
 
+    /// The ID of the only other node.
+    const PEER: u64 = 2;
+
+    /// The request format of a store that needs no upgrade at level 6.
+    const STORE_FORMAT: u8 = 6;
+
     /// Node 1 at feature level 6, with no known peers. Level N can read request formats up to N.
     fn levels() -> Levels {
         Levels::new(1, 6, BTreeMap::new(), FIRST_LEVEL)
     }
 
-    /// The format in which node 1 proposes a request, if nodes 1 to `last_member` are members.
+    /// The format in which node 1 proposes a request, or the ID of a member that cannot read it.
     fn proposed_format(
         levels: &mut Levels,
         request: Vec<u8>,
-        last_member: u64,
+        member_ids: &[u64],
         store_format: u8,
     ) -> Result<u8, u64> {
-        let members = Members::of_voters((1..=last_member).map(NodeId));
+        let members = Members::of_voters(member_ids.iter().copied().map(NodeId));
         let entry = levels.negotiate_format(request.into(), &members, store_format);
         entry.map(|entry| Request::version_of(&entry))
     }
@@ -213,25 +228,25 @@ mod tests {
         Request::tagged(9, 1, Command::put("x", "1")).encode_with(Detail::Revisions)
     }
 
-    /// A request of format 3 is rejected with `Err(2)`, naming node 2, until that node reports level
-    /// 3. A peer that never connected may run the first release, which has level 2.
+    /// A request of format 3 is rejected until the peer reports level 3. A peer that never
+    /// connected may run the first release, which has level 2.
     #[test]
     fn nothing_above_the_lowest_level_is_proposed() {
         let mut levels = levels();
         assert_eq!(
-            proposed_format(&mut levels, format_3_request(), 2, 6),
-            Err(2)
+            proposed_format(&mut levels, format_3_request(), &[1, PEER], STORE_FORMAT),
+            Err(PEER)
         );
-        assert_eq!(levels.of(2), None, "never connected");
-        assert!(levels.record_peer(2, 2) && !levels.record_peer(2, 2));
+        assert_eq!(levels.of(PEER), None, "never connected");
+        assert!(levels.record_peer(PEER, 2) && !levels.record_peer(PEER, 2));
         assert_eq!(
-            proposed_format(&mut levels, format_3_request(), 2, 6),
-            Err(2)
+            proposed_format(&mut levels, format_3_request(), &[1, PEER], STORE_FORMAT),
+            Err(PEER)
         );
-        assert_eq!(levels.check(2), Ok(()), "the log holds nothing newer");
-        levels.record_peer(2, 3);
+        assert_eq!(levels.check(PEER), Ok(()), "the log holds nothing newer");
+        levels.record_peer(PEER, 3);
         assert_eq!(
-            proposed_format(&mut levels, format_3_request(), 2, 6),
+            proposed_format(&mut levels, format_3_request(), &[1, PEER], STORE_FORMAT),
             Ok(3)
         );
     }
@@ -243,25 +258,25 @@ mod tests {
         let transaction = Command::Transaction(Transaction::default());
         let put = Command::put("x", "1");
         let large_put = Command::put("x", vec![0; raftwerk_kv::MAX_LARGE_VALUE_BYTES]);
-        // Each case has node 2's level, the command, the store's format, and the proposed format.
-        // `Err(2)` means that node 2 is too old for the command.
+        // Each case has the peer's level, the command, the store's format (0 for a new store), and
+        // the proposed format. `Err(PEER)` means that the peer is too old for the command.
         for (level, command, store_format, expected) in [
-            (3, &transaction, 0, Err(2)),
+            (3, &transaction, 0, Err(PEER)),
             (3, &put, 0, Ok(2)),
             (4, &transaction, 6, Ok(4)),
             (4, &put, 6, Ok(2)),
             (4, &put, 0, Ok(2)),
-            (4, &large_put, 0, Err(2)),
+            (4, &large_put, 0, Err(PEER)),
             (5, &large_put, 0, Ok(5)),
             (5, &put, 5, Ok(2)),
             (6, &put, 0, Ok(6)),
             (6, &put, 5, Ok(6)),
             (6, &put, 6, Ok(2)),
         ] {
-            levels.record_peer(2, level);
+            levels.record_peer(PEER, level);
             let request = Request::from(command.clone()).encode();
             assert_eq!(
-                proposed_format(&mut levels, request, 2, store_format),
+                proposed_format(&mut levels, request, &[1, PEER], store_format),
                 expected,
                 "{level}"
             );
@@ -269,14 +284,15 @@ mod tests {
     }
 
     /// The store is at format 6. A plain put stays in its oldest format, a compaction may enable
-    /// format 7, and a key migration may enable 7 or 8, as far as node 2's level allows.
+    /// format 7, and a key migration may enable 7 or 8, as far as the peer's level allows.
     #[test]
     fn migrations_and_compactions_use_newer_formats() {
         let mut levels = Levels::new(1, 8, BTreeMap::new(), FIRST_LEVEL);
         let put = Command::put("x", "1");
+        // `void` is a key migration step that has no effect.
         let migration = Command::void();
         let compact = Command::Compact { revision: 2 };
-        // Each case has node 2's level, the command, and the proposed format.
+        // Each case has the peer's level, the command, and the proposed format.
         for (level, command, expected) in [
             (7, &put, 2),
             (6, &migration, 6),
@@ -286,34 +302,37 @@ mod tests {
             (8, &compact, 7),
             (8, &migration, 8),
         ] {
-            levels.record_peer(2, level);
+            levels.record_peer(PEER, level);
             let request = Request::from(command.clone()).encode();
-            assert_eq!(proposed_format(&mut levels, request, 2, 6), Ok(expected));
+            assert_eq!(
+                proposed_format(&mut levels, request, &[1, PEER], STORE_FORMAT),
+                Ok(expected)
+            );
         }
     }
 
-    /// Node 1, the only member, proposes an entry of format 3. From then on it rejects node 2 at
+    /// Node 1, the only member, proposes an entry of format 3. From then on it rejects a peer at
     /// level 2, even before that entry is written.
     #[test]
     fn older_nodes_are_refused_once_the_log_holds_newer_entries() {
         let mut levels = levels();
-        levels.record_peer(2, 2);
+        levels.record_peer(PEER, 2);
         assert_eq!(
-            proposed_format(&mut levels, format_3_request(), 1, 6),
+            proposed_format(&mut levels, format_3_request(), &[1], STORE_FORMAT),
             Ok(3)
         );
-        let node = 2;
+        let node = PEER;
         let level = 2;
         let needed = 3;
         assert_eq!(
-            levels.check(2),
+            levels.check(PEER),
             Err(HandshakeError::TooOld {
                 node,
                 level,
                 needed
             })
         );
-        levels.record_peer(2, 4);
-        assert_eq!(levels.check(2), Ok(()));
+        levels.record_peer(PEER, 4);
+        assert_eq!(levels.check(PEER), Ok(()));
     }
 }

@@ -15,11 +15,12 @@
 //! loss. A node that accepts such a report permanently stops voting, leading and serving, and
 //! records the reporters in `forgot.json`.
 //!
-//! It accepts a report from any peer in the first minute after starting with a blank log, and from
-//! a leader at any time, because a leader represents a majority. A second cluster that formed while
-//! all informed nodes were down therefore stops when they return. Other reports are ignored: the
-//! peer may be left over from an earlier cluster, or may have seen another node that was started
-//! with this ID by mistake.
+//! A node that started with an empty log trusts a report from any peer during its first minute.
+//! Every node trusts a report from a leader at any time, because a leader represents a majority. If
+//! wiped nodes form a second cluster while all nodes that knew them are down, that cluster
+//! therefore stops when those nodes return. Other reports are ignored: the reporter may be left
+//! over from an earlier cluster, or may have seen another node that was started with this ID by
+//! mistake.
 
 use super::{Exclusion, HandshakeError, StartState};
 use raftwerk_core::{Span, Term, Time};
@@ -32,7 +33,8 @@ const NEW_NODE_PERIOD: Span = Span::millis(60_000);
 /// The limit on remembered peers. At about 35 bytes each, the file stays within its read limit.
 pub const MAX_KNOWN_PEERS: usize = 1_024;
 
-/// Each peer's disk ID at first contact, in hexadecimal.
+/// Each peer's disk ID at first contact, in hexadecimal. A disk ID is a random number that
+/// identifies a data directory, so a peer with a different disk ID has lost its data.
 pub type PeerDiskIds = BTreeMap<u64, String>;
 
 /// Decides whether this node may participate in Raft, and which peers it accepts.
@@ -40,11 +42,11 @@ pub type PeerDiskIds = BTreeMap<u64, String>;
 pub struct Admission {
     peer_disks: PeerDiskIds,
     /// The peers that have yet to accept this node's handshake.
-    unconfirmed_by: BTreeSet<u64>,
+    awaited_peers: BTreeSet<u64>,
     /// The peers that reported that this node lost its data.
     reporters: BTreeSet<u64>,
-    /// The start time, if the node started with a blank log.
-    blank_since: Option<Time>,
+    /// When the node started, if its log showed no earlier part in Raft at that time.
+    empty_start_time: Option<Time>,
     /// A Raft message has shown that the cluster has held an election.
     has_seen_election: bool,
     removed: bool,
@@ -65,18 +67,20 @@ impl Admission {
 
     /// Call once at startup.
     pub fn start(&mut self, now: Time, start: &StartState) {
-        self.unconfirmed_by = start.required_peers.iter().copied().collect();
-        self.blank_since = start.is_blank.then_some(now);
+        self.awaited_peers = start.required_peers.iter().copied().collect();
+        self.empty_start_time = start.has_no_history.then_some(now);
     }
 
-    /// Whether the node is *open*, which means that it accepts Raft messages.
+    /// Whether the node is *open*, which means that it accepts Raft messages. It is open once all
+    /// required peers have accepted its handshake, unless a peer has reported that it lost its
+    /// data.
     #[must_use]
     pub fn is_open(&self) -> bool {
-        self.unconfirmed_by.is_empty() && self.reporters.is_empty()
+        self.awaited_peers.is_empty() && self.reporters.is_empty()
     }
 
-    /// Records a Raft message that was dropped while the node is not open. Returns true if it is
-    /// the first sign that the cluster has started.
+    /// Records the term of a Raft message that was dropped because this node may not take part yet.
+    /// Returns true if this is the first sign that the cluster has held an election.
     pub fn on_message_dropped(&mut self, term: Term) -> bool {
         // Term 0 means that there has been no election yet.
         term.0 > 0 && !std::mem::replace(&mut self.has_seen_election, true)
@@ -93,12 +97,14 @@ impl Admission {
         self.removed
     }
 
-    /// Checks that a peer has its known disk ID and the same initial members. The disk is checked
-    /// first, so that a node learns of its data loss whatever its flags are.
+    /// Checks that a connecting peer has the same disk ID as before, and the same initial members
+    /// as this node. A changed disk ID means that the peer has lost its data. That is checked
+    /// first, so that the peer learns of its loss even if it was restarted with other initial
+    /// members.
     ///
-    /// For a new peer, returns the updated disk table. Persist it and pass it to
-    /// [`Self::set_known_peers`] before accepting messages. A full table evicts the lowest ID
-    /// that is not `needed`, since IDs grow and are never reused.
+    /// If the peer's disk ID is not recorded yet, returns the updated table of disk IDs. Persist
+    /// the table and pass it to [`Self::set_known_peers`] before accepting messages. A full table
+    /// evicts the lowest node ID that is not `needed`, since IDs grow and are never reused.
     ///
     /// # Errors
     ///
@@ -124,17 +130,18 @@ impl Admission {
         }
         let mut updated = self.peer_disks.clone();
         while updated.len() >= MAX_KNOWN_PEERS {
-            let old = updated.keys().copied().find(|id| !needed(*id));
-            updated.remove(&old.ok_or(HandshakeError::TooManyPeers)?);
+            let evicted = updated.keys().copied().find(|id| !needed(*id));
+            updated.remove(&evicted.ok_or(HandshakeError::TooManyPeers)?);
         }
         updated.insert(node, disk);
         Ok(Some(updated))
     }
 
-    /// Whether a peer's disk ID may change. Nothing can be lost before the first election, so a
-    /// failed first start can be repeated on one node.
+    /// Whether a peer may return with a new disk ID. That is allowed only while this node still
+    /// waits for the other initial members and has seen no election. The peer cannot have forgotten
+    /// a vote then, so an operator may wipe one node and repeat its failed first start.
     fn tolerates_disk_change(&self) -> bool {
-        !self.has_seen_election && !self.unconfirmed_by.is_empty()
+        !self.has_seen_election && !self.awaited_peers.is_empty()
     }
 
     /// Installs the table from [`Self::check_peer`], once it is durable.
@@ -147,25 +154,29 @@ impl Admission {
         self.peer_disks.keys().copied()
     }
 
-    /// Records that a peer accepted this node's handshake, so it knows no other disk ID for it.
-    /// Returns true if that opens this node.
+    /// Records that a peer accepted this node's handshake, which shows that the peer never saw this
+    /// node with another disk ID. Returns true if this was the last awaited peer, and this node now
+    /// takes part in Raft.
     pub fn on_handshake_accepted(&mut self, node: u64) -> bool {
-        self.unconfirmed_by.remove(&node) && self.is_open()
+        self.awaited_peers.remove(&node) && self.is_open()
     }
 
-    /// Handles a peer's report that this node had a different disk. Returns true if the report is
-    /// new and trusted. The core then stops ([`Input::DataLost`](crate::Input::DataLost)), and the
-    /// driver persists [`Self::data_loss_reporters`].
+    /// Handles a peer's report that it knew this node with another disk ID, so that this node has
+    /// lost its data. Returns true if the report is trusted and is the first from that peer. The
+    /// core then stops ([`Input::DataLost`](crate::Input::DataLost)), and the driver persists
+    /// [`Self::data_loss_reporters`].
     pub fn on_data_loss_reported(
         &mut self,
         now: Time,
         reporter: u64,
         reporter_is_leader: bool,
     ) -> bool {
-        let is_new = self
-            .blank_since
+        // A reporter that does not lead may be left over from an earlier cluster. Trust it only if
+        // this node has just started with an empty log.
+        let has_just_started_empty = self
+            .empty_start_time
             .is_some_and(|since| now.since(since) < NEW_NODE_PERIOD);
-        (reporter_is_leader || is_new) && self.reporters.insert(reporter)
+        (reporter_is_leader || has_just_started_empty) && self.reporters.insert(reporter)
     }
 
     /// The peers that reported that this node lost its data.
@@ -180,7 +191,7 @@ impl Admission {
         !self.reporters.is_empty()
     }
 
-    /// Whether the node is open and was not removed.
+    /// Whether the node accepts Raft messages and was not removed.
     #[must_use]
     pub fn is_participating(&self) -> bool {
         self.is_open() && !self.removed
@@ -200,7 +211,7 @@ impl Admission {
             })
         } else {
             Some(Exclusion::Waiting(
-                self.unconfirmed_by.iter().copied().collect(),
+                self.awaited_peers.iter().copied().collect(),
             ))
         }
     }
@@ -225,13 +236,20 @@ mod tests {
         }
     }
 
-    /// Starts `admission` at time 0, waiting for handshakes from `required_peers`. `is_blank` means
-    /// that the node's log is empty.
-    fn started(mut admission: Admission, required_peers: &[u64], is_blank: bool) -> Admission {
+    /// The state of the node's log when it starts.
+    #[derive(Clone, Copy, PartialEq, Eq)]
+    enum Log {
+        Empty,
+        Used,
+    }
+
+    /// Starts `admission` at time 0, waiting for handshakes from `required_peers`.
+    fn started(mut admission: Admission, required_peers: &[u64], log: Log) -> Admission {
+        let has_no_history = log == Log::Empty;
         let start = StartState {
             required_peers: required_peers.to_vec(),
-            is_new: is_blank,
-            is_blank,
+            is_new: has_no_history,
+            has_no_history,
         };
         admission.start(Time(0), &start);
         admission
@@ -249,7 +267,7 @@ mod tests {
     /// 4 is not an initial member, so it does not count.
     #[test]
     fn new_node_waits_for_all_initial_members() {
-        let mut admission = started(Admission::default(), &[1, 3], true);
+        let mut admission = started(Admission::default(), &[1, 3], Log::Empty);
         let unused_marker_path = String::new;
         assert!(!admission.on_handshake_accepted(3) && !admission.on_handshake_accepted(4));
         assert_eq!(
@@ -263,7 +281,7 @@ mod tests {
     /// Before any election, a peer that returns with a new disk ID cannot have forgotten a vote.
     #[test]
     fn disk_may_change_only_before_first_election() {
-        let mut admission = started(Admission::default(), &[1, 3], true);
+        let mut admission = started(Admission::default(), &[1, 3], Log::Empty);
         for disk_id in [5, 6] {
             // The node still drops Raft messages, but their term shows whether an election was
             // held.
@@ -298,7 +316,8 @@ mod tests {
         }
     }
 
-    /// The table of known peers is full, and one more connects. Peer 1 is needed, so peer 2 goes.
+    /// The table of known peers is full, and one more connects. It is rejected if all known peers
+    /// are needed. If only peer 1 is needed, as in `handshake`, peer 2 is evicted.
     #[test]
     fn full_table_evicts_lowest_unneeded_peer() {
         let max = MAX_KNOWN_PEERS as u64;
@@ -319,16 +338,18 @@ mod tests {
     /// later handshake nor a restart lets the node take part in Raft again.
     #[test]
     fn node_that_lost_data_stays_excluded() {
-        let mut admission = started(Admission::default(), &[1], true);
-        assert!(admission.on_data_loss_reported(Time(0), 3, false));
+        let mut admission = started(Admission::default(), &[1], Log::Empty);
+        let reporter = 3;
+        let is_leader = false;
+        assert!(admission.on_data_loss_reported(Time(0), reporter, is_leader));
         assert!(
-            !admission.on_data_loss_reported(Time(0), 3, false),
+            !admission.on_data_loss_reported(Time(0), reporter, is_leader),
             "reported only once"
         );
         assert!(!admission.on_handshake_accepted(1) && !admission.is_open());
 
         let restarted = Admission::new(PeerDiskIds::new(), admission.data_loss_reporters(), false);
-        let mut restarted = started(restarted, &[], false);
+        let mut restarted = started(restarted, &[], Log::Used);
         assert!(!restarted.on_handshake_accepted(1) && !restarted.is_open());
         assert!(
             !restarted.tolerates_disk_change(),
@@ -337,13 +358,19 @@ mod tests {
     }
 
     /// A node with a log, or one that has run for a while, trusts node 4's data loss report only if
-    /// node 4 leads (the last argument). Otherwise it may be left over from an earlier cluster.
+    /// node 4 leads. Otherwise node 4 may be left over from an earlier cluster.
     #[test]
     fn only_leader_can_exclude_established_node() {
-        for (is_blank, now) in [(false, Time(0)), (true, Time(0) + NEW_NODE_PERIOD)] {
-            let mut admission = started(Admission::default(), &[], is_blank);
-            assert!(!admission.on_data_loss_reported(now, 4, false) && admission.is_open());
-            assert!(admission.on_data_loss_reported(now, 4, true) && !admission.is_open());
+        for (log, now) in [
+            (Log::Used, Time(0)),
+            (Log::Empty, Time(0) + NEW_NODE_PERIOD),
+        ] {
+            let mut admission = started(Admission::default(), &[], log);
+            for is_leader in [false, true] {
+                let is_trusted = admission.on_data_loss_reported(now, 4, is_leader);
+                assert_eq!(is_trusted, is_leader);
+                assert_eq!(admission.is_open(), !is_trusted);
+            }
         }
     }
 }

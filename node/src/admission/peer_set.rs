@@ -13,8 +13,8 @@ pub struct PeerSet {
     is_removed: bool,
     /// When a removed node closes its connections.
     leave_at: Option<Time>,
-    /// Whether the leader was still contacting removed nodes at the last update; `None`: the members
-    /// have changed since.
+    /// Whether this node, as the leader, was notifying removed nodes when `update` last computed
+    /// the peers. `None` forces the next `update` to compute them again.
     was_notifying_removed: Option<bool>,
 }
 
@@ -48,13 +48,15 @@ impl PeerSet {
                     // Make the next `update` compute the peers again.
                     self.was_notifying_removed = None;
                 }
-                // The node is a member again, so its removal entry was lost in a leader change.
+                // If a removed node is a member again, a new leader has dropped the entry that
+                // removed it.
                 let is_removal_undone = self.is_removed && membership.members.contains(view.id());
-                is_removal_undone.then(|| {
-                    self.is_removed = false;
-                    self.leave_at = None;
-                    self.is_removed
-                })
+                if !is_removal_undone {
+                    return None;
+                }
+                self.is_removed = false;
+                self.leave_at = None;
+                Some(false)
             }
             _ => None,
         }

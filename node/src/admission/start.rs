@@ -19,14 +19,18 @@ pub fn initial_log(joins: bool, initial_members: &[u64]) -> Durable {
     ))
 }
 
-/// What the log says about whether a starting node may have lost its data.
+/// What the log of a starting node says about its past. A node that seems never to have run may
+/// really be new, or may have lost its data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StartState {
-    /// It is an initial member that has never voted or stored a term.
+    /// The node has no term, vote or snapshot. An initial member starts like this. A joining node
+    /// does not, because its log is created with term 1.
     pub is_new: bool,
-    /// It has made no Raft promises that it knows of. This also holds for a joining node.
-    pub is_blank: bool,
-    /// The peers that must accept its handshake first: all other initial members, if it is new.
+    /// Nothing shows that the node has ever taken part in Raft. This holds if it `is_new`, and also
+    /// for a joining node that has not received an entry yet.
+    pub has_no_history: bool,
+    /// The peers that must accept the node's handshake before it takes part in Raft: all other
+    /// initial members if it `is_new`, and otherwise none.
     pub required_peers: Vec<u64>,
 }
 
@@ -35,13 +39,14 @@ impl StartState {
     #[must_use]
     pub fn of(me: u64, initial_members: &[u64], log: &Durable) -> StartState {
         let is_new = log.hard_state == HardState::default() && log.snapshot.is_none();
-        let is_empty = log.snapshot.is_none() && log.entries.is_empty();
-        // A suspect log lost entries to corruption, so being empty does not make it blank.
-        let is_suspect = matches!(log.condition, Condition::Suspect(_));
+        let has_no_entries = log.snapshot.is_none() && log.entries.is_empty();
+        // A "suspect" log has lost entries to corruption, so it may have had some although it is
+        // empty now.
+        let has_lost_entries = matches!(log.condition, Condition::Suspect(_));
         let initial_members = initial_members.iter().copied();
         StartState {
             is_new,
-            is_blank: is_new || (is_empty && !is_suspect),
+            has_no_history: is_new || (has_no_entries && !has_lost_entries),
             required_peers: initial_members.filter(|id| is_new && *id != me).collect(),
         }
     }
@@ -50,10 +55,13 @@ impl StartState {
 /// Why a node requests to be added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum JoinRequest {
-    /// Its log has never listed it as a member. If its ID is rejected, it can never join.
+    /// The node's log does not list it as a member. If the cluster rejects its ID, it can never
+    /// join.
     New,
-    /// Its log lists it as a learner, but that entry may have been lost with its leader, and then
-    /// no node would contact it. If its ID is rejected as used, it was added after all.
+    /// The node has restarted, and its log lists it as a learner in an entry that may be
+    /// uncommitted. If a new leader has dropped that entry, nobody will contact the node, so it
+    /// requests to be added again. A rejection of its ID as already used then means that the entry
+    /// did commit.
     Unconfirmed,
 }
 
@@ -70,7 +78,8 @@ pub fn join_request(raft: &Raft, removed: bool) -> Option<JoinRequest> {
     else {
         return Some(JoinRequest::New);
     };
-    // A node is promoted only after the entry that added it is committed.
+    // If the node is a voter, the entry that added it as a learner is committed, because a
+    // promotion waits for that.
     let is_committed =
         membership.members.is_voter(view.id()) || membership.index() <= view.commit();
     (!is_committed).then_some(JoinRequest::Unconfirmed)

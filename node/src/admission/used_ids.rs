@@ -28,8 +28,9 @@ impl UsedIds {
         ranges.any(|[first, last]| (*first..=*last).contains(&id))
     }
 
-    /// Adds ranges, and returns whether the set changed. Beyond the limit, the lowest ranges are
-    /// merged, which harmlessly retires the IDs between them.
+    /// Adds inclusive ranges of IDs, and returns whether the set changed. If there are more than
+    /// `MAX_RANGES`, the lowest ranges are merged. The IDs between them then count as used, which
+    /// is harmless.
     pub fn add(&mut self, ranges: impl IntoIterator<Item = [u64; 2]>) -> bool {
         let mut all = self.0.clone();
         all.extend(ranges.into_iter().filter(|[first, last]| first <= last));
@@ -78,13 +79,14 @@ mod tests {
 
     #[test]
     fn the_next_id_is_neither_used_nor_known_nor_reserved() {
-        let next = |known: &[u64], last| {
-            UsedIds(vec![[1, 3], [6, 6]]).next_free(known.iter().copied(), last)
-        };
-        assert_eq!([next(&[], 0), next(&[4], 0), next(&[5], 4)], [4, 5, 7]);
+        for (known, last_reserved, expected) in [(None, 0, 4), (Some(4), 0, 5), (Some(5), 4, 7)] {
+            let used = UsedIds(vec![[1, 3], [6, 6]]);
+            assert_eq!(used.next_free(known.into_iter(), last_reserved), expected);
+        }
     }
 
-    /// The file must stay readable however sparse the IDs are.
+    /// Every second ID is used, which gives 2,000 ranges. Their number is capped, so that the
+    /// stored list stays small enough to be read.
     #[test]
     fn no_used_id_is_forgotten_when_there_are_too_many_ranges() {
         let base = (1 << 53) - 4_000;

@@ -51,10 +51,11 @@ impl AttemptOutcome {
         })
     }
 
-    /// Classifies a failed read.
+    /// Classifies a failed read. `needs_leader` is false for a read that any replica can serve.
     #[must_use]
     pub fn from_read(err: ReadError, needs_leader: bool) -> AttemptOutcome {
         match err {
+            // No quorum or leader responded to this replica in time. Another attempt may succeed.
             ReadError::Rejected(Refusal::TimedOut) if !needs_leader => AttemptOutcome::NotExecuted,
             ReadError::Rejected(err) => AttemptOutcome::from_rejection(err),
             ReadError::Starting => AttemptOutcome::Unready,

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::ReadError;
-use raftwerk_core::Refusal;
+use raftwerk_core::{NodeId, Refusal, Term};
 use raftwerk_wire::problem::ErrorKind;
 
 const NO_LEADER: Leadership = Leadership {
@@ -10,7 +10,7 @@ const NO_LEADER: Leadership = Leadership {
     leader: None,
 };
 
-fn led_by(node: u64, term: u64) -> Leadership {
+fn led_by(NodeId(node): NodeId, Term(term): Term) -> Leadership {
     let leader = Some(node);
     Leadership { term, leader }
 }
@@ -34,15 +34,15 @@ fn for_leader(effect: Effect) -> Retry<Error> {
     retry(Executor::Leader, effect, RetryWindow::Short)
 }
 
-/// A forwarded attempt at the leader of `term`, which times out at `until`.
-fn forward_to(node: u64, term: u64, until: u64) -> RetryStep<Error> {
-    let until = ms(until);
+/// A forwarded attempt at this leader, which times out at `until`.
+fn forward_to(leadership: Leadership, until: Time) -> RetryStep<Error> {
+    let node = leadership.leader.unwrap();
+    let term = leadership.term;
     RetryStep::Forward { node, term, until }
 }
 
 /// A wait that ends at `until`, or when a leader after `term` is known.
-fn wait(until: u64, term: u64) -> RetryStep<Error> {
-    let until = ms(until);
+fn wait(until: Time, Term(term): Term) -> RetryStep<Error> {
     RetryStep::Wait { until, term }
 }
 
@@ -78,49 +78,65 @@ fn run(
 /// replica's leader hint at once, but pauses before following a second one. Times are in ms.
 #[test]
 fn request_follows_known_leader_or_hint() {
-    // The helpers are `led_by(node, term)`, `forward_to(node, term, timeout)` and
-    // `wait(until, term)`.
     let local = RetryStep::Local { until: ms(5_000) };
     let first = |known| for_leader(Effect::Once).next(ms(0), known);
-    assert_eq!(first(led_by(2, 3)), forward_to(2, 3, 4_500));
-    assert_eq!(first(led_by(1, 3)), local);
+    assert_eq!(
+        first(led_by(NodeId(2), Term(3))),
+        forward_to(led_by(NodeId(2), Term(3)), ms(4_500))
+    );
+    assert_eq!(first(led_by(NodeId(1), Term(3))), local);
     let mut retry = for_leader(Effect::Once);
     assert_eq!(retry.next(ms(0), NO_LEADER), local);
-    let hint = AttemptOutcome::NotLeader(led_by(3, 2));
+    let hint = AttemptOutcome::NotLeader(led_by(NodeId(3), Term(2)));
     assert_eq!(
         retry.after_failure(ms(1), NO_LEADER, hint, ""),
-        forward_to(3, 2, 4_500)
+        forward_to(led_by(NodeId(3), Term(2)), ms(4_500))
     );
-    let hint = AttemptOutcome::NotLeader(led_by(2, 3));
+    let hint = AttemptOutcome::NotLeader(led_by(NodeId(2), Term(3)));
     assert_eq!(
         retry.after_failure(ms(2), NO_LEADER, hint, ""),
-        wait(202, 2)
+        wait(ms(202), Term(2))
     );
 }
 
 #[test]
 fn a_node_without_a_replica_forwards_even_to_itself() {
-    let new = || Retry::new(ms(0), None, for_leader(Effect::Once).policy);
-    assert_eq!(new().next(ms(0), led_by(1, 3)), forward_to(1, 3, 4_500));
-    assert_eq!(new().next(ms(0), NO_LEADER), wait(200, 0));
+    let local_replica = None;
+    let new = || Retry::new(ms(0), local_replica, for_leader(Effect::Once).policy);
+    assert_eq!(
+        new().next(ms(0), led_by(NodeId(1), Term(3))),
+        forward_to(led_by(NodeId(1), Term(3)), ms(4_500))
+    );
+    assert_eq!(new().next(ms(0), NO_LEADER), wait(ms(200), Term(0)));
 }
 
-/// The helpers are `led_by(node, term)`, `forward_to(node, term, timeout)` and `wait(until, term)`,
-/// with times in ms.
 #[test]
 fn a_write_is_repeated_only_if_it_was_not_executed() {
     let mut retry = for_leader(Effect::Once);
-    retry.next(ms(0), led_by(2, 3));
-    let lost = retry.after_failure(ms(10), led_by(2, 3), AttemptOutcome::NotExecuted, "lost");
-    assert_eq!(lost, wait(210, 3));
-    assert_eq!(retry.next(ms(50), led_by(3, 4)), forward_to(3, 4, 4_500));
-    let unknown = retry.after_failure(ms(60), led_by(3, 4), AttemptOutcome::Unknown, "timeout");
+    retry.next(ms(0), led_by(NodeId(2), Term(3)));
+    let lost = retry.after_failure(
+        ms(10),
+        led_by(NodeId(2), Term(3)),
+        AttemptOutcome::NotExecuted,
+        "lost",
+    );
+    assert_eq!(lost, wait(ms(210), Term(3)));
+    assert_eq!(
+        retry.next(ms(50), led_by(NodeId(3), Term(4))),
+        forward_to(led_by(NodeId(3), Term(4)), ms(4_500))
+    );
+    let unknown = retry.after_failure(
+        ms(60),
+        led_by(NodeId(3), Term(4)),
+        AttemptOutcome::Unknown,
+        "timeout",
+    );
     assert_eq!(unknown, failed("timeout"));
 }
 
 #[test]
 fn a_rejection_never_hides_an_earlier_unknown_outcome() {
-    let known = led_by(2, 3);
+    let known = led_by(NodeId(2), Term(3));
     // The first attempt times out. Each case has the time (ms) and outcome of the second attempt,
     // and the error that the client must see.
     for (effect, now, second_outcome, expected) in [
@@ -143,8 +159,11 @@ fn a_rejection_never_hides_an_earlier_unknown_outcome() {
         let mut retry = for_leader(effect);
         retry.next(ms(0), known);
         let unknown = retry.after_failure(ms(10), known, AttemptOutcome::Unknown, "timeout");
-        assert_eq!(unknown, wait(210, 3));
-        assert_eq!(retry.next(ms(210), known), forward_to(2, 3, 4_500));
+        assert_eq!(unknown, wait(ms(210), Term(3)));
+        assert_eq!(
+            retry.next(ms(210), known),
+            forward_to(led_by(NodeId(2), Term(3)), ms(4_500))
+        );
         assert_eq!(
             retry.after_failure(ms(now), known, second_outcome, "rejected"),
             failed(expected)
@@ -161,7 +180,7 @@ fn a_forwarded_request_is_tried_once_and_only_here() {
             RetryWindow::Short,
         )
     };
-    let known = led_by(2, 3);
+    let known = led_by(NodeId(2), Term(3));
     // `run` fails every attempt after 1 ms, and returns the time (ms) and error at which the
     // request ends. A time of 1 therefore means that there was no retry.
     let result = run(forwarded(), known, AttemptOutcome::NotLeader(known));
@@ -177,8 +196,9 @@ fn a_forwarded_request_is_tried_once_and_only_here() {
 #[test]
 fn each_retry_window_ends() {
     let leaderless = AttemptOutcome::NotLeader(NO_LEADER);
-    let known = led_by(2, 3);
-    // When the request gives up (ms) if there is no leader, or it is unreachable, or not ready.
+    let known = led_by(NodeId(2), Term(3));
+    // Each case has a retry window, and the time (ms) at which a request gives up in three
+    // situations: there is no leader, the leader is unreachable, or the leader is not ready.
     for (retry_window, without_leader, unreachable, unready) in [
         (RetryWindow::Short, 1_000, 4_500, 1),
         (RetryWindow::Election, 7_000, 7_000, 7_000),
@@ -209,10 +229,11 @@ fn each_retry_window_ends() {
 #[test]
 fn local_read_waits_for_any_leader() {
     let local = RetryStep::Local { until: ms(4_500) };
-    let known = led_by(2, 1);
+    let known = led_by(NodeId(2), Term(1));
     let mut read = retry(Executor::Local, Effect::None, RetryWindow::Short);
     assert_eq!(read.next(ms(0), known), local);
-    let timed_out = AttemptOutcome::from_read(ReadError::Rejected(Refusal::TimedOut), false);
+    let needs_leader = false;
+    let timed_out = AttemptOutcome::from_read(ReadError::Rejected(Refusal::TimedOut), needs_leader);
     assert_eq!(
         read.after_failure(ms(10), NO_LEADER, timed_out, "no majority"),
         local
@@ -223,7 +244,7 @@ fn local_read_waits_for_any_leader() {
         AttemptOutcome::NotLeader(NO_LEADER),
         "no leader",
     );
-    assert_eq!(leaderless, wait(4_500, 0));
+    assert_eq!(leaderless, wait(ms(4_500), Term(UNTIL_ANY_LEADER)));
     assert_eq!(read.next(ms(2_000), known), local);
     let late = read.after_failure(ms(4_500), known, AttemptOutcome::Unknown, "late");
     assert_eq!(late, failed("no leader"));

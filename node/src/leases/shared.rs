@@ -8,7 +8,7 @@
 
 use super::LeaseDeadlines;
 use raftwerk_core::{Span, Time};
-use raftwerk_kv::{Command, LeaseLog, LeaseStep, SharedLease, Store};
+use raftwerk_kv::{Command, Lease, LeaseLog, LeaseStep, SharedLease, Store};
 use std::collections::BTreeSet;
 
 /// The most records read, or leases expired, at once.
@@ -17,53 +17,61 @@ const MAX_BATCH: usize = 4_096;
 /// Tracks a group's outages: gaps in leader contact that exceed the election timeout.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Availability {
-    /// An outage begins at this time, unless there is contact first. The start counts as contact.
-    until: Option<Time>,
-    /// The end of the last outage.
-    since: Time,
+    /// An outage begins at this time, unless there is leader contact first. The first update counts
+    /// as contact.
+    outage_starts_at: Option<Time>,
+    last_outage_end: Time,
 }
 
 impl Availability {
     /// `contact` is when this member last heard a leader or, as the leader, a quorum.
     pub fn update(&mut self, now: Time, contact: Option<Time>, election_timeout: Span) {
-        let until = self.until.get_or_insert(now + election_timeout);
+        let outage_starts_at = self.outage_starts_at.get_or_insert(now + election_timeout);
         if let Some(contact) = contact {
-            if contact > *until {
-                self.since = contact;
+            if contact > *outage_starts_at {
+                self.last_outage_end = contact;
             }
-            *until = (contact + election_timeout).max(*until);
+            *outage_starts_at = (contact + election_timeout).max(*outage_starts_at);
         }
     }
 
     /// When the last outage ended, or `None` during an outage.
-    pub fn since(self, now: Time) -> Option<Time> {
-        (self.until? >= now).then_some(self.since)
+    pub fn last_outage_end(self, now: Time) -> Option<Time> {
+        (self.outage_starts_at? >= now).then_some(self.last_outage_end)
     }
 }
 
-/// A leader's state for shared leases.
+/// A leader's state for shared leases, which have keys in several groups. Clients renew and revoke
+/// them in the group `main`, which records that in its *lease log* (a table in its store).
 #[derive(Clone, Debug, Default)]
 pub(super) struct SharedLeaseState {
-    /// How far this leader has read the lease log.
+    /// The sequence number of the last lease log record that this leader has read.
     last_read_sequence: u64,
     /// The end of the last outage of `main` that the deadlines account for.
     outage_end: Time,
     /// Leases whose deadline has passed, and that wait for `main` to end them. They have left the
     /// expiry queue.
     pub overdue: BTreeSet<i64>,
-    /// The next expiries bypass the lease log.
+    /// This group revokes the next batch of expired shared leases itself, instead of asking `main`.
+    /// See [`LeaseDeadlines::expire_locally`].
     expires_locally: bool,
+}
+
+/// The leases of which other groups may have copies.
+fn shared_leases(store: &Store) -> impl Iterator<Item = Lease> {
+    store.leases().filter(|lease| lease.copies.is_some())
 }
 
 impl LeaseDeadlines {
     /// Extends each shared lease to a full TTL after `outage_end`, the time at which `main` got a
-    /// leader again. Only a leader does this, so each new leader has to repeat it.
+    /// leader again, because clients could not renew before then. Followers skip this, so each new
+    /// leader of this group does it again.
     pub fn extend_after_outage(&mut self, outage_end: Time, store: &Store) {
-        if !self.is_authoritative(self.term) || outage_end <= self.leader.shared.outage_end {
+        if !self.leads_applied_term() || outage_end <= self.leader.shared.outage_end {
             return;
         }
         self.leader.shared.outage_end = outage_end;
-        for lease in store.leases().filter(|lease| lease.copies.is_some()) {
+        for lease in shared_leases(store) {
             let ttl = lease.seconds.saturating_mul(1_000_000);
             let extended_deadline = self.clock.at(outage_end).saturating_add(ttl);
             if self
@@ -77,27 +85,27 @@ impl LeaseDeadlines {
         }
     }
 
-    /// Reads the new records of the lease log, in which `main` records the renewals and ends of the
-    /// leases that several groups share. Restarts the TTL of each renewed lease. Returns the ended
-    /// leases of which this group's store still has a copy, for the caller to release.
+    /// Reads the new records of the lease log: a table in the store of `main` with the renewals and
+    /// ends of the leases that several groups share. Restarts the TTL of each renewed lease.
+    /// Returns the ended leases of which this group still has a copy, which the caller must delete.
     pub fn follow_lease_log(
         &mut self,
         log: &LeaseLog,
         store: &Store,
         now: Time,
     ) -> Vec<SharedLease> {
-        // The lease log may hold renewals, so this group must stop expiring shared leases by
-        // itself.
+        // Expiring shared leases locally is only a fallback for a cluster without a lease log. Now
+        // that one exists, it may hold renewals that this group has not read.
         self.leader.shared.expires_locally = false;
         let mut ended = Vec::new();
-        if !self.is_authoritative(self.term) {
+        if !self.leads_applied_term() {
             return ended;
         }
         // The log has dropped records that this leader never read. Any of them may have been a
         // renewal, so restart every shared lease.
         if self.leader.shared.last_read_sequence < log.truncated() {
             self.leader.shared.last_read_sequence = log.truncated();
-            for lease in store.leases().filter(|lease| lease.copies.is_some()) {
+            for lease in shared_leases(store) {
                 self.restart_ttl(&lease, now);
             }
         }
@@ -107,6 +115,7 @@ impl LeaseDeadlines {
         {
             self.leader.shared.last_read_sequence = record.sequence;
             let local = store.lease(record.lease.id);
+            // Ignore a local lease that merely has the same ID as the shared lease.
             match local.filter(|lease| lease.shared() == Some(record.lease)) {
                 Some(_) if record.has_ended => ended.push(record.lease),
                 Some(lease) => self.restart_ttl(&lease, now),
@@ -116,24 +125,27 @@ impl LeaseDeadlines {
         ended
     }
 
-    /// Makes the leader read the lease log from its start again, and account for the last outage of
-    /// `main` again. Doing so can only extend a deadline.
+    /// Makes the leader read the lease log from its start again, and repeat `extend_after_outage`.
+    /// This is always safe, because it never moves a deadline earlier.
     pub fn rewind_lease_log(&mut self) {
         self.leader.shared.outage_end = Time(0);
         self.leader.shared.last_read_sequence = 0;
     }
 
-    /// Moves the shared leases from `expired` to the overdue set, because only `main` may end them.
-    /// The first call after [`LeaseDeadlines::expire_locally`] leaves them in `expired` instead.
+    /// Moves the shared leases from `expired` to the `overdue` set, because only `main` may end
+    /// them. The exception is the first call after [`LeaseDeadlines::expire_locally`], which leaves
+    /// them in `expired` for this group to revoke.
     pub fn defer_shared_to_main(&mut self, expired: &mut Vec<i64>, store: &Store) {
-        let progress = &mut self.leader.shared;
-        if !std::mem::take(&mut progress.expires_locally) {
+        let state = &mut self.leader.shared;
+        if !std::mem::take(&mut state.expires_locally) {
             let shared = expired.extract_if(.., |id| store.shared_lease(*id).is_some());
-            progress.overdue.extend(shared);
+            state.overdue.extend(shared);
         }
     }
 
-    /// The command that asks `main` to end the overdue leases.
+    /// The command that asks `main` to end the shared leases whose deadline has passed here. It
+    /// says how far this leader has read the renewals (`seen`), so that `main` can keep a lease
+    /// that was renewed later.
     pub fn shared_expiry(&self, store: &Store) -> Option<Command> {
         let SharedLeaseState {
             last_read_sequence,

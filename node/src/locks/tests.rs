@@ -22,6 +22,7 @@ impl Queue {
         revision_of(&self.0.apply(index, 0, &entry))
     }
 
+    /// Starts a lock call with this lease, and runs it until it waits or holds the lock.
     fn call(&mut self, lease: i64) -> Waiter {
         let mut waiter = Waiter::new(b"q", lease, b"", false);
         self.run(&mut waiter);
@@ -90,6 +91,8 @@ fn key_is_removed_when_last_call_cancels() {
     assert_eq!(queue.leases(), [1]);
 }
 
+/// Two calls with lease 2 share one key. Cancelling the later call deletes that key, so the earlier
+/// call enqueues again, now behind lease 3.
 #[test]
 fn call_requeues_after_later_call_removes_key() {
     let mut queue = Queue::new();
@@ -145,6 +148,7 @@ fn a_waiter_whose_key_is_gone_gets_no_lock() {
     assert!(queue.leases().is_empty());
 }
 
+/// Lease 1 holds the lock, and its unlock is delayed until the client has acquired the lock again.
 #[test]
 fn late_unlock_does_not_release_reacquired_lock() {
     for has_unlocked in [false, true] {

@@ -153,8 +153,10 @@ impl Waiter {
             }
             State::Enqueuing { written, ahead, .. } => {
                 let mut compares = vec![written_at(&self.key, *written)];
-                // If a key was ahead in the queue, require that it still is. That proves that no
-                // earlier call with this lease has been granted the lock by the time of this write.
+                // An earlier call with this lease has written the same key. If another key was
+                // ahead of it, require that that key still exists. This proves that the earlier
+                // call has not been granted the lock, so this call may delete the key if it is
+                // cancelled.
                 let still_exists = |ahead: &KeyValue| created_at(&ahead.key, ahead.create_revision);
                 compares.extend(ahead.as_ref().map(still_exists));
                 WaiterStep::Write(only_if(compares, self.put(Some(self.value.clone()))))
@@ -261,10 +263,10 @@ impl Waiter {
         let entry = self.entry();
         let Some(own) = found.first().filter(|last| last.key == self.key) else {
             self.entry = None;
-            // The key is gone. If another call with the same lease wrote it last, that call's
-            // cleanup may have deleted it, so enqueue again. The exception is an empty queue ahead:
-            // the other call may then have acquired and released the lock, and its client would not
-            // expect to hold the lock again.
+            // This call's key is gone. If another call with the same lease wrote the key last, that
+            // call's cleanup may have deleted it, so enqueue again. But if no key is ahead in the
+            // queue, the other call may instead have acquired and released the lock. The client
+            // would not expect to hold the lock again, so this call ends.
             return if entry.is_overwritten && !found.is_empty() {
                 State::ReadingOwnKey
             } else {

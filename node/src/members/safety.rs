@@ -30,6 +30,8 @@ pub fn check_change(
     if let Some(pending) = pending(leader).filter(|_| !cancels_pending(leader, change)) {
         return Err(MembershipError::Pending(pending));
     }
+    // A node counts only if it has responded since time `since`. A "suspect" node does not, because
+    // it is still recovering entries that it lost to corruption.
     let responds = |node: NodeId| {
         let mut peers = leader.peers.iter();
         let has_responded = peers.any(|peer| {
@@ -193,7 +195,8 @@ mod tests {
     /// majority.
     #[test]
     fn change_needs_responsive_majority() {
-        // Only responses from time 100 on count, so voter 3 and learner 5 are unresponsive.
+        // Nodes 1 to 3 vote, and 4 and 5 are learners. Each pair is a peer and the time of its last
+        // response. Only responses from time 100 on count, so nodes 3 and 5 are unresponsive.
         let view = leader(&[1, 2, 3], &[4, 5], &[(2, 101), (3, 50), (4, 102), (5, 50)]);
         let no_majority = |voters: &[u64]| {
             let voters = voters.to_vec();
@@ -243,8 +246,10 @@ mod tests {
             MemberChange::Remove { id: 4 },
         ] {
             let result = check_change(&no_quorum, &change, &used(), 100);
-            let unresponsive = |err: &MembershipError| matches!(err, MembershipError::NoMajority { unreachable, .. } if *unreachable == [2, 3]);
-            assert!(result.as_ref().is_err_and(unresponsive), "{result:?}");
+            let Err(MembershipError::NoMajority { unreachable, .. }) = result else {
+                panic!("{result:?}");
+            };
+            assert_eq!(unreachable, [2, 3]);
         }
     }
 
@@ -264,9 +269,10 @@ mod tests {
             text.contains("node 4 is still 70 log entries behind"),
             "{text}"
         );
-        let same = MemberChange::Promote { id: 2 };
+        // While that change is pending, only changes that do nothing or cancel it are allowed.
+        let promote_voter = MemberChange::Promote { id: 2 };
         assert_eq!(
-            check_change(&view, &same, &used(), 0),
+            check_change(&view, &promote_voter, &used(), 0),
             Ok(()),
             "nothing to do"
         );

@@ -15,7 +15,8 @@ impl<C: Caller> Node<C> {
         &self.admission
     }
 
-    /// Gives an input to a replica. A message is dropped unless the node [is open](Admission::is_open).
+    /// Gives an input to a replica. Raft messages are dropped while this node waits for its peers
+    /// to accept it, or if it has lost its data ([`Admission::is_open`]).
     pub(super) fn input(&mut self, now: Time, group: u32, input: Input) {
         if let Input::Message(message) = &input
             && !self.admission.is_open()
@@ -66,8 +67,8 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    /// Updates the set of peers to connect to. A node that has lost its data stops its core instead,
-    /// because its membership is not the cluster's.
+    /// Updates the set of peers to connect to. A node that has lost its data stops its core
+    /// instead, because the membership in its new log may not be the cluster's.
     pub(super) fn update_peers(&mut self, now: Time) {
         let Some(main) = &mut self.groups[MAIN as usize].replica else {
             return;

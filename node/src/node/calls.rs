@@ -309,8 +309,8 @@ impl<C: Caller> Node<C> {
             RetryStep::Forward { node, term, until } => {
                 (CallState::Forwarded { node, term }, until)
             }
-            // A write waits during a backup, or behind other large writes. One that the throttle
-            // has just released must not be queued there again.
+            // A write is held back during a backup, or behind other large writes. If its state is
+            // `Throttled`, the throttle has just released it, so it must not be queued again.
             RetryStep::Local { .. }
                 if !matches!(open.state, CallState::Throttled)
                     && self.calls.throttle.delays(now, &open.call) =>
@@ -372,7 +372,8 @@ impl<C: Caller> Node<C> {
         {
             return self.fail_unstarted(id);
         }
-        // The call was authorized at a settings revision that this node cannot confirm as current.
+        // The caller's permissions were checked at a settings revision that this node cannot
+        // confirm as current.
         if call.settings.is_some() && call.settings != self[super::MAIN].current_settings() {
             return self.fail(id, AttemptOutcome::Rejected, AttemptError::StaleSettings);
         }
@@ -381,9 +382,9 @@ impl<C: Caller> Node<C> {
         if call.is_anonymous && settings.is_some_and(|settings| settings.access.enabled) {
             return self.fail(id, AttemptOutcome::Rejected, AttemptError::StaleSettings);
         }
-        // The applied settings may lag. If this node became the leader while the call waited, it
-        // may have received the entry that enables authentication, or a snapshot that covers it.
-        // The epoch is a counter that rises in both cases.
+        // The applied settings may lag. While the call waited, this node may have received the
+        // entry that enables authentication, or a snapshot that covers that entry, and then become
+        // the leader. `auth_epoch` is a counter that rises in both cases.
         if let Some(epoch) = call.auth_epoch {
             if epoch != env.auth_epoch() {
                 return self.fail(id, AttemptOutcome::Rejected, AttemptError::StaleSettings);

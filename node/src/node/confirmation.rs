@@ -12,8 +12,11 @@ use std::sync::Arc;
 const MAX_RENEW_INTERVAL: Span = Span::millis(1_000);
 const RETRY_DELAY: Span = Span::millis(50);
 
+/// Tracks the periodic read of `main` that confirms this node's range map. Without it, the replicas
+/// of a range that an operator has recovered elsewhere could keep serving clients.
 #[derive(Clone)]
 pub(super) struct Confirmation {
+    /// How long the local range replicas may run after a confirmation.
     lifetime: Span,
     state: State,
     /// When the last confirmation expires.

@@ -30,11 +30,13 @@ pub enum Work<'a> {
     Request(&'a Request),
 }
 
+/// What a node keeps for one Raft group, whether or not it runs a replica of that group.
 #[derive(Clone)]
 pub(super) struct Group {
     pub replica: Option<Box<Replica<Recipient>>>,
-    /// Input for the replica's next run.
+    /// The requests that wait for the replica's next run, each with the recipient of its reply.
     pub requests: VecDeque<(Request, Recipient)>,
+    /// The replica is the preferred leader of a new range, and should start an election.
     pub should_campaign: bool,
     pub phase: Phase,
     /// The known leader, and whether it has yet to be announced to calls and the driver.
@@ -92,10 +94,12 @@ impl<C: Caller> Node<C> {
         replica
     }
 
-    /// What [`ReplicaWork::Queued`](super::ReplicaWork::Queued) would give to a replica, for a driver that records it.
+    /// The work that the next [`ReplicaWork::Queued`](super::ReplicaWork::Queued) step would give
+    /// to a replica. A driver uses this to record its inputs.
     #[must_use]
     pub fn next_work(&self, group: u32) -> Option<Work<'_>> {
         let state = self.groups.get(group as usize)?;
+        // A term above 0 means that an election has already been held.
         if state.should_campaign && state.replica.as_ref()?.raft().view().term() == Term(0) {
             return Some(Work::Campaign);
         }
@@ -153,7 +157,7 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    /// Lets the replica of a new range campaign, unless it has seen a term.
+    /// Lets the replica of a new range start an election, unless one has already been held.
     pub(super) fn campaign(&mut self, group: u32) {
         let state = self.group(group);
         if state.replica.is_some() {
@@ -186,10 +190,11 @@ impl<C: Caller> Node<C> {
         member: Option<NodeId>,
     ) {
         let leader = match member {
+            // The members of a range are replica IDs, which the range map translates to node IDs.
             Some(NodeId(replica)) if group != MAIN => {
                 let range = self.view().map.group(group);
-                // If the map is too old to know that replica, its leader report will identify the
-                // node.
+                // If the map is too old to list that replica, wait for the leader's own report,
+                // which names its node.
                 let Some(node) = range.and_then(|range| range.node_of(replica)) else {
                     return;
                 };
@@ -200,8 +205,8 @@ impl<C: Caller> Node<C> {
         self.set_leader(group, Leadership { term, leader });
     }
 
-    /// Updates the known leader. For a range, a leader report may be ahead of the local replica, so
-    /// older terms are ignored.
+    /// Updates the known leader of a group. This node also learns a range's leader from that
+    /// leader's reports, which may be ahead of the local replica, so an older term is ignored.
     fn set_leader(&mut self, group: u32, leadership: Leadership) {
         let state = self.group(group);
         if (group == MAIN || leadership.term >= state.leader.term) && leadership != state.leader {

@@ -76,14 +76,16 @@ pub struct Call {
     pub replica: LocalReplicaPolicy,
     /// How long it may queue at an overloaded leader, in addition to its timeouts.
     pub queue_for: Span,
-    /// For a write to `main`: the settings revision that authorized it. Unless the leader can tell that
-    /// this revision is current, the call fails with [`AttemptError::StaleSettings`].
+    /// For a write to `main`: the revision of the settings (users and roles) against which the
+    /// caller's permissions were checked. The call fails with [`AttemptError::StaleSettings`]
+    /// unless the leader knows that this revision is still current.
     pub settings: Option<u64>,
-    /// For a write without a user: it fails with [`AttemptError::StaleSettings`] if authentication has been
-    /// enabled by the time that this node leads.
+    /// For a write without a user: the call fails with [`AttemptError::StaleSettings`] if the
+    /// applied settings enable authentication when it reaches the local replica.
     pub is_anonymous: bool,
     /// For a change without a user: the [`Environment::auth_epoch`] at which the driver found
-    /// authentication disabled. Once that has risen, a local attempt fails with
+    /// authentication disabled. Unlike `is_anonymous`, this also covers settings that this node has
+    /// received but not applied. If the epoch has risen, a local attempt fails with
     /// [`AttemptError::StaleSettings`].
     pub auth_epoch: Option<u64>,
     /// For a write or renewal that changes leases: the permission check that the leader repeats.
@@ -103,12 +105,13 @@ pub struct Call {
 /// Which local replica a call may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LocalReplicaPolicy {
-    /// No local replica. One that is being added or removed may lag far behind.
+    /// Do not use a local replica, for example because it is being added or removed and may lag far
+    /// behind.
     None,
     /// Any running replica.
     Any,
-    /// Only the replica with this ID. While a call waits, a recovery may replace it with an empty
-    /// one, which would report existing keys as absent.
+    /// Only the replica with this ID. While a call waits, a recovery may replace that replica with
+    /// an empty one, which would report existing keys as absent.
     Only(u64),
 }
 
@@ -182,7 +185,8 @@ pub enum AttemptResult<'a> {
     Replied(&'a Reply),
     /// The request succeeded, and its caller will decode the response. Not for the node's own calls.
     Succeeded,
-    /// The peer wants this read on another connection. Its timeout keeps running.
+    /// The peer asks for this read to be sent again on another connection. The attempt's timeout
+    /// keeps running.
     Resend,
     /// The peer reported an error, or the connection failed.
     Failed(AttemptOutcome, Problem),
@@ -201,13 +205,15 @@ pub enum AttemptError {
     ForwardTimedOut,
     /// The leader was deposed before it replied.
     LeaderDeposed,
-    /// The local replica has stopped. True if it had already received the request.
+    /// The local replica has stopped. The flag is true if the replica had already received the
+    /// request, which may then have been executed.
     Stopped(bool),
     /// The group was removed after its keys migrated.
     Retired,
     /// This node is excluded from its cluster.
     NotAdmitted,
-    /// The request had no effect: see [`Call::settings`].
+    /// The caller's permissions were checked against settings that may be outdated (see
+    /// [`Call::settings`]). The request had no effect.
     StaleSettings,
     /// The leader cannot check the caller until it has loaded a snapshot. The request had no effect.
     LoadingSnapshot,
@@ -315,13 +321,14 @@ pub enum Output<C> {
     Leader(u32, Leadership),
     /// [`Node::view`](super::Node::view) has changed.
     ViewChanged,
-    /// Range replicas may rely on the map until this time.
+    /// A read of `main` has confirmed the range map, so the local range replicas may run until this
+    /// time.
     MapConfirmed(Time),
     /// [`Node::admission`](super::Node::admission) has changed.
     AdmissionChanged,
     /// Persist the peers that reported this node's data loss, and keep all connections open.
     DataLossDetected,
-    /// Persist the removal flag.
+    /// Persist whether this node has been removed from the cluster.
     Removed(bool),
     /// Connect to exactly these peers.
     Peers(BTreeSet<u64>),

@@ -12,16 +12,18 @@ use raftwerk_wire::problem::ErrorKind;
 const EXPIRY_INTERVAL: Span = Span::millis(100);
 
 impl<C: Caller> Node<C> {
-    /// Applies the lease log to a group's shared leases, and asks `main` to end the overdue ones.
+    /// Maintains the leases that `group` shares with other groups. Clients renew and revoke those
+    /// in `main`, which records that in its lease log. This applies the new records, and asks
+    /// `main` to end the leases whose deadline has passed.
     pub(super) fn advance_shared_leases(&mut self, now: Time, group: u32, host: &mut impl Host) {
-        // Shared leases are renewed through `main`, so none may expire while it has no leader.
         let main = self.group(MAIN);
-        let replica = main
-            .replica
-            .as_ref()
-            .filter(|_| main.leader.leader.is_some());
-        let Some(outage_end) = replica.and_then(|main| main.leases.availability.since(now)) else {
-            // Clients cannot renew now, so their leases get a full TTL when `main` is back.
+        let main_has_leader = main.leader.leader.is_some();
+        let main_replica = main.replica.as_ref().filter(|_| main_has_leader);
+        let outage_end =
+            main_replica.and_then(|main| main.leases.availability.last_outage_end(now));
+        let Some(outage_end) = outage_end else {
+            // `main` is unavailable, so clients cannot renew, and no shared lease may expire. The
+            // rewind makes this group give each of them a full TTL when `main` is back.
             self.cancel_expiry(now, group);
             return self.replica_mut(group).leases.rewind_lease_log();
         };
@@ -29,7 +31,7 @@ impl<C: Caller> Node<C> {
         if let Some(log) = self[MAIN].store().lease_log().cloned() {
             self.replica_mut(group).follow_lease_log(now, &log, host);
         }
-        // Ask `main` to end the overdue leases. `Time::NEVER` marks that request as in progress.
+        // `Time::NEVER` blocks further requests until `expiry_ended` is called.
         if now >= self.group(group).next_expiry
             && let Some(expiry) = self[group].leases.shared_expiry(self[group].store())
         {
@@ -38,7 +40,8 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    /// Keeps an expiry request from being retried at the next leader of `main`.
+    /// Cancels the group's request to end its overdue leases, if one is in progress. It would
+    /// otherwise be retried at the next leader of `main`, before clients had a chance to renew.
     fn cancel_expiry(&mut self, now: Time, group: u32) {
         let is_expiry = |owner: &CallOwner<C>| matches!(owner, CallOwner::Expiry(expiring) if *expiring == group);
         if self.group(group).next_expiry == Time::NEVER && self.calls.cancel(is_expiry) {
@@ -46,7 +49,8 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    /// An expiry request has ended. If it succeeded, the lease log has its result.
+    /// Handles the end of a group's request to expire shared leases. Success needs no action,
+    /// because the group reads the ended leases from the lease log.
     pub(super) fn expiry_ended(
         &mut self,
         now: Time,
@@ -57,11 +61,11 @@ impl<C: Caller> Node<C> {
         // has to expire its leases itself. Ignore the rejection if `main` has a lease log by now:
         // clients may already have renewed their leases there.
         let main = self.group(MAIN).replica.as_ref();
-        let lacks_log = main.is_some_and(|main| main.store().lease_log().is_none());
+        let lacks_lease_log = main.is_some_and(|main| main.store().lease_log().is_none());
         let state = self.group(group);
         state.next_expiry = now + EXPIRY_INTERVAL;
         if let (Some(replica), Some(err)) = (&mut state.replica, error)
-            && lacks_log
+            && lacks_lease_log
             && is_rejected_as(&err, ErrorKind::TooOld)
         {
             replica.leases.expire_locally();

@@ -40,22 +40,24 @@ struct LockCall<C> {
 enum State {
     /// The driver is performing the waiter's step.
     Running(Waiter),
-    /// Watching its own key and its predecessor, with the watch IDs `2 * number` and `2 * number +
-    /// 1`.
+    /// The call is queued behind another. It watches its own key and the key ahead of it, with the
+    /// watch IDs `2 * number` and `2 * number + 1`.
     Sleeping(Waiter, Box<[Watch; 2]>),
-    /// The call has ended, and its key is being deleted in `group`, to which it may have migrated.
+    /// The call has ended without the lock, and `removal` is deleting its key. `group` has that
+    /// key, and changes if the key migrates.
     Removing {
         group: u32,
         removal: Command,
         revocation: Option<Command>,
     },
+    /// The key is deleted, and the lease that was granted only for this call is being revoked.
     Revoking(Command),
 }
 
 #[derive(Clone)]
 struct GroupWaiters {
     group: u32,
-    /// The revision of its store that the watchers have seen.
+    /// The revision of the group's store that the watchers have seen.
     revision: u64,
     watchers: Watchers,
 }
@@ -340,7 +342,9 @@ impl<C: Caller> Node<C> {
             .and_then(Option::as_ref)
             .filter(|result| !is_migration_error(result));
         match (&mut call.state, final_result) {
-            // Revoke the call's private lease only if this cleanup deleted the key.
+            // The removal is complete. If the lease was granted only for this call, revoke it next,
+            // but only if the conditional removal succeeded. Otherwise another call has written the
+            // key, or the key is gone.
             (State::Removing { revocation, .. }, Some(applied)) => {
                 let Some(revocation) = revocation.take().filter(|_| revision_of(applied).is_some())
                 else {
@@ -349,8 +353,8 @@ impl<C: Caller> Node<C> {
                 call.state = State::Revoking(revocation);
                 return self.clean_up(number);
             }
-            // The key has migrated. Its client may keep renewing the lease, so it must be deleted
-            // in its new group.
+            // The key has migrated, so retry in its new group. Waiting for the lease to expire is
+            // not enough, because the client may keep renewing it.
             (State::Removing { group, removal, .. }, None) if has_moved(*group) => {
                 let range = map.route(&keys_of(removal)).ok().flatten();
                 *group = range.map_or(MAIN, |range| range.group);

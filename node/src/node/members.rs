@@ -49,7 +49,7 @@ pub(super) struct PendingMemberChange<C> {
 enum State {
     /// The safety checks run at this time.
     Due(Time),
-    /// The core has accepted it.
+    /// The change is queued at the replica of `main`, or in progress there.
     Submitted,
     Ended(AdminOutcome),
 }
@@ -59,6 +59,7 @@ impl<C> PendingMemberChange<C> {
         match (&self.state, &self.requester) {
             (State::Due(due), _) => *due,
             (State::Ended(_), _) => Time(0),
+            // A placement task has no timeout of its own.
             (State::Submitted, ChangeRequester::Task(_)) => self.requested_at + REQUEST_TIMEOUT,
             // The core always completes it, and the caller has its own timeout.
             (State::Submitted, ChangeRequester::Caller(_) | ChangeRequester::Attempt(_)) => {
@@ -141,8 +142,9 @@ impl<C: Caller> Node<C> {
             }
             change.state = match std::mem::replace(&mut change.state, State::Submitted) {
                 State::Due(_) => self.check_and_submit(now, &change, env),
-                // Another change came first, or this leader has only just been elected. Both pass
-                // soon, so retry. The voters have to respond again for the repeated check.
+                // Another change came first, or this leader has only just been elected. Neither
+                // lasts long, so retry. The repeated safety check needs fresh responses from the
+                // voters.
                 State::Ended(AdminOutcome::Rejected(
                     Refusal::ChangePending | Refusal::NotReady,
                 )) if now.since(change.requested_at) < MAX_WAIT => {

@@ -14,12 +14,13 @@ const MAX_ATTEMPTS: u64 = 8;
 const MIGRATION_RETRY_DELAY: Span = Span::millis(250);
 /// The delay before a stream is opened at another replica.
 const RECONNECT_DELAY: Span = Span::millis(50);
-/// The maximum wait regardless of the deadline, because the caller was authenticated before it.
+/// The longest that a request is rerouted, whatever its deadline. The caller was authenticated when
+/// the request arrived, and that check must not become arbitrarily old.
 const MAX_WAIT: Span = Span::millis(120_000);
 /// A request gives up this long before its deadline, so that its client learns that nothing was done.
 const DEADLINE_MARGIN: Span = Span::millis(1_000);
 
-/// A request's retry state since it first failed.
+/// The retry state of a request that reached the wrong group, migrating keys, or no replica.
 #[derive(Clone, Copy, Debug)]
 pub struct Rerouting {
     give_up_at: Time,
@@ -36,6 +37,8 @@ impl Rerouting {
         let remaining =
             Span(remaining.map_or(0, |remaining| remaining.0.saturating_sub(DEADLINE_MARGIN.0)));
         Rerouting {
+            // Retry for at least the usual request timeout, even if the deadline is sooner or
+            // unknown.
             give_up_at: now + remaining.clamp(REQUEST_TIMEOUT, MAX_WAIT),
             attempts: 0,
             was_unreachable: false,

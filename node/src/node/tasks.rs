@@ -40,6 +40,7 @@ struct RunningTask<C> {
     state: TaskState,
 }
 
+/// Who receives a task's outcome: a placement job, or a caller that proposed a whole map.
 #[derive(Clone)]
 enum Purpose<C> {
     Job(JobId),
@@ -71,8 +72,9 @@ struct Proposal {
 enum ProposalStep {
     /// Waits for a read of `main`, so that the local settings are current.
     Reading,
-    /// Waits for a no-op entry, which ensures that all members understand key migrations.
-    RaisingLevel,
+    /// Waits for a migration step without effect, which is accepted only if all members run a
+    /// version that understands key migrations.
+    CheckingVersions,
     /// Waits for the compare-and-set of the settings.
     Writing,
 }
@@ -82,7 +84,6 @@ impl<C> Tasks<C> {
         Tasks {
             running: Vec::new(),
             operators: Vec::new(),
-
             last_id: 0,
             chunk_bytes: options.chunk_bytes,
             migrates_new_ranges: options.placement.migrates_new_ranges,
@@ -132,6 +133,7 @@ impl<C: Caller> Node<C> {
         let outcome = outcome.map_err(|rejection| match rejection {
             PlacementError::Impossible(err) => ChangeError::Impossible(err),
             PlacementError::StaleMap => ChangeError::StaleMap,
+            // `end_task` has already reported any specific error, so this is only a fallback.
             PlacementError::Failed => ChangeError::ReadFailed(RequestError::NoLeader),
         });
         self.end_request(job, outcome);
@@ -187,7 +189,7 @@ impl<C: Caller> Node<C> {
                 let id = self.add_task(purpose, TaskState::Confirming);
                 self.begin_call(main_read_barrier(), CallOwner::Task(id));
             }
-            // The job has just confirmed the map, so no read is needed.
+            // The job has just read `main`, so the local settings are current.
             Task::Propose(map) => {
                 let id = self.add_task(purpose, proposal(now, map));
                 self.propose(now, id);
@@ -223,11 +225,12 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    /// Starts an internal write.
+    /// Starts a write that the node itself needs, and whose result goes to `owner`.
     pub(super) fn write(&mut self, owner: CallOwner<C>, group: u32, command: Command) {
         let entry = raftwerk_kv::Request::from(command).encode();
         let mut call = Call::new(group, Request::Write(entry.into()), RetryWindow::Short);
         let range = self.view().map.group(group);
+        // A range replica that is being added or removed may lag far behind, so bypass it.
         let serves =
             group == MAIN || range.is_some_and(|range| range.serving_on(self.id).is_some());
         if !serves || self.group(group).replica.is_none() {
@@ -282,7 +285,8 @@ impl<C: Caller> Node<C> {
             .next();
         match running.expect("a task ends once").purpose {
             Purpose::Job(job) => {
-                // A failed task ends an operator's job, so report the error here.
+                // If an operator requested this job, report the specific error now. Placement
+                // learns only that the task failed.
                 let outcome = outcome.unwrap_or_else(|err| {
                     self.end_request(job, Err(err));
                     TaskOutcome::Failed
@@ -314,7 +318,8 @@ impl<C: Caller> Node<C> {
         let next = self.proposal(task).map.clone();
         let current = &settings.ranges;
         let store = self[MAIN].store();
-        // A new range must not cover keys that `main` still has.
+        // A new range must not cover keys that `main` still has, because they would become
+        // unreachable.
         if next.ranges.len() > current.ranges.len() && hides_keys(current, &next, store) {
             return self.end_task(now, task, Ok(TaskOutcome::KeysExist));
         }
@@ -333,11 +338,11 @@ impl<C: Caller> Node<C> {
         let needs_newer_format =
             next.migration_count > 0 && store.request_version() < IMPORT_VERSION;
         let proposal = self.proposal(task);
-        if needs_newer_format && proposal.step != ProposalStep::RaisingLevel {
-            // An older member would misread a map with migrations. First write a migration step
-            // that has no effect (ID 0 is never used). The leader accepts it only if all members
-            // support migrations, and older nodes are rejected from then on.
-            proposal.step = ProposalStep::RaisingLevel;
+        if needs_newer_format && proposal.step != ProposalStep::CheckingVersions {
+            // An older member would misread a map with migrations. So first write a migration step
+            // that has no effect (migration ID 0 is never used). The leader accepts that step only
+            // if all members support migrations, and rejects older nodes from then on.
+            proposal.step = ProposalStep::CheckingVersions;
             let step = MigrationStep::Drop { fence: false };
             return self.write(
                 CallOwner::Task(task),
@@ -367,7 +372,7 @@ impl<C: Caller> Node<C> {
     ) {
         let proposal = self.proposal(task);
         let outcome = match (proposal.step, result) {
-            (ProposalStep::Reading | ProposalStep::RaisingLevel, Ok(_)) => {
+            (ProposalStep::Reading | ProposalStep::CheckingVersions, Ok(_)) => {
                 return self.propose(now, task);
             }
             (ProposalStep::Reading, Err(err)) => Err(ChangeError::ReadFailed(err)),
@@ -378,8 +383,10 @@ impl<C: Caller> Node<C> {
                     succeeded: true, ..
                 }) = applied_result(reply)
                 {
+                    // The read below waits until this node has applied the new map.
                     *self.state(task) = TaskState::CatchingUp;
                 } else if now < proposal.until {
+                    // Another settings change came first. Read the new settings, and try again.
                     proposal.step = ProposalStep::Reading;
                 } else {
                     return self.end_task(now, task, Err(ChangeError::Overloaded));
@@ -417,11 +424,13 @@ pub(super) fn applied_result(reply: Reply) -> Option<CommandResult> {
 /// The outcome of writing a migration step.
 fn migration_step_outcome(result: Result<Reply, RequestError<Box<AttemptError>>>) -> TaskOutcome {
     match result.map(applied_result) {
+        // The group is importing a backup. Report the store's rejection, which aborts the
+        // migration.
         Err(err) if is_rejected_as(&err, ErrorKind::Restoring) => {
             TaskOutcome::Applied(CommandResult::Rejected(StoreError::Importing))
         }
-        // These rejections stop once the previous migration has ended. Report a failed task, which
-        // is retried, and not a result that would abort this migration.
+        // The store has not finished the previous migration, which is temporary. Report a failed
+        // task, which is retried, instead of the rejection, which would abort this migration.
         Ok(Some(CommandResult::Rejected(StoreError::Sealed | StoreError::Moved))) => {
             TaskOutcome::Failed
         }

@@ -83,7 +83,8 @@ impl Cluster {
         cluster
     }
 
-    /// Nodes that have not elected a leader yet.
+    /// Three nodes that have not elected a leader yet. With `starting`, their replicas reject stale
+    /// reads until they have caught up.
     fn boot(starting: bool) -> Cluster {
         let mut cluster = Cluster {
             starting,
@@ -354,7 +355,7 @@ fn write_to_isolated_leader_fails_after_election() {
     assert!(cluster.now.since(started) < crate::forward::FORWARD_TIMEOUT);
 }
 
-/// A read that names replica 9 must not be served by the node's other replica of that group.
+/// A read that insists on replica 9 must fail, because the node runs replica 1 of that group.
 #[test]
 fn pinned_read_rejects_other_replica() {
     let mut cluster = Cluster::new();
@@ -368,7 +369,7 @@ fn pinned_read_rejects_other_replica() {
     );
     assert!(matches!(
         cluster.next_result(),
-        Err(AttemptError::Stopped(false))
+        Err(AttemptError::Stopped(was_submitted)) if !was_submitted
     ));
 }
 

@@ -28,6 +28,7 @@ struct Queue {
 
 impl Queue {
     fn has_capacity(&self, class: Class, weight: usize) -> bool {
+        // The capacity is in bytes of proposed writes that have no reply yet.
         let capacity = if class == Class::Large { 3 * MIB } else { MIB };
         self.in_flight + weight <= capacity
     }

@@ -18,8 +18,9 @@ pub struct PlacementConfig {
     pub min_nodes: Option<usize>,
     /// Ranges to add if they are missing, once this node leads `main`.
     pub ranges: Vec<RangeChange>,
-    /// New ranges get a span, and take their interval from `main` in a migration. The playground does
-    /// neither: its links and lessons rely on a range being added in one step.
+    /// Whether a new range takes its interval from `main` in a key migration, and records the
+    /// interval that it was split from. This is off in the browser playground, whose links and
+    /// lessons rely on a range being added in one step.
     pub migrates_new_ranges: bool,
     /// The highest replica ID that placement assigns in a range. The playground can draw only a few.
     pub max_replica_id: Option<u64>,
@@ -38,8 +39,8 @@ pub struct Timing {
     pub stable_after: Span,
     /// How long a node must be unreachable before it is replaced.
     pub dead_after: Span,
-    /// The delay before leadership returns to a range's preferred leader, which may have
-    /// transferred it in order to stop.
+    /// The delay before leadership returns to a range's preferred leader. That node may have given
+    /// up leadership because it is about to stop.
     pub return_after: Span,
     /// How long a map change is retried after conflicts with concurrent changes.
     pub retry: Span,
@@ -70,7 +71,8 @@ pub enum PlacementOutput {
     /// Run a task, and report the outcome with [`Placement::on_task_end`](super::Placement::on_task_end). Every
     /// task must end, if only by timeout.
     Task(JobId, Task),
-    /// Submit a step to the local leader of a range. Its next report shows the outcome.
+    /// Submit a membership change or leadership transfer to a range that this node leads. There is
+    /// no reply: the leader's next report shows the outcome.
     Reconfigure {
         /// The range.
         group: u32,
@@ -79,7 +81,7 @@ pub enum PlacementOutput {
         /// The membership change or leadership transfer.
         step: ReconfigureStep,
     },
-    /// Let the replica of this new range campaign, unless it has seen a term.
+    /// Let the local replica of this new range start an election, unless one has already been held.
     Campaign(u32),
     /// Send these reports to all other nodes. They may be lost.
     Reports(Vec<LeaderReport>),
@@ -106,7 +108,7 @@ pub enum Task {
     Propose(RangeMap),
     /// Change the members of `main`.
     ChangeMembers(MemberChange),
-    /// Transfer the leadership of `main` to this node.
+    /// Transfer the leadership of `main` to the node with this ID.
     TransferLeadership(u64),
     /// Execute a command in this group (0 is `main`). Ends with [`TaskOutcome::Applied`].
     Write(u32, Command),

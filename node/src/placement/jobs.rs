@@ -19,7 +19,7 @@ const KEYS_EXIST: &str = "keys exist in that interval, or a backup is being rest
 #[derive(Clone)]
 pub(super) struct Job {
     id: JobId,
-    purpose: JobKind,
+    kind: JobKind,
     /// No retry starts after this time.
     retry_until: Time,
     /// While the job waits for its proposed range map to be written: the reason for that change.
@@ -32,20 +32,21 @@ pub(super) enum JobKind {
     Round,
     /// Emit these [`PlacementOutput::Reconfigure`]s, if this map generation is still current.
     Reconfigure(u64, Vec<PlacementOutput>),
-    /// Update this node's label.
+    /// Update this node's label: its entry in the range map, with its zone and flags.
     Label,
     /// Label this node as leaving.
     Leave,
     /// Execute an operator's request.
     Request(RangeChange),
-    /// Add the next range from `--ranges`. `migrates` is false at first, because a new cluster has
-    /// no revisions to preserve. It is set if `main` turns out to have been written to.
+    /// Add the next range from `--ranges`. With `migrates`, the range takes its interval from
+    /// `main` in a key migration, so that its revisions continue above those of `main`. That is
+    /// needed only if `main` turns out to have been written to, so the job starts without it.
     AddRange { migrates: bool },
     /// On the leader of `main`: make the next placement decision.
     Decide(DecisionStage),
     /// Run a phase of a key migration.
     Migrate(MigrationAttempt),
-    /// Write a migration's progress to the map, if it is still in this phase.
+    /// Write a migration's progress to the map, if the map still has this migration ID and phase.
     RecordProgress((u64, MigrationPhase), MigrationEvent),
 }
 
@@ -70,10 +71,11 @@ impl Placement {
     /// Whether no change is in progress on this node.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        !self.has_job(|purpose| !matches!(purpose, JobKind::Round))
+        !self.has_job(|kind| !matches!(kind, JobKind::Round))
     }
 
-    /// Advances a job after its task has ended.
+    /// Advances a job after its current task has ended. Most jobs first bring this node's view of
+    /// the cluster up to date, then decide on a change, and then write a new range map.
     ///
     /// # Panics
     ///
@@ -81,15 +83,15 @@ impl Placement {
     pub fn on_task_end(&mut self, now: Time, id: JobId, result: TaskOutcome) {
         let at = self.jobs.iter().position(|job| job.id == id);
         let mut job = self.jobs.remove(at.expect("a task ends once"));
-        if let JobKind::Decide(DecisionStage::ChangingMain(decision)) = job.purpose {
+        if let JobKind::Decide(DecisionStage::ChangingMain(decision)) = job.kind {
             return self.on_main_changed(now, decision, result);
         }
-        if let JobKind::Migrate(attempt) = &mut job.purpose {
+        if let JobKind::Migrate(attempt) = &mut job.kind {
             return match self.after_task(attempt, result) {
                 NextAction::Task(task) => self.run_task(job, task),
                 NextAction::RecordInMap(progress) => {
-                    let purpose = JobKind::RecordProgress(attempt.position(), progress);
-                    self.start_job(now, purpose, Task::Confirm);
+                    let kind = JobKind::RecordProgress(attempt.id_and_phase(), progress);
+                    self.start_job(now, kind, Task::Confirm);
                 }
                 NextAction::Nothing => {}
             };
@@ -98,8 +100,9 @@ impl Placement {
         // the job. Otherwise the task refreshed or confirmed the view, and the job can now decide.
         let outcome = match (result, job.proposal_reason.take()) {
             (TaskOutcome::Done, Some(reason)) => Ok(Some(reason)),
-            // A newer map arrived after the members were read. A node that it lists could look
-            // removed, so read the members again before deciding.
+            // A newer map arrived after the members were read. A node that joined in between would
+            // be in the map but not among the members, and so look removed. Read the members again
+            // before deciding.
             (TaskOutcome::Done, None) if !self.members_are_current => {
                 return self.run_task(job, Task::RefreshView);
             }
@@ -111,8 +114,8 @@ impl Placement {
             (TaskOutcome::StaleMap, _) => Err(PlacementError::StaleMap),
             // `main` has been written to, so a new range must not start at revision 1. Create it
             // through a key migration instead, which continues above the revision of `main`.
-            (TaskOutcome::HasHistory, _) if matches!(job.purpose, JobKind::AddRange { .. }) => {
-                job.purpose = JobKind::AddRange { migrates: true };
+            (TaskOutcome::HasHistory, _) if matches!(job.kind, JobKind::AddRange { .. }) => {
+                job.kind = JobKind::AddRange { migrates: true };
                 return self.run_task(job, Task::Confirm);
             }
             (TaskOutcome::KeysExist, _) => Err(PlacementError::Impossible(KEYS_EXIST.to_string())),
@@ -128,7 +131,7 @@ impl Placement {
     }
 
     pub(super) fn has_job(&self, matches: fn(&JobKind) -> bool) -> bool {
-        self.jobs.iter().any(|job| matches(&job.purpose))
+        self.jobs.iter().any(|job| matches(&job.kind))
     }
 
     pub(super) fn new_id(&mut self) -> JobId {
@@ -136,11 +139,11 @@ impl Placement {
         JobId(self.last_job)
     }
 
-    pub(super) fn start_job(&mut self, now: Time, purpose: JobKind, task: Task) -> JobId {
+    pub(super) fn start_job(&mut self, now: Time, kind: JobKind, task: Task) -> JobId {
         let id = self.new_id();
         let job = Job {
             id,
-            purpose,
+            kind,
             retry_until: now + self.options.timing.retry,
             proposal_reason: None,
         };
@@ -153,9 +156,9 @@ impl Placement {
         self.jobs.push(job);
     }
 
-    /// The decision for a requested change. If `migrates` is set, an added range takes over its
-    /// interval from `main` through a key migration, even if the interval has no keys. The range's
-    /// revisions then start above all that clients have seen in `main`.
+    /// The decision for a requested change to the ranges. If `migrates` is set, an added range
+    /// takes over its interval from `main` through a key migration, even if the interval has no
+    /// keys. The range's revisions then start above all revisions that clients have seen in `main`.
     fn plan(
         &self,
         change: &RangeChange,
@@ -177,16 +180,17 @@ impl Placement {
                 })?,
             _ => view.request(change)?,
         };
-        // A new range inherits the `span` of the range that it splits: the wider interval from
-        // which that range descends. Any other new range spans its own bounds.
-        let new = match decision.as_mut().map(|decision| &mut decision.action) {
+        // Set the new range's `span`: the interval that it was split from. The range rejects keys
+        // that are inside its span but outside its own bounds. A split passes on the span of the
+        // range that is split, and any other new range spans just its own bounds.
+        let new_range = match decision.as_mut().map(|decision| &mut decision.action) {
             Some(Action::Add(new)) => Some(new),
             Some(Action::Migrate(MigrationEvent::Begin(state))) => state.unrouted_range.as_mut(),
             _ => None,
         };
-        if let Some(new) = new {
+        if let Some(new) = new_range {
             new.span = Some(match change {
-                // `main` spans all keys.
+                // `main` has no entry in the map. It gets the default span, which is all keys.
                 RangeChange::Split { name, .. } => map
                     .named(name)
                     .map(|range| map.span_of(range))
@@ -198,21 +202,23 @@ impl Placement {
     }
 
     fn is_deciding(&self) -> bool {
-        self.has_job(|purpose| matches!(purpose, JobKind::Decide(_) | JobKind::AddRange { .. }))
+        self.has_job(|kind| matches!(kind, JobKind::Decide(_) | JobKind::AddRange { .. }))
     }
 
-    /// Starts each kind of job that has work and is not already running.
+    /// Runs a placement round: starts each kind of job that has work and is not already running.
     fn round(&mut self, now: Time) {
         self.reconfigure_ranges(now);
         self.request_leave(now);
         self.drive_migration(now);
-        if self.relabel().is_some() && !self.has_job(|purpose| matches!(purpose, JobKind::Label)) {
+        if self.relabel().is_some() && !self.has_job(|kind| matches!(kind, JobKind::Label)) {
             self.start_job(now, JobKind::Label, Task::Confirm);
         }
+        // Only the leader of `main` makes placement decisions, and only one at a time.
         if self.view.leader != Some(self.options.id) || self.is_deciding() {
             return;
         }
         if self.decide(now).is_some() {
+            // This view may be stale, so the job reads `main` and then decides again.
             self.start_job(now, JobKind::Decide(DecisionStage::Start), Task::Confirm);
         }
         self.add_range(now);
@@ -227,7 +233,7 @@ impl Placement {
     /// Runs once the job has an up-to-date view: decides on a change, and proposes the range map
     /// that results from it. A decision of `Ok(None)` means that nothing has to change.
     fn continue_job(&mut self, now: Time, mut job: Job) {
-        let decision_result = match &mut job.purpose {
+        let decision_result = match &mut job.kind {
             JobKind::Round => return self.round(now),
             // The steps were planned for one generation of the map. Drop them if it is outdated.
             JobKind::Reconfigure(generation, steps) => {
@@ -240,7 +246,7 @@ impl Placement {
             JobKind::Leave => Ok(self.view.leave(self.options.id, self.min_nodes())),
             JobKind::Migrate(_) => unreachable!("its tasks end in `after_task`"),
             // The migration has moved on to another phase, so this progress is obsolete.
-            JobKind::RecordProgress(position, _) if !self.is_in_phase(*position) => Ok(None),
+            JobKind::RecordProgress(phase, _) if !self.is_in_phase(*phase) => Ok(None),
             JobKind::RecordProgress(_, progress) => {
                 Ok(self.view.map.migration_decision(progress.clone()))
             }
@@ -255,7 +261,7 @@ impl Placement {
                 // recorded in the map afterward.
                 Some(decision) => match task_for_main(&decision) {
                     Some(task) => {
-                        job.purpose = JobKind::Decide(DecisionStage::ChangingMain(decision));
+                        job.kind = JobKind::Decide(DecisionStage::ChangingMain(decision));
                         return self.run_task(job, task);
                     }
                     None => Ok(Some(decision)),
@@ -286,6 +292,8 @@ impl Placement {
     fn on_main_changed(&mut self, now: Time, decision: Decision, result: TaskOutcome) {
         let next = if result == TaskOutcome::Done {
             if self.is_disk_full && matches!(decision.action, Action::TransferLeadership(_)) {
+                // If the next leader's disk is full too, leadership may come back. Delay the next
+                // transfer, so that leadership does not circle quickly.
                 self.next_transfer = now + self.options.timing.dead_after;
             }
             DecisionStage::Recording(decision)
@@ -298,7 +306,7 @@ impl Placement {
     /// Ends a job, and reports its outcome to the operator or the server's log. `Ok(Some(reason))`
     /// means that the job changed the range map, and `Ok(None)` that there was nothing to change.
     fn finish(&mut self, now: Time, job: Job, outcome: Result<Option<String>, PlacementError>) {
-        let output = match (job.purpose, outcome) {
+        let output = match (job.kind, outcome) {
             (JobKind::Request(_), outcome) => PlacementOutput::Reply(job.id, outcome.map(drop)),
             // Continue with the next `--ranges` entry, whether this one was added or is invalid.
             (JobKind::AddRange { .. }, outcome @ (Ok(_) | Err(PlacementError::Impossible(_)))) => {

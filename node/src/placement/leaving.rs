@@ -14,7 +14,7 @@ pub(super) struct Leaving {
     /// The latest map generation that was seen. Every change of the map counts as progress.
     generation: u64,
     last_progress: Time,
-    /// When `main` last had a leader while some node was allowed to leave.
+    /// When `main` last had a leader while the range map marked at least one node as leaving.
     last_unblocked: Time,
 }
 
@@ -64,7 +64,7 @@ impl Placement {
         // node as leaving, which is not allowed while too few of the remaining nodes are alive.
         if self.view.nodes.len() <= self.min_nodes() {
             self.give_up_leaving("too few nodes would remain");
-        } else if !self.has_job(|purpose| matches!(purpose, JobKind::Leave)) {
+        } else if !self.has_job(|kind| matches!(kind, JobKind::Leave)) {
             self.start_job(now, JobKind::Leave, Task::Confirm);
         }
     }

@@ -18,13 +18,15 @@ use raftwerk_wire::ranges::{KeyMigration, MigrationEvent, MigrationPhase};
 /// How often the copy progress is written to the map.
 const CHUNKS_PER_PROGRESS_UPDATE: u32 = 16;
 
-/// One attempt at a migration phase.
+/// One attempt to carry out the current phase of a key migration, which moves an interval of keys
+/// from a source group to a target group.
 #[derive(Clone)]
 pub(super) struct MigrationAttempt {
-    state: Box<KeyMigration>,
+    migration: Box<KeyMigration>,
     stage: MigrationStage,
     chunks_sent: u32,
-    /// The last keyless lease that was sent. A new attempt sends them all again.
+    /// The last lease that was sent in a chunk without keys. Such leases are sent after all keys. A
+    /// new attempt sends them all again.
     last_keyless_lease: Option<i64>,
     /// The leases of the last chunk. If the target rejects the chunk because a lease ID is taken, a
     /// binary search narrows this list down to the conflicting lease.
@@ -34,11 +36,17 @@ pub(super) struct MigrationAttempt {
 /// The step whose result the attempt is waiting for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum MigrationStage {
+    /// Reading `main`, to be sure that the range map is current.
     Confirming,
+    /// The target prepares to receive the keys.
     Receiving,
+    /// The source stops serving the keys, so that they no longer change.
     Sealing,
+    /// A chunk is read at the source, or written to the target.
     Copying,
+    /// The group that ends up with the keys starts to serve them.
     Activating,
+    /// The other group discards its copy.
     Dropping,
     /// After a rejection: a read of this group, to name an offending key in the error message.
     FindingKey(u32),
@@ -60,24 +68,23 @@ pub(super) enum NextAction {
 impl Placement {
     /// Starts an attempt if this node coordinates the current phase.
     pub(super) fn drive_migration(&mut self, now: Time) {
-        let Some(state) = self.view.map.migration.clone() else {
+        let Some(migration) = self.view.map.migration.clone() else {
             return;
         };
         // If the source is a range (group 1 or above), its leader copies the keys. The leader of
         // `main` (group 0) coordinates everything else.
-        let is_coordinator = match (state.phase, state.source) {
+        let is_coordinator = match (migration.phase, migration.source) {
             (MigrationPhase::Copying, source @ 1..) => self
                 .local_reports()
                 .iter()
                 .any(|report| report.group == source),
             _ => self.view.leader == Some(self.options.id),
         };
-        let is_busy = self.has_job(|purpose| {
-            matches!(purpose, JobKind::Migrate(_) | JobKind::RecordProgress(..))
-        });
+        let is_busy =
+            self.has_job(|kind| matches!(kind, JobKind::Migrate(_) | JobKind::RecordProgress(..)));
         if is_coordinator && !is_busy {
             let attempt = MigrationAttempt {
-                state,
+                migration,
                 stage: MigrationStage::Confirming,
                 chunks_sent: 0,
                 last_keyless_lease: None,
@@ -89,33 +96,40 @@ impl Placement {
 
     /// Whether the map is still at this migration and phase.
     pub(super) fn is_in_phase(&self, (id, phase): (u64, MigrationPhase)) -> bool {
-        let state = self.view.map.migration.as_ref();
-        state.is_some_and(|state| state.id == id && state.phase == phase)
+        let migration = self.view.map.migration.as_ref();
+        migration.is_some_and(|migration| migration.id == id && migration.phase == phase)
     }
 
-    /// The coordinator's state machine. While copying: `Receive`, `Seal`, then one `Add` per chunk.
-    /// After the switch or an abort: `Activate` at the owner, then `Drop` at the other group.
+    /// Chooses the next step of a key migration from the outcome of the last step.
+    ///
+    /// In the `Copying` phase, the target prepares (`Receive`), the source stops serving the keys
+    /// (`Seal`), and the target gets them in chunks (`Add`). Both stores keep these keys aside
+    /// (staged). The range map then switches the keys to the target, unless the migration is
+    /// aborted. Either way, the group that owns the keys serves them again (`Activate`), and the
+    /// other group discards its copy (`Drop`).
     pub(super) fn after_task(
         &self,
         attempt: &mut MigrationAttempt,
         outcome: TaskOutcome,
     ) -> NextAction {
-        if !self.is_in_phase(attempt.position()) {
+        if !self.is_in_phase(attempt.id_and_phase()) {
             return NextAction::Nothing;
         }
-        let state = &attempt.state;
+        let migration = &attempt.migration;
+        let source = migration.source;
+        let target = migration.target;
         // `owner` has the keys according to the map: the source until the switch, then the target.
-        let (owner, non_owner) = state.owner_and_other();
+        let (owner, non_owner) = migration.owner_and_other();
         let (next_stage, group, step) = match (attempt.stage, outcome) {
             // Prepare the target before sealing the source. Sealing blocks requests for the keys,
             // and those requests should not also wait for a new target to elect its leader.
             (MigrationStage::Confirming, TaskOutcome::Done)
-                if state.phase == MigrationPhase::Copying =>
+                if migration.phase == MigrationPhase::Copying =>
             {
-                let parts = state.intervals();
+                let parts = migration.intervals();
                 (
                     MigrationStage::Receiving,
-                    non_owner,
+                    target,
                     MigrationStep::Receive { parts },
                 )
             }
@@ -124,13 +138,15 @@ impl Placement {
                 TaskOutcome::Applied(CommandResult::Staged { keys: staged_keys }),
             ) => {
                 // A migration that creates no new range is a merge, which retires the whole source.
-                let is_merge = state.unrouted_range.is_none();
-                let parts = state.intervals();
-                let anchor = self.view.map.key_of(owner);
-                attempt.state.copied = staged_keys;
+                let is_merge = migration.unrouted_range.is_none();
+                let parts = migration.intervals();
+                // The copies of a lease find the source again through a key that it owns.
+                let anchor = self.view.map.key_of(source);
+                // The target may already have keys from an earlier attempt. Continue after them.
+                attempt.migration.copied = staged_keys;
                 (
                     MigrationStage::Sealing,
-                    owner,
+                    source,
                     MigrationStep::Seal {
                         parts,
                         retires_source: is_merge,
@@ -141,11 +157,12 @@ impl Placement {
             (MigrationStage::Sealing, TaskOutcome::Applied(CommandResult::Staged { .. })) => {
                 return attempt.read_next_chunk();
             }
+            // The target has stored a chunk, and reports how many keys it has now.
             (
                 MigrationStage::Copying,
                 TaskOutcome::Applied(CommandResult::Staged { keys: staged_keys }),
             ) => {
-                attempt.state.copied = staged_keys;
+                attempt.migration.copied = staged_keys;
                 attempt.chunks_sent += 1;
                 return attempt.read_next_chunk();
             }
@@ -158,34 +175,38 @@ impl Placement {
                 TaskOutcome::Applied(result),
             )
             | (_, TaskOutcome::Applied(result @ CommandResult::Rejected(_)))
-                if state.phase == MigrationPhase::Copying =>
+                if migration.phase == MigrationPhase::Copying =>
             {
                 return attempt.explain_conflict(&self.view.map, result);
             }
-            // The map has switched or the migration was aborted, so the owner activates its copy.
+            // The copying is over: the range map now assigns the keys to the target or, after an
+            // abort, still to the source. That group (`owner`) starts to serve them.
             (MigrationStage::Confirming, TaskOutcome::Done) => {
-                let revision = state.revision;
+                let revision = migration.revision;
                 (
                     MigrationStage::Activating,
                     owner,
                     MigrationStep::Activate { revision },
                 )
             }
-            // Revision 1 is an empty store: the target lost its data and was recovered. The source
-            // must keep the sealed keys until the operator has restored the target.
+            // The target is at revision 1, so its store is empty: it has lost its data since the
+            // copy, and was recovered. The source has the only copy of the keys, and must keep it
+            // until the operator has restored the target.
             (
                 MigrationStage::Activating,
                 TaskOutcome::Applied(CommandResult::Imported { revision: 1, .. }),
-            ) if state.phase == MigrationPhase::Switched => {
+            ) if migration.phase == MigrationPhase::Switched => {
                 return NextAction::Nothing;
             }
-            // The other group drops its copy, unless that group is about to be deleted anyway.
+            // The owner serves the keys, so the other group drops its copy. Skip that if the map
+            // gives the other group no interval at all, because that group is about to be deleted.
             (MigrationStage::Activating, TaskOutcome::Applied(CommandResult::Imported { .. }))
-                if !state.is_unrouted(non_owner) =>
+                if !migration.is_unrouted(non_owner) =>
             {
-                // A fence makes the source reject the moved keys from now on. `main` needs
-                // none, because the map is in its own log and guards its keys.
-                let fence = state.phase == MigrationPhase::Switched && non_owner != MAIN;
+                // With `fence`, the source keeps rejecting requests for the moved keys, which a
+                // node with a stale map may still send. `main` needs no fence, because it stores
+                // the map, and checks every write against it.
+                let fence = migration.phase == MigrationPhase::Switched && non_owner != MAIN;
                 (
                     MigrationStage::Dropping,
                     non_owner,
@@ -198,14 +219,16 @@ impl Placement {
             ) => {
                 return NextAction::RecordInMap(MigrationEvent::End);
             }
+            // The task has failed, or its result does not fit this stage. A later round starts a
+            // new attempt.
             _ => return NextAction::Nothing,
         };
         attempt.stage = next_stage;
         attempt.write(group, step)
     }
 
-    /// Decides what to do with a chunk that was read from the source. It is normally sent to the
-    /// target. An empty chunk means that the copy is complete, so the map can switch to the target.
+    /// Sends a chunk that was read from the source to the target. An empty chunk means that the
+    /// copy is complete, so the range map can assign the keys to the target (the switch).
     fn on_chunk_read(&self, attempt: &mut MigrationAttempt, chunk: MigrationChunk) -> NextAction {
         let MigrationChunk {
             leases,
@@ -213,8 +236,8 @@ impl Placement {
             keys: total_keys,
             revision,
         } = chunk;
-        let target = attempt.state.target;
-        let copied_keys = attempt.state.copied;
+        let target = attempt.migration.target;
+        let copied_keys = attempt.migration.copied;
         if items.is_empty() && leases.is_empty() {
             let switch = MigrationEvent::Switch {
                 keys: total_keys,
@@ -241,13 +264,12 @@ impl Placement {
 }
 
 impl MigrationAttempt {
-    /// The migration ID and phase.
-    pub fn position(&self) -> (u64, MigrationPhase) {
-        (self.state.id, self.state.phase)
+    pub fn id_and_phase(&self) -> (u64, MigrationPhase) {
+        (self.migration.id, self.migration.phase)
     }
 
     fn write(&self, group: u32, step: MigrationStep) -> NextAction {
-        let id = self.state.id;
+        let id = self.migration.id;
         NextAction::Task(Task::Write(group, Command::Migration { id, step }))
     }
 
@@ -256,10 +278,10 @@ impl MigrationAttempt {
     fn read_next_chunk(&mut self) -> NextAction {
         self.stage = MigrationStage::Copying;
         NextAction::Task(Task::ReadChunk {
-            group: self.state.source,
-            id: self.state.id,
+            group: self.migration.source,
+            id: self.migration.id,
             from: ChunkCursor {
-                keys: self.state.copied,
+                keys: self.migration.copied,
                 lease: self.last_keyless_lease,
             },
         })

@@ -68,7 +68,7 @@ impl Placement {
                 local.campaign = Campaign::At(now + self.options.timing.round);
             }
         }
-        let (range, step) = self.retire().or_else(|| {
+        let (range, step) = self.destroy_removed_range().or_else(|| {
             self.view.map.groups().find_map(|range| {
                 let local = group_entry(&mut self.local_replicas, range.group);
                 reconcile(range, local, &self.options).map(|step| (range.clone(), step))
@@ -78,8 +78,10 @@ impl Placement {
         Some((range, step))
     }
 
-    /// Destroys a replica of a removed range, of which the map knows only the group number.
-    fn retire(&mut self) -> Option<(KeyRange, ReplicaStep)> {
+    /// Finds a local replica of a range that was removed, and returns the step that destroys it.
+    /// The map no longer describes that range, so the returned `KeyRange` is a placeholder with its
+    /// group number.
+    fn destroy_removed_range(&mut self) -> Option<(KeyRange, ReplicaStep)> {
         let map = &self.view.map;
         let is_gone = |group| map.is_retired(group);
         let mut all = (1..).zip(&mut self.local_replicas);
@@ -102,8 +104,8 @@ impl Placement {
     }
 }
 
-/// The next step for one range: destroy a retired replica, or create and then start the assigned
-/// one.
+/// The next step that makes this node's replica of a range match the map: destroy a replica that
+/// the map has removed (retired), or create and then start the replica that the map assigns here.
 fn reconcile(
     range: &KeyRange,
     local: &mut ReplicaSlot,
@@ -117,8 +119,8 @@ fn reconcile(
     let id = assigned?.id;
     // Replica IDs only grow, so a higher ID has never existed on this node.
     if id > local.id {
-        // Only an initial replica campaigns early. A replica that is added later joins a range that
-        // has a leader.
+        // The preferred leader of a new range starts an election without waiting for a timeout. A
+        // replica that is added later does not, because its range already has a leader.
         let is_preferred_leader = id <= range.last_initial_replica && id == range.preferred;
         *local = ReplicaSlot {
             id,

@@ -9,10 +9,10 @@ impl Placement {
     /// Collects the next step of each range that this node leads. Returning leadership to the
     /// preferred replica is delayed by `return_after`.
     pub(super) fn reconfigure_ranges(&mut self, now: Time) {
-        if self.has_job(|purpose| matches!(purpose, JobKind::Reconfigure(..))) {
+        if self.has_job(|kind| matches!(kind, JobKind::Reconfigure(..))) {
             return;
         }
-        let before = std::mem::take(&mut self.misplaced_since);
+        let was_misplaced_since = std::mem::take(&mut self.misplaced_since);
         let mut steps = Vec::new();
         for report in self.local_reports() {
             let group = report.group;
@@ -24,7 +24,9 @@ impl Placement {
             // `moving` is 0 if no replica of the range is being moved. The step then only returns
             // leadership to the preferred replica, which waits for `return_after`.
             if range.is_some_and(|range| range.moving == 0) {
-                let known = before.iter().find(|(other, _)| *other == group);
+                let known = was_misplaced_since
+                    .iter()
+                    .find(|(other, _)| *other == group);
                 let since = known.map_or(now, |(_, since)| *since);
                 if now.since(since) < self.options.timing.return_after {
                     self.misplaced_since.push((group, since));
@@ -38,8 +40,8 @@ impl Placement {
             });
         }
         if !steps.is_empty() {
-            let purpose = JobKind::Reconfigure(self.view.map.generation, steps);
-            self.start_job(now, purpose, Task::Confirm);
+            let kind = JobKind::Reconfigure(self.view.map.generation, steps);
+            self.start_job(now, kind, Task::Confirm);
         }
     }
 }

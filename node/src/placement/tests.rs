@@ -79,6 +79,7 @@ impl Harness {
     }
 }
 
+/// `--ranges` lists three ranges as (name, from, to). Range `b` overlaps range `a`.
 #[test]
 fn rejected_startup_range_does_not_block_the_next() {
     let wanted = [("a", "a", "c"), ("b", "b", "d"), ("c", "c", "e")];
@@ -136,7 +137,8 @@ fn full_disk_transfers_are_rate_limited() {
     assert!(harness.map.label(1).full);
 }
 
-/// An older release drops `preemptible` when it writes the settings, without a new generation.
+/// When an older release writes the range map, it drops the `preemptible` flag from this node's
+/// label and keeps the generation. The node must set the flag again.
 #[test]
 fn preemptible_label_is_restored_after_an_older_node_drops_it() {
     let mut harness = Harness::new(Vec::new());

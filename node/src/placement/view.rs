@@ -25,8 +25,9 @@ impl Placement {
     /// Sets the map that the local replica of `main` has applied. Older generations are ignored.
     pub fn set_map(&mut self, map: &RangeMap) {
         let current = &self.view.map;
-        // An older release drops the label fields that it does not know whenever it writes the
-        // settings, and keeps the generation. This node has to notice that to restore its label.
+        // A map can change without a new generation: when an older release writes the settings, it
+        // drops the fields of node labels that it does not know. Accept such a map, so that this
+        // node notices the loss and restores its label.
         let is_unchanged = map.generation == current.generation && map.labels == current.labels;
         if map.generation < current.generation || is_unchanged {
             return;
@@ -44,8 +45,9 @@ impl Placement {
         self.members_are_current = false;
     }
 
-    /// Sets the leader and the members of `main`, sorted by ID. They must have been read after map
-    /// `generation`, so that a node that is in the map but not a member was really removed.
+    /// Sets the leader and the members of `main`, sorted by ID. `generation` is the generation of
+    /// the range map that was applied before the members were read. A node that is in that map but
+    /// not among the members was therefore really removed.
     pub fn set_members(
         &mut self,
         now: Time,

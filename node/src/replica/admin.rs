@@ -53,16 +53,16 @@ impl<C> Replica<C> {
     /// leases, or once the transfer's deadline has passed. Without that entry, a successor that has
     /// just restarted would give every lease a full TTL again.
     ///
-    /// The leader has to wait for two things. It knows the TTLs only after applying an entry of its
-    /// own term. It must also apply what was committed at the time of the request, because the
-    /// successor ignores TTLs that are older than its snapshot.
+    /// The leader has to wait for two things. First, it knows the TTLs only after applying an entry
+    /// of its own term. Second, it must apply what was committed when the transfer was requested,
+    /// because the successor ignores TTLs that were measured at an index before its snapshot.
     pub(super) fn resume_transfer(&mut self, now: Time, host: &mut impl Host) {
         let ready = self.pending_transfer.take_if(|transfer| {
             let view = self.raft.view();
             let knows_ttls =
-                self.leases.is_authoritative(view.term().0) && transfer.commit <= self.applied;
-            let has_ttls = view.role() == Role::Leader && self.store.leases().next().is_some();
-            knows_ttls || !has_ttls || now >= transfer.deadline
+                self.leases.is_caught_up_leader(view.term().0) && transfer.commit <= self.applied;
+            let needs_ttls = view.role() == Role::Leader && self.store.leases().next().is_some();
+            knows_ttls || !needs_ttls || now >= transfer.deadline
         });
         if let Some(PendingTransfer { caller, to, .. }) = ready {
             self.checkpoint_ttls(now, host);
@@ -106,7 +106,8 @@ impl<C> Replica<C> {
             AdminRequest::Reconfigure(target) => *target,
             AdminRequest::Change(change) => {
                 if let MemberChange::Demote { id } | MemberChange::Remove { id } = change {
-                    // Cancel a change that is still waiting for this node to catch up.
+                    // If an earlier change is waiting for node `id` to catch up and become a voter,
+                    // cancel that change.
                     self.raft.call_off(now, ticket, NodeId(id));
                 }
                 let target = self.members_after(&change, host);

@@ -34,7 +34,8 @@ impl<C> Replica<C> {
             return;
         }
         for entry in self.raft.entries(self.applied.next(), to) {
-            // Decoding verifies the checksum, so only an entry that fails to decode is checked again.
+            // Decoding verifies the checksum. A command that fails to decode is either corrupt,
+            // which halts the replica here, or from a newer version, which halts it further down.
             let decoded = match &entry.body {
                 EntryBody::Command(command) => Some((command, DecodedEntry::new(command))),
                 _ => None,
@@ -53,8 +54,8 @@ impl<C> Replica<C> {
                 continue;
             };
             let LogId { term, index } = entry.id;
-            // `main` skips a command that conflicts with the range map. Every replica decides
-            // alike.
+            // `main` skips a command for keys that the range map assigns to a range. The map is in
+            // its own store, so every replica of `main` skips the same commands.
             let outcome = if decoded.command().is_none_or(|command| self.admits(command)) {
                 if !host.can_execute(&self.store, index.0, command, &decoded) {
                     to = index.prev();
@@ -81,7 +82,8 @@ impl<C> Replica<C> {
                 WriteOutcome::StaleMap
             };
             self.snapshots.log_bytes += entry.size();
-            // Drop the committed writes that a snapshot has skipped.
+            // `committed` lists the writes whose clients wait here. Forget those at earlier
+            // indexes, which this replica never applied because it installed a snapshot.
             let is_skipped = |(committed, _): &mut (Index, _)| *committed < index;
             while self.committed.pop_front_if(is_skipped).is_some() {}
             // If a local client proposed this entry, keep the outcome for its reply.
@@ -95,7 +97,8 @@ impl<C> Replica<C> {
         self.raft.applied(now, to);
     }
 
-    /// [`Settings::admit`], in the replica that keeps the settings.
+    /// Whether a command is compatible with the range map ([`Settings::admit`]). Only `main` tracks
+    /// the settings, so a range admits every command.
     fn admits(&self, command: &Command) -> bool {
         let settings = self.settings.as_ref();
         settings.is_none_or(|settings| settings.conflict(command, &self.store).is_none())
@@ -128,12 +131,10 @@ fn execute(
     if let Some(mut watches) = host.watches() {
         watches.before_apply(store, index, command);
     }
-
     let result = host.execute(store, index, decoded);
     if let Some(mut watches) = host.watches() {
         watches.after_apply(store);
     }
-
     result
 }
 

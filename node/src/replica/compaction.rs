@@ -19,8 +19,8 @@ impl<C> Replica<C> {
             .observe(retention, now, self.store.revision());
         if self.raft.view().role() != Role::Leader {
             // This node's last compaction entry may never commit, so stop waiting for its index.
-            self.compacting = Index(0);
-        } else if self.applied >= self.compacting
+            self.compaction_index = Index(0);
+        } else if self.applied >= self.compaction_index
             && let Some((revision, cause)) = self.compactor.next(retention, &self.store)
         {
             let entry = Request::from(Command::Compact { revision }).encode();
@@ -29,7 +29,7 @@ impl<C> Replica<C> {
                     host.negotiate_format(entry.into(), &current.members, &self.store)
                 && self.propose_internal(now, entry.to_vec(), Accepted::Compaction(cause), host)
             {
-                self.compacting = self.raft.view().last().index;
+                self.compaction_index = self.raft.view().last().index;
             } else {
                 self.compactor.on_rejected();
             }

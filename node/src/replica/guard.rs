@@ -7,15 +7,18 @@ use crate::request::{ReadError, Reply, Request, WriteOutcome};
 use raftwerk_core::trace::Role;
 
 impl<C> Replica<C> {
-    /// The rejection for a request whose guard may not hold.
+    /// Returns a rejection unless the caller may write every key of the leases that its request
+    /// changes.
     ///
-    /// A deposed leader may miss a key, but it can neither commit the write nor confirm the
-    /// renewal.
+    /// A deposed leader may not know all of those keys. That is safe, because it can neither commit
+    /// a write nor confirm a renewal.
     pub(super) fn rejection(&mut self, guard: &LeaseGuard, request: &Request) -> Option<Reply> {
-        // The core rejects the request, and names the leader.
+        // A follower skips the check, because the core rejects the request anyway and names the
+        // leader.
         if self.raft.view().role() != Role::Leader {
             return None;
         }
+        // Only `main` stores the users and roles. A range uses the copy that came with the request.
         let settings = match &self.settings {
             Some(applied_settings) if self.options.group == MAIN => applied_settings,
             _ => &guard.settings,

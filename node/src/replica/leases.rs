@@ -15,7 +15,9 @@ impl<C> Replica<C> {
         let contact = leader_term.map(|_| now).or(view.leader_heard());
         let election_timeout = view.config().timing.election_min;
         self.leases.tick(leader_term, contact, election_timeout);
-        // A leader without a quorum cannot renew either, and its expiries would commit after the outage.
+        // For detecting outages, a leader counts only the last time that it heard from a quorum,
+        // which is when its CheckQuorum timer was set. Without a quorum it cannot renew leases, and
+        // its expiries would commit only after the outage.
         let contact = view.check_quorum().map(|timer| timer.set).or(contact);
         self.leases
             .availability
@@ -28,7 +30,7 @@ impl<C> Replica<C> {
         let Some(cutoff) = self.expiry_cutoff(now) else {
             return;
         };
-        let mut leases = self.leases.take_expired(self.applied.0, cutoff);
+        let mut leases = self.leases.take_revocable(self.applied.0, cutoff);
         self.leases.defer_shared_to_main(&mut leases, &self.store);
         if leases.is_empty() {
             return;
@@ -45,9 +47,9 @@ impl<C> Replica<C> {
     ///
     /// A renewal is served only after the entries that were committed when it arrived. If the store
     /// lags, a timely renewal may thus still be queued at its lease's deadline. So the leader notes
-    /// the time and the commit index, and expires leases up to that time once that index is
-    /// applied. It does not wait for later entries, because a busy store may never catch up
-    /// completely.
+    /// the time and the commit index in `expiry_check`, and expires leases up to that time once
+    /// that index is applied. It does not wait for later entries, because a busy store may never
+    /// catch up completely.
     fn expiry_cutoff(&mut self, now: Time) -> Option<Time> {
         let commit = self.raft.view().commit();
         let completed_check = self
@@ -65,7 +67,8 @@ impl<C> Replica<C> {
         self.leases.extend_after_outage(outage_end, &self.store);
     }
 
-    /// Applies the lease log of `main` to this group's copies of shared leases.
+    /// Applies the renewals and ends of shared leases, which `main` records in `log`, to this
+    /// group's copies of those leases. Proposes to delete (release) the copies of the ended leases.
     pub(crate) fn follow_lease_log(&mut self, now: Time, log: &LeaseLog, host: &mut impl Host) {
         let leases = self.leases.follow_lease_log(log, &self.store, now);
         if leases.is_empty() {
@@ -74,16 +77,18 @@ impl<C> Replica<C> {
         let step = LeaseStep::Release;
         let release = Request::from(Command::SharedLeases { step, leases });
         if !self.propose_internal(now, release.encode(), Accepted::Leases, host) {
+            // The records of these ends have been consumed. Read them again, to retry.
             self.leases.rewind_lease_log();
         }
     }
 
-    /// Proposes the checkpoint that renewals are waiting for, or the first one of this term.
+    /// Proposes a checkpoint, if one is due: a log entry that lists leases which this leader
+    /// renews, so that the next leader restarts their TTLs.
     pub(super) fn checkpoint_renewals(&mut self, now: Time, host: &mut impl Host) {
         self.propose_checkpoint(now, self.leases.pending_checkpoint(), host);
     }
 
-    /// Logs the remaining TTLs for the next leader.
+    /// Logs each lease's remaining TTL, before leadership is transferred.
     pub(super) fn checkpoint_ttls(&mut self, now: Time, host: &mut impl Host) {
         self.propose_checkpoint(now, self.leases.ttl_checkpoint(self.applied.0, now), host);
     }

@@ -34,10 +34,12 @@ impl MemoryUsage {
         total.saturating_sub(others).max(total / self.replicas)
     }
 
+    /// The log size at which a replica should take a snapshot: its share of the headroom, but not
+    /// so small that a large store is written too often.
     fn snapshot_bytes(self, store_bytes: u64) -> u64 {
         let share = self.headroom / HEADROOM_PER_LOG_BYTE / self.replicas;
         let min_bytes = MIN_SNAPSHOT_BYTES.max(store_bytes / STORE_BYTES_PER_LOG_BYTE);
-        // Rounded, so that it does not change with every measurement.
+        // Round down to a power of two, so that the result does not change with every measurement.
         1 << share.max(min_bytes).ilog2()
     }
 }

@@ -7,25 +7,26 @@
 use super::Replica;
 use crate::settings::Settings;
 use raftwerk_core::{Refusal, Time};
-
 use std::sync::Arc;
 
 impl<C> Replica<C> {
-    /// Records that a linearizable read of `main` has confirmed the map until `until`. `settings`
-    /// returns the node's currently applied settings.
+    /// Lets this range replica run until `until`, because a linearizable read of `main` has
+    /// confirmed the range map. `settings` returns the settings that the node has applied, with
+    /// that map.
     pub(crate) fn confirm_map(&mut self, until: Time, settings: impl FnOnce() -> Arc<Settings>) {
         if until <= self.confirmed_until {
             return;
         }
         let settings = settings();
         let id = self.raft.view().id().0;
-        // The range was merged away, but this replica may predate a recovery and never have been
-        // sealed.
+        // The range was merged into another one. A merge stops the range's store, but a replica
+        // that a recovery left behind never sees that entry, so it must not be confirmed again.
         if settings.ranges.is_retired(self.options.group) {
             return;
         }
         let range = settings.ranges.group(self.options.group);
-        // A retired replica keeps running until its node destroys it, so pause it now.
+        // The map has removed (retired) this replica. It keeps running until its node destroys it,
+        // so pause it now.
         let has_retired = range.is_some_and(|range| range.has_retired(id));
         self.confirmed_until = if has_retired { Time(0) } else { until };
     }

@@ -17,7 +17,8 @@ impl<C> Replica<C> {
     /// Drops waiting renewals and transfers whose callers are gone. The core does not hold these
     /// requests, so its limits and timeouts do not apply.
     pub(crate) fn drop_abandoned(&mut self, is_gone: impl Fn(&C) -> bool) {
-        self.late_renewals.retain(|(caller, ..)| !is_gone(caller));
+        self.waiting_renewals
+            .retain(|(caller, ..)| !is_gone(caller));
         self.pending_transfer
             .take_if(|transfer| is_gone(&transfer.caller));
     }
@@ -46,7 +47,8 @@ impl<C> Replica<C> {
     /// then, an existing key could be reported as missing.
     pub(super) fn read_stale(&mut self, now: Time, subject: ReadSubject, caller: C) {
         let age = self.raft.staleness(now);
-        // The staleness is known once everything that a leader reported as committed is applied.
+        // The core knows the store's age only once the store has applied everything that a leader
+        // reported as committed. A known age therefore ends the startup phase.
         self.starting &= age.is_none();
         if self.starting {
             return self.reply(caller, Reply::Read(Err(ReadError::Starting)));
@@ -56,7 +58,8 @@ impl<C> Replica<C> {
         self.permit(now, subject, ReadPermit { index, lease, age }, caller);
     }
 
-    /// Handles the core's read index.
+    /// Handles the read index that the core has confirmed for a request. The read is served once
+    /// `index` is applied. `lease` is the end of the leader lease, if the read relies on it.
     pub(super) fn confirm(&mut self, ticket: Ticket, index: Index, lease: Option<Time>) {
         if let Some(state) = self.waiting.state(ticket)
             && let RequestState::Reading(subject) = *state
@@ -93,9 +96,10 @@ impl<C> Replica<C> {
 
     /// Replies to a read with its permit. If the read renews a lease, this renews the lease first.
     fn permit(&mut self, now: Time, subject: ReadSubject, permit: ReadPermit, caller: C) {
-        // The core completes a confirmed read even after stepping down. That is safe for the store,
-        // but lease deadlines now belong to another leader.
-        if subject != ReadSubject::Store && !self.leases.is_authoritative(self.raft.view().term().0)
+        // The core completes a confirmed read even after this node has stepped down. That is safe
+        // for a read of the store. But only the current leader may renew a lease or report its TTL.
+        if subject != ReadSubject::Store
+            && !self.leases.is_caught_up_leader(self.raft.view().term().0)
         {
             return self.reject_read(caller, Refusal::LeaderLost);
         }
@@ -103,19 +107,21 @@ impl<C> Replica<C> {
             && let Some(lease) = self.store.lease(id)
             && !self.leases.renew(&lease, now)
         {
-            // The renewal has to wait until an entry commits. That commit proves that this node
-            // still leads, so the permit no longer depends on the leader lease.
+            // The renewal has to wait until another entry commits. That commit proves that this
+            // node still leads, so the permit no longer depends on the leader lease (Raft's read
+            // optimization, which is unrelated to the client's lease).
             let lease = None;
             let permit = ReadPermit { lease, ..permit };
-            return self.late_renewals.push((caller, id, permit));
+            return self.waiting_renewals.push((caller, id, permit));
         }
         self.reply(caller, Reply::Read(Ok(permit)));
     }
 
-    /// Retries the renewals that wait for a commit or a leader change. A lease has ended only once
-    /// its expiry commits, because the next leader might otherwise keep it.
+    /// Retries the renewals that wait for a commit or a leader change. If a lease's expiry is only
+    /// proposed, the client is not yet told that the lease has ended, because a new leader may drop
+    /// that entry and keep the lease.
     pub(super) fn retry_waiting_renewals(&mut self, now: Time) {
-        for (caller, id, permit) in std::mem::take(&mut self.late_renewals) {
+        for (caller, id, permit) in std::mem::take(&mut self.waiting_renewals) {
             self.permit(now, ReadSubject::Renewal(id), permit, caller);
         }
     }

@@ -25,7 +25,8 @@ pub(super) struct SnapshotState {
     schedule: Option<SnapshotSchedule>,
     /// The size of the entries applied since the last snapshot began.
     pub log_bytes: u64,
-    /// The size of the entries that the snapshot in progress covers. It counts again if that fails.
+    /// The size of the entries that the snapshot in progress covers. If the snapshot fails, this is
+    /// added back to `log_bytes`.
     bytes_in_snapshot: u64,
     /// A snapshot is being written.
     pub in_progress: bool,

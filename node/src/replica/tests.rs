@@ -74,7 +74,7 @@ impl Harness {
         harness
     }
 
-    /// A leader that has granted lease 7 for ten seconds.
+    /// A leader that has granted lease 7, with a TTL of ten seconds.
     fn with_lease() -> Harness {
         let mut harness = Harness::leading(ReplicaOptions::default());
         let lease = 7;
@@ -93,6 +93,7 @@ impl Harness {
         assert_eq!(self.run(), None);
     }
 
+    /// Deposes the leader with a message from a later term.
     fn step_down(&mut self) {
         let vote = message(1, Term(9), Body::VoteReply { granted: false });
         self.replica.input(self.now, Input::Message(vote));
@@ -103,6 +104,7 @@ impl Harness {
         self.replica.request(self.now, request, (), &mut self.host);
     }
 
+    /// Lets the replica propose what is due, and takes its outputs. Nothing is synced.
     fn drain(&mut self) {
         self.replica.advance(self.now, &mut self.host);
         while let Some(output) = self.replica.poll() {
@@ -121,6 +123,7 @@ impl Harness {
         }
     }
 
+    /// Completes the requests that are ready. Returns the first reply.
     fn serve(&mut self) -> Option<Reply> {
         while self.replica.serve(self.now, &mut self.host) {
             self.drain();
@@ -158,7 +161,7 @@ impl Harness {
         self.request(read(ReadSubject::Renewal(7)));
         self.drain();
         assert_eq!(self.serve(), None, "the expiry is not committed yet");
-        assert_eq!(self.replica.late_renewals.len(), 1);
+        assert_eq!(self.replica.waiting_renewals.len(), 1);
     }
 
     /// Serves a confirmed read whose leader lease expires at `end`.
@@ -273,8 +276,9 @@ fn write_after_range_creation_is_rejected() {
     assert_eq!(harness.replica.settings().unwrap().revision, 1);
 }
 
-/// The replica is paused before its first confirmation, after that expires, and when the map has
-/// retired its group or its replica ID.
+/// A range replica runs only while `main` has recently confirmed the range map. It is paused before
+/// the first confirmation, after a confirmation expires, and once the map no longer has its range
+/// or its replica ID.
 #[test]
 fn range_pauses_without_confirmed_map() {
     let mut harness = Harness::leading(ReplicaOptions {
@@ -442,8 +446,9 @@ fn a_starting_replica_serves_no_stale_read_before_it_has_caught_up() {
     assert!(is_permitted(&harness.call(Request::Read { path, subject })));
 }
 
-/// A paused leader must not serve from an expired lease. This node still leads, so a repeated read
-/// succeeds.
+/// A read must not be served once the leader lease has expired, for example because the process was
+/// paused. With `repeat_expired_reads`, the read is confirmed again, and succeeds because this node
+/// still leads.
 #[test]
 fn expired_leader_lease_does_not_serve_read() {
     let mut harness = Harness::leading(ReplicaOptions::default());
@@ -464,7 +469,7 @@ fn lease_expires_one_ttl_after_last_renewal() {
     let mut harness = Harness::with_lease();
     for _ in 0..3 {
         harness.now = harness.now + Span::millis(9_000);
-        // The first renewal waits for its checkpoint.
+        // The first renewal of a term is acknowledged only after a log entry has recorded it.
         let reply = harness
             .call(read(ReadSubject::Renewal(7)))
             .or_else(|| harness.run());
@@ -589,7 +594,9 @@ fn corrupt_entry_halts_replica() {
     assert_eq!(harness.replica.store().revision(), 1);
 }
 
-/// The corrupt entry at the end is a probe: the replica halts as soon as it verifies that far.
+/// A backlog of 1,000 puts is applied in slices of ten. The replica must not decode the whole
+/// backlog for each slice. To detect that, the backlog ends with a corrupt entry, at which the
+/// replica halts as soon as it decodes that far.
 #[test]
 fn applying_a_slice_of_the_backlog_reads_only_one_entry_beyond_it() {
     let mut harness = Harness::leading(ReplicaOptions::default());
@@ -624,9 +631,9 @@ fn applying_a_slice_of_the_backlog_reads_only_one_entry_beyond_it() {
     );
 }
 
-/// The replica halts at an entry that only a newer version can read. Its store has applied the
-/// preceding put, but the core was never told, so a snapshot would contain more than its index
-/// claims. None may be taken, even with a full disk.
+/// The replica halts at an entry that only a newer version can read. The store has applied the put
+/// before that entry, but the applied index has not advanced. A snapshot would thus contain more
+/// than its index claims, so none may be taken, even with a full disk.
 #[test]
 fn newer_entry_halts_replica_without_snapshot() {
     // An unknown request format (9), and an unknown command tag (99) in format 3.
@@ -726,7 +733,8 @@ fn only_a_leader_compacts_and_one_step_at_a_time() {
     );
 }
 
-/// Less headroom trims the log, and more restores the configured threshold.
+/// When free memory (headroom) is short, the replica keeps a shorter log. When memory is plentiful
+/// again, it returns to the configured snapshot threshold.
 #[test]
 fn snapshot_threshold_follows_memory_limit() {
     let mut config = Config::server(NodeId(1), ClusterId(1), 1);
@@ -780,8 +788,9 @@ fn the_log_before_a_failed_snapshot_still_counts() {
     assert_eq!(harness.replica.snapshots.log_bytes, logged);
 }
 
-/// Four replicas share 100 bytes, half of the headroom, and use 110 in total. Each may use what the
-/// others leave, but at least a quarter.
+/// The histories of four replicas may use 100 bytes together (half of the headroom), and currently
+/// use 110. A replica may use whatever the others leave free, but always at least its quarter. For
+/// example, if it has 90 bytes, the others have 20, so its limit is 80.
 #[test]
 fn histories_share_half_the_headroom() {
     let usage = MemoryUsage {

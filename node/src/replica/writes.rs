@@ -47,12 +47,11 @@ impl<C> Replica<C> {
         self.check_not_paused(now).map_err(WriteOutcome::Rejected)?;
         let view = self.raft.view();
         let is_leader = view.role() == Role::Leader;
-        // A full disk rejects only client writes. Replication, entries that free space, and lease
-        // renewals continue.
-        if host.is_disk_full()
-            && (is_leader || !self.options.forwarding)
-            && !Request::updates_shared_leases(&command)
-        {
+        // A full disk rejects client writes, except for the renewals and ends of leases that
+        // several groups share. A write that is forwarded to the leader needs no space on this node
+        // yet.
+        let will_be_forwarded = !is_leader && self.options.forwarding;
+        if host.is_disk_full() && !will_be_forwarded && !Request::updates_shared_leases(&command) {
             return Err(WriteOutcome::NoSpace);
         }
         let command = match view.membership() {
@@ -62,9 +61,12 @@ impl<C> Replica<C> {
             _ => command,
         };
         let revoked = Request::revoked_leases(&command);
-        // The expiry of this lease already waits for an earlier revocation. Accepting more of them
-        // could postpone the expiry forever.
-        if revoked.iter().any(|lease| self.leases.is_deferred(*lease)) {
+        // The write revokes an expired lease, whose expiry already waits until an earlier
+        // revocation is applied. Accepting more revocations could postpone the expiry forever.
+        if revoked
+            .iter()
+            .any(|lease| self.leases.is_expiry_blocked(*lease))
+        {
             return Err(WriteOutcome::Rejected(Refusal::Overloaded));
         }
         let proposed = self.raft.propose(now, self.next_ticket(), command);
@@ -73,7 +75,8 @@ impl<C> Replica<C> {
             // The first `tick_leases` of a term resets the leader's lease state. Call it now, so
             // that it cannot discard the revocation that is recorded next.
             self.tick_leases(now);
-            self.leases.revoking(lease, self.raft.view().last().index.0);
+            self.leases
+                .on_revocation_proposed(lease, self.raft.view().last().index.0);
         }
         Ok(self.accepted(Accepted::Write, host))
     }

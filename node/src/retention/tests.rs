@@ -91,6 +91,7 @@ fn memory_limit_compacts_little_more_than_needed() {
     });
     let mut causes = Vec::new();
     for second in 0..300 {
+        // With the key and the overhead of a version, this value counts as 1,000 bytes.
         leader.apply(Command::put("x", [0; 799]));
         causes.extend(leader.tick(1_000 * second).map(|(_, cause)| cause));
         let min_bytes = if second < 100 { 0 } else { 92_000 };

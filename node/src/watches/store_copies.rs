@@ -83,6 +83,8 @@ impl StoreCopies {
         // If the store is not at the last counted entry, it was installed from a snapshot. It then
         // shares no memory with the copies, so keeping them would be too expensive.
         let expires_all = all_idle || store.applied() != self.last_counted_index;
+        // A copy's age is the size of the entries applied since it was taken. It is kept longer if
+        // its compaction removed much history, because a watch needs longer to read that.
         let is_old = |copy: &&StoreCopy| {
             expires_all
                 || self.entry_bytes - copy.entry_bytes
@@ -93,8 +95,8 @@ impl StoreCopies {
         self.copies.drain(..count).map(|copy| copy.store).collect()
     }
 
-    /// The oldest clone from which watch `id` can still read its next revision. Clones that are not
-    /// older than `published`, the store that readers currently see, are skipped.
+    /// The oldest copy from which watch `id` can still read its next revision. Only copies that are
+    /// older than `published`, the store that readers currently see, are considered.
     pub fn find(&self, id: u64, watch: &Watch, published: &Store) -> Option<&Arc<Store>> {
         // A watch that was opened after a compaction must not see what that compaction removed.
         let allowed = self.copies.iter().filter(|copy| id <= copy.last_watch_id);
@@ -105,9 +107,11 @@ impl StoreCopies {
     }
 }
 
-/// Whether applying `entry` may discard history. Long entries are ruled out without decoding them.
+/// Whether applying `entry` may discard history, as a compaction and two steps of a key migration
+/// do. Long entries are ruled out without decoding them.
 fn compacts(store: &Store, entry: &[u8]) -> bool {
     let max_len = match Request::version_of(entry) {
+        // Migration steps exist only from this request format on.
         IMPORT_VERSION.. => MAX_MIGRATION_STEP_BYTES,
         _ => MAX_COMPACTION_BYTES,
     };

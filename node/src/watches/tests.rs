@@ -63,6 +63,7 @@ fn write_and_compact(watches: &mut Watches, store: &mut Store) {
     );
 }
 
+/// A watch of all keys after this revision, whose events include the previous value.
 fn with_previous(after: u64) -> Watch {
     let mut watch = Watch::new(Keys::all(), after);
     watch.previous = true;
@@ -145,6 +146,7 @@ fn stalled_reader_loses_its_store_copy() {
             );
         },
         |watches, snapshot| {
+            // The store advances without these watches seeing the entry, as with a snapshot.
             put(&mut Watches::new(0), snapshot, "a");
             watches.publish(snapshot);
         },

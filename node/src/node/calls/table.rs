@@ -20,11 +20,13 @@ const BACKOFF_SPACING: Span = Span(50);
 pub(in crate::node) enum CallOwner<C> {
     Caller(C),
     Task(TaskId),
+    /// The periodic check that this node's range map is current.
     Confirmation,
+    /// A request that waits for a current range map, to be routed again.
     Rerouted(Box<Rerouted<C>>),
-    /// The cleanup of the lock call with this number.
+    /// The lock call with this number, which is deleting its key after it ended without the lock.
     Cleanup(u64),
-    /// The expiry of this group's shared leases.
+    /// This group, which is asking `main` to end its overdue shared leases.
     Expiry(u32),
 }
 
@@ -123,6 +125,8 @@ impl<C: Caller> Calls<C> {
         AttemptId(self.last_id)
     }
 
+    /// Delays a write that found the leader's log full. Retries are spaced apart, so that the
+    /// delayed writes do not all return at once.
     pub(super) fn back_off(&mut self, now: Time, mut open: Box<OpenCall<C>>) {
         self.last_backoff = (self.last_backoff + BACKOFF_SPACING).max(now + BACKOFF);
         open.state = CallState::Backoff;
@@ -182,20 +186,21 @@ impl<C: Caller> OpenCall<C> {
     }
 
     /// Whether to retry an overloaded write after a backoff. That helps only if the leader's log
-    /// was full. A remote leader queues a write in that case before it rejects it, so a quick
-    /// rejection by a peer has another cause and is not retried.
+    /// was full. In that case a remote leader first queues the write for `FORWARDED_QUEUE_WAIT`. A
+    /// quicker rejection by a peer therefore has another cause, and is not retried.
     pub(super) fn backs_off(&self, now: Time, err: &AttemptError) -> bool {
-        let was_queued = matches!(self.state, CallState::Local)
+        let may_be_full_log = matches!(self.state, CallState::Local)
             || now.since(self.attempted) >= FORWARDED_QUEUE_WAIT;
-        err.is_overload() && was_queued && now < self.queue_until
+        err.is_overload() && may_be_full_log && now < self.queue_until
     }
 
     /// How an attempt has failed, or `None` if this reply is final.
     pub(super) fn failure_of(&self, reply: &Reply) -> Option<AttemptOutcome> {
         match reply {
             _ if self.call.policy.executor == Executor::Direct => None,
-            // During an import, the store rejects a write without looking up its session. The
-            // rejection therefore does not prove that no earlier attempt was executed.
+            // During an import, the store rejects a write without checking whether its session has
+            // already executed it. Treat that as a failed attempt, so that the client gets the
+            // error of an earlier attempt that may have been executed.
             Reply::Write(WriteOutcome::Applied(write))
                 if write.result == CommandResult::Rejected(StoreError::Importing) =>
             {

@@ -61,6 +61,8 @@ fn a_write_is_rejected_as_soon_as_newer_settings_are_committed() {
     assert!(cluster.put_authorized_by(leader, 1).is_ok());
 }
 
+/// The old leader commits settings revision 1, and is then cut off. Its successor must not vouch
+/// for revision 0, which it still has applied when it is elected.
 #[test]
 fn a_new_leader_never_confirms_settings_that_its_predecessor_replaced() {
     let (mut cluster, old_leader) = Cluster::with_one_write();
@@ -193,14 +195,16 @@ fn a_paused_write_times_out_without_effect_or_resumes_early() {
 /// ReadIndex instead, which needs a reachable leader.
 #[test]
 fn a_stale_read_at_a_starting_replica_can_fall_back_to_read_index() {
+    // Node 0 gets the read. In the last case it cannot reach a leader.
     for (falls_back, isolated_node, succeeds) in [
         (false, None, false),
         (true, None, true),
         (true, Some(0), false),
     ] {
+        let is_starting = true;
         let mut cluster = Cluster {
             isolated_node,
-            ..Cluster::boot(true)
+            ..Cluster::boot(is_starting)
         };
         let read = Request::Read {
             path: None,

@@ -14,6 +14,7 @@ fn bob() -> access::Caller {
     access::Caller::User("bob".into(), 1)
 }
 
+/// A put that attaches `key` to the lease.
 fn attach(key: &str) -> Command {
     let put = Put {
         lease: Some(LEASE),
@@ -106,7 +107,8 @@ impl Cluster {
         }
     }
 
-    /// Shares the lease through an aborted migration of its key, and then deletes that key.
+    /// Makes the lease count as shared with another group. To do so, this starts to migrate a key
+    /// of the lease (`Seal`), aborts the migration (`Activate`), and deletes that key.
     fn share_lease(&mut self) {
         let seal = MigrationStep::Seal {
             parts: vec![Keys::One(b"moved"[..].into())],
@@ -122,7 +124,8 @@ impl Cluster {
         }
     }
 
-    /// Begins a step of an attempt by `user`.
+    /// Begins one step of changing the shared lease as `user`. `id` identifies the attempt that the
+    /// step belongs to.
     fn begin_step(&mut self, id: u64, user: access::Caller, step: TicketStep) {
         let leader = self.leader();
         let lease = self.nodes[leader][MAIN].store().shared_lease(LEASE);
@@ -141,7 +144,7 @@ impl Cluster {
         self.begin_guarded(leader, ticket.user.clone(), Some(ticket), request);
     }
 
-    /// Whether the leader accepts that step.
+    /// Runs `begin_step`, and returns whether the leader accepts the step.
     fn accepts(&mut self, id: u64, user: access::Caller, step: TicketStep) -> bool {
         self.begin_step(id, user, step);
         self.run_until(|cluster| !cluster.results.is_empty());
@@ -219,8 +222,9 @@ fn an_anonymous_write_is_rejected_once_authentication_is_enabled() {
     ));
 }
 
-/// A write without a user waits for an election, which its own node wins. The applied settings
-/// never enable authentication, so only the epoch can show that the write's check is outdated.
+/// A write without a user waits for an election, which its own node wins. Meanwhile, the node may
+/// learn that authentication has been enabled, which raises its `auth_epoch` counter. The node has
+/// not applied those settings, so only the counter shows that the write must be rejected.
 #[test]
 fn an_anonymous_write_is_checked_again_after_waiting_for_a_leader() {
     // Elections are deterministic, so an identical cluster reveals the winner.
@@ -246,8 +250,9 @@ fn an_anonymous_write_is_checked_again_after_waiting_for_a_leader() {
     }
 }
 
-/// The snapshot may enable authentication, so the write must not run. It must not fail as stale
-/// either, which an older node would pass on to its client instead of retrying.
+/// The leader is loading a snapshot, which may enable authentication, so a write without a user
+/// must not run yet. The error must not be `StaleSettings`: an older node that forwarded the write
+/// would pass that on to its client instead of retrying.
 #[test]
 fn a_leader_that_loads_a_snapshot_postpones_an_anonymous_write() {
     let mut cluster = Cluster::new();
@@ -274,8 +279,9 @@ fn a_leader_that_loads_a_snapshot_postpones_an_anonymous_write() {
     cluster.next_result().unwrap();
 }
 
-/// A change to a lease that several groups share is optimistic: reserve, check the other groups,
-/// then write. `accepts` takes an attempt ID, a user and one such step.
+/// A change to a lease that several groups share is optimistic: it reserves the lease, checks the
+/// other groups, and then writes. A check by another user means that two changes are racing, so it
+/// cancels the reservation. The first argument of `accepts` is an attempt ID.
 #[test]
 fn another_users_check_cancels_a_reservation() {
     use TicketStep::{Attach, Check, Reserve, Revoke};
@@ -286,18 +292,23 @@ fn another_users_check_cancels_a_reservation() {
         "it is not shared yet"
     );
     cluster.share_lease();
-    // A write needs a reservation. Another user's check cancels it, but Bob's own check does not.
-    for (id, commit) in [(10, Attach { term }), (20, Revoke { term })] {
-        assert!(!cluster.accepts(id, bob(), commit), "without a reservation");
+    // Both kinds of write need a reservation.
+    for (id, write_step) in [(10, Attach { term }), (20, Revoke { term })] {
+        assert!(
+            !cluster.accepts(id, bob(), write_step),
+            "without a reservation"
+        );
 
+        // Another user's check cancels Bob's reservation for good.
         assert!(cluster.accepts(id, bob(), Reserve));
         assert!(cluster.accepts(2, access::Caller::Supervisor, Check));
         assert!(cluster.accepts(id, bob(), Reserve), "a delayed duplicate");
-        assert!(!cluster.accepts(id, bob(), commit));
+        assert!(!cluster.accepts(id, bob(), write_step));
 
+        // Bob's own check does not.
         assert!(cluster.accepts(id + 1, bob(), Reserve));
         assert!(cluster.accepts(3, bob(), Check));
-        assert!(cluster.accepts(id + 1, bob(), commit));
+        assert!(cluster.accepts(id + 1, bob(), write_step));
     }
     // A reservation is valid only in the term in which it was made.
     assert!(cluster.accepts(4, bob(), Reserve));

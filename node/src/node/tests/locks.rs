@@ -12,7 +12,8 @@ impl Cluster {
         result
     }
 
-    /// Begins a call, and returns its first step that is neither a read nor a write.
+    /// Starts lock call `number` for the lock `m`, with a new lease of the same number, so its key
+    /// is `m/NUMBER`. Returns the step at which the call waits or ends.
     fn lock(&mut self, node_index: usize, number: u64) -> LockStep {
         let lease = number.cast_signed();
         let seconds = 600;

@@ -4,7 +4,7 @@ use super::*;
 use raftwerk_kv::{LeaseStep, Operation, Put, SharedLease, Transaction};
 
 /// Adds range `r` (group 1), which takes all keys from `m` on out of `main`.
-fn add() -> RangeChange {
+fn add_range() -> RangeChange {
     let name = "r".into();
     let from = "m".into();
     let to = String::new();
@@ -17,8 +17,8 @@ impl Cluster {
         self.next_result().unwrap()
     }
 
-    /// Lease 7 has the key `a`, and the key `n` in the interval of [`add`].
-    fn with_lease(seconds: u64) -> Cluster {
+    /// Lease 7 has the key `a`, and the key `n` in the interval of [`add_range`].
+    fn with_lease_of_seconds(seconds: u64) -> Cluster {
         let mut cluster = Cluster::new();
         cluster.write_to(MAIN, Command::GrantLease { lease: 7, seconds });
         let put = |key| {
@@ -35,6 +35,8 @@ impl Cluster {
         cluster
     }
 
+    /// Records a renewal or the end of a shared lease in `main`. Returns false if that is refused,
+    /// for example because the lease has already ended.
     fn append_to_lease_log(&mut self, step: LeaseStep, lease: SharedLease) -> bool {
         let leases = vec![lease];
         let result = self.write_to(MAIN, Command::SharedLeases { step, leases });
@@ -48,16 +50,16 @@ impl Cluster {
     }
 
     /// The identity of lease 7, once a migration has copied it to another group.
-    fn shared(&self) -> Option<SharedLease> {
+    fn shared_lease(&self) -> Option<SharedLease> {
         self.nodes[0][MAIN].store().shared_lease(7)
     }
 
     /// The key counts of `main` and range 1.
-    fn keys(&self) -> [usize; 2] {
+    fn key_counts(&self) -> [usize; 2] {
         [MAIN, 1].map(|group| self.nodes[0][group].store().keys())
     }
 
-    fn run(&mut self, millis: u64) {
+    fn run_for_millis(&mut self, millis: u64) {
         let end = self.now + Span::millis(millis);
         self.run_until(|cluster| cluster.now >= end);
     }
@@ -79,7 +81,7 @@ fn empty_range_starts_above_main_revision() {
     let mut cluster = Cluster::new();
     cluster.write_to(MAIN, Command::put("n", ""));
     cluster.write_to(MAIN, Command::delete("n"));
-    cluster.change_ranges(0, add());
+    cluster.change_ranges(0, add_range());
     // `main` is at revision 3, so the first write to the new range (group 1) must be above that.
     let result = cluster.write_to(1, Command::put("n", ""));
     assert!(matches!(result, CommandResult::Put { revision: 4.., .. }));
@@ -89,36 +91,42 @@ fn empty_range_starts_above_main_revision() {
 /// `main` keep both keys, and both expire once the renewals stop.
 #[test]
 fn renewals_in_main_keep_all_copies_alive_until_they_stop() {
-    let mut cluster = Cluster::with_lease(2);
-    cluster.change_ranges(0, add());
-    let lease = cluster.shared().unwrap();
+    let mut cluster = Cluster::with_lease_of_seconds(2);
+    cluster.change_ranges(0, add_range());
+    let lease = cluster.shared_lease().unwrap();
     for _ in 0..3 {
         let next = cluster.now + Span::millis(1_800);
         assert!(cluster.append_to_lease_log(LeaseStep::Renew, lease));
         cluster.run_until(|cluster| cluster.now >= next);
-        assert_eq!(cluster.keys(), [1, 1]);
+        assert_eq!(cluster.key_counts(), [1, 1]);
     }
     let end = cluster.now + Span::millis(500);
-    cluster.run_until(|cluster| cluster.keys() == [0, 0]);
+    cluster.run_until(|cluster| cluster.key_counts() == [0, 0]);
     assert!(cluster.now < end && !cluster.append_to_lease_log(LeaseStep::Renew, lease));
 }
 
-/// The lease's deadline falls before, around and after the time at which the nodes notice the outage.
+/// Lease 7 has one key in `main` and one in range 1, and is renewed through `main`. While `main`
+/// has no leader, neither key may expire. The cases put the lease's deadline before, around and
+/// after the time at which the nodes notice the outage. `changes_leader` also moves the leadership
+/// of range 1 afterwards.
 #[test]
 fn a_shared_lease_gets_a_full_ttl_after_an_outage_of_main() {
     for (is_renewed, changes_leader) in [(false, false), (false, true), (true, false)] {
-        // The time before the outage and its duration, in milliseconds. The TTL is two seconds.
-        for (before, outage) in [(500, 3_000), (1_500, 800), (1_750, 600)] {
-            let mut cluster = Cluster::with_lease(2);
+        // How long the lease has run when the outage begins, and how long the outage lasts, in
+        // milliseconds. The TTL is two seconds.
+        for (lease_age, outage) in [(500, 3_000), (1_500, 800), (1_750, 600)] {
+            let mut cluster = Cluster::with_lease_of_seconds(2);
             let mut start = cluster.now;
-            cluster.change_ranges(0, add());
+            cluster.change_ranges(0, add_range());
             if is_renewed {
-                assert!(cluster.append_to_lease_log(LeaseStep::Renew, cluster.shared().unwrap()));
+                assert!(
+                    cluster.append_to_lease_log(LeaseStep::Renew, cluster.shared_lease().unwrap())
+                );
                 start = cluster.now;
             }
-            cluster.run_until(|cluster| cluster.now >= start + Span::millis(before));
+            cluster.run_until(|cluster| cluster.now >= start + Span::millis(lease_age));
             cluster.isolated_group = Some(MAIN);
-            cluster.run(outage);
+            cluster.run_for_millis(outage);
             cluster.isolated_group = None;
             cluster.run_until(|cluster| cluster.leader_of(MAIN).is_some());
             // Both keys must survive almost a full TTL after the outage, and expire soon
@@ -130,31 +138,32 @@ fn a_shared_lease_gets_a_full_ttl_after_an_outage_of_main() {
             }
             cluster.run_until(|cluster| cluster.now >= end);
             assert_eq!(
-                cluster.keys(),
+                cluster.key_counts(),
                 [1, 1],
-                "{is_renewed} {changes_leader} {before}"
+                "{is_renewed} {changes_leader} {lease_age}"
             );
-            cluster.run(500);
+            cluster.run_for_millis(500);
             assert_eq!(
-                cluster.keys(),
+                cluster.key_counts(),
                 [0, 0],
-                "{is_renewed} {changes_leader} {before}"
+                "{is_renewed} {changes_leader} {lease_age}"
             );
         }
     }
 }
 
-/// Range 1 asked `main` to expire a shared lease while a member was too old for the lease log. The
-/// rejection arrives only after the upgrade, when a client has already renewed the lease in that
-/// log.
+/// `main` renews and ends shared leases in its lease log, but only once all members support that.
+/// Until then it rejects an expiry as `TooOld`, and a range expires its copy of the lease itself.
+/// Here such a rejection is delayed until after the upgrade, when a client has already renewed the
+/// lease in `main`.
 #[test]
 fn a_rejection_from_before_the_upgrade_ends_no_renewed_lease() {
-    let mut cluster = Cluster::with_lease(2);
-    cluster.change_ranges(0, add());
-    let lease = cluster.shared().unwrap();
+    let mut cluster = Cluster::with_lease_of_seconds(2);
+    cluster.change_ranges(0, add_range());
+    let lease = cluster.shared_lease().unwrap();
     let node_index = cluster.leader_of(1).unwrap();
     assert!(cluster.append_to_lease_log(LeaseStep::Renew, lease));
-    cluster.run(10);
+    cluster.run_for_millis(10);
     // The range's leader finds its copy overdue, and has not read the renewal yet.
     let replica = cluster.nodes[node_index].groups[1]
         .replica
@@ -180,19 +189,21 @@ fn a_rejection_from_before_the_upgrade_ends_no_renewed_lease() {
     assert!(replica.leases.shared_expiry(&store).is_some());
 }
 
-/// The lease ends after the source has sealed its keys, but before range 1 has received them.
+/// Lease 7 ends after `main` has begun to migrate one of its keys, but before range 1 has received
+/// the key and its copy of the lease. Both keys must be deleted anyway. `nodes[0][1]` is the first
+/// node's replica of range 1, and the migration has ID 1.
 #[test]
 fn a_lease_that_ends_during_a_migration_does_not_come_back() {
     for end in [LeaseStep::Revoke, LeaseStep::Expire { seen: 0 }] {
-        let mut cluster = Cluster::with_lease(3_600);
-        cluster.nodes[0].change_ranges(cluster.now, add(), TestCaller::Client);
-        cluster.run_until(|cluster| cluster.shared().is_some());
-        let lease = cluster.shared().unwrap();
+        let mut cluster = Cluster::with_lease_of_seconds(3_600);
+        cluster.nodes[0].change_ranges(cluster.now, add_range(), TestCaller::Client);
+        cluster.run_until(|cluster| cluster.shared_lease().is_some());
+        let lease = cluster.shared_lease().unwrap();
         assert!(
             cluster.append_to_lease_log(end, lease) && !cluster.nodes[0][1].store().has_received(1)
         );
         cluster.run_until(|cluster| {
-            cluster.nodes[0][1].store().has_received(1) && cluster.keys() == [0, 0]
+            cluster.nodes[0][1].store().has_received(1) && cluster.key_counts() == [0, 0]
         });
         assert!(!cluster.append_to_lease_log(LeaseStep::Renew, lease));
     }
@@ -200,8 +211,9 @@ fn a_lease_that_ends_during_a_migration_does_not_come_back() {
 
 #[test]
 fn abort_names_conflicting_key_or_lease() {
-    let mut cluster = Cluster::with_lease(3_600);
-    cluster.change_ranges(0, add());
+    let mut cluster = Cluster::with_lease_of_seconds(3_600);
+    cluster.change_ranges(0, add_range());
+    // Range 1 owns the keys from `m` on, so a merge would lose this key.
     cluster.write_to(1, Command::put("hidden", ""));
     let reason = cluster.removal_abort_reason();
     assert!(

@@ -14,15 +14,19 @@ use raftwerk_wire::ranges::{KeyRange, MigrationEvent, RangeMap, subtract};
 const MAX_KEY_CHARS: usize = 200;
 
 impl MigrationAttempt {
-    /// Handles a rejection, or the result of a request that searches for its cause.
+    /// A store has rejected a step of the migration, which must therefore be aborted. For a useful
+    /// abort message, this first searches for the key or lease that caused the rejection. `result`
+    /// is the rejection, or the result of a request in that search.
     pub(super) fn explain_conflict(&mut self, map: &RangeMap, result: CommandResult) -> NextAction {
         match (self.stage, result) {
+            // A merge deletes the source, but the source has keys outside the migrated intervals.
             (MigrationStage::Sealing, CommandResult::Rejected(StoreError::NotEmpty)) => {
-                let outside = subtract(&[Keys::all()], &self.state.intervals());
-                self.find_key(map, self.state.source, &outside)
+                let outside = subtract(&[Keys::all()], &self.migration.intervals());
+                self.find_key(map, self.migration.source, &outside)
             }
+            // The target already has keys inside the migrated intervals.
             (_, CommandResult::Rejected(StoreError::NotEmpty)) => {
-                self.find_key(map, self.state.target, &self.state.intervals())
+                self.find_key(map, self.migration.target, &self.migration.intervals())
             }
             (MigrationStage::FindingKey(group), CommandResult::Transaction { results, .. }) => {
                 let name = map.name_of(group);
@@ -41,6 +45,8 @@ impl MigrationAttempt {
                     .drain(..self.last_chunk_leases.len() / 2);
                 self.find_lease(map)
             }
+            // The target has an unrelated lease with the same ID as a lease that was sent. Start
+            // the binary search, or continue it in the first half, which was just rejected.
             (stage, CommandResult::Rejected(StoreError::LeaseExists)) => {
                 if stage == MigrationStage::FindingLease {
                     self.last_chunk_leases
@@ -59,9 +65,9 @@ impl MigrationAttempt {
     /// Looks for a key of `group` within `parts`, to name it in the abort message. The read goes
     /// through the log, because this node may have no replica of the group.
     fn find_key(&mut self, map: &RangeMap, group: u32, parts: &[Keys]) -> NextAction {
-        // The fence is the keys that have migrated away from the range. Reading them would be
-        // rejected.
-        let Some(fence) = map.group(group).map(KeyRange::fenced_keys) else {
+        // Skip the keys that have migrated away from the range, because its store would reject the
+        // read. Only `main` has no entry in the map.
+        let Some(moved_away) = map.group(group).map(KeyRange::fenced_keys) else {
             return abort("main already has keys in that interval".into());
         };
         let read = |keys| {
@@ -72,19 +78,19 @@ impl MigrationAttempt {
             })
         };
         let reads = Transaction {
-            success: subtract(parts, &fence).into_iter().map(read).collect(),
+            success: subtract(parts, &moved_away).into_iter().map(read).collect(),
             ..Transaction::default()
         };
         self.stage = MigrationStage::FindingKey(group);
         NextAction::Task(Task::Write(group, Command::Transaction(reads)))
     }
 
-    /// Takes the next step of a binary search for the conflicting lease, by sending half of the
-    /// remaining leases to the target. Any that the target accepts are discarded when the migration
-    /// is aborted.
+    /// Takes the next step of a binary search for the lease whose ID the target already uses, by
+    /// sending the first half of the remaining candidates. Leases that the target accepts are
+    /// discarded when the migration is aborted.
     fn find_lease(&mut self, map: &RangeMap) -> NextAction {
-        let source = self.state.source;
-        let target = self.state.target;
+        let source = self.migration.source;
+        let target = self.migration.target;
         if let [lease] = &self.last_chunk_leases[..] {
             return abort(format!(
                 "{} and {} have different leases with the same id, {}; wait for one to expire, or \

@@ -147,16 +147,18 @@ fn a_stalled_store_delays_a_transfer_by_one_second() {
 #[test]
 fn a_timely_renewal_behind_the_backlog_keeps_its_lease() {
     let mut harness = Harness::with_backlog();
-    let checked = harness.replica.applicable();
+    let backlog_end = harness.replica.applicable();
     harness.now = harness.now + Span::millis(9_000);
     harness.request(put());
     harness.sync();
     harness.request(read(ReadSubject::Renewal(7)));
     harness.sync();
+    // The deadline passes. The store applies its old backlog, but not yet the put that the renewal
+    // waits for.
     harness.now = harness.now + Span::millis(2_000);
     harness
         .replica
-        .apply(harness.now, checked, &mut harness.host);
+        .apply(harness.now, backlog_end, &mut harness.host);
     harness.sync();
     let to = harness.replica.applicable();
     harness.replica.apply(harness.now, to, &mut harness.host);
