@@ -1,0 +1,124 @@
+//! Renewal and expiry of lease 7, which has a TTL of ten seconds.
+
+use super::*;
+
+impl Harness {
+    /// Renews lease 7 after its expiry has been proposed.
+    fn renew_late(&mut self) {
+        self.now = self.now + Span::millis(10_000);
+        self.drain();
+        self.request(read(ReadSubject::Renewal(7)));
+        self.drain();
+        assert_eq!(self.serve(), None, "the expiry is not committed yet");
+        assert_eq!(self.replica.waiting_renewals.len(), 1);
+    }
+}
+
+#[test]
+fn lease_expires_one_ttl_after_last_renewal() {
+    let mut harness = Harness::with_lease();
+    for _ in 0..3 {
+        harness.now = harness.now + Span::millis(9_000);
+        // The first renewal of a term is acknowledged only after a log entry has recorded it.
+        let reply = harness
+            .call(read(ReadSubject::Renewal(7)))
+            .or_else(|| harness.run());
+        assert!(is_permitted(&reply));
+        assert_eq!(harness.replica.seconds_left(7, harness.now), 10);
+    }
+    harness.now = harness.now + Span::millis(10_000);
+    assert_eq!(harness.run(), None);
+    assert_eq!(harness.replica.store().lease(7), None);
+}
+
+/// The old lease expires while its revocation and a new grant of the same ID are in the log.
+#[test]
+fn an_expiry_does_not_revoke_a_new_lease_with_the_same_id() {
+    let mut harness = Harness::with_lease();
+    let lease = 7;
+    let seconds = 10;
+    let leases = vec![lease];
+    harness.request(Request::Write(encoded(Command::RevokeLeases { leases })));
+    harness.request(Request::Write(encoded(Command::GrantLease {
+        lease,
+        seconds,
+    })));
+    // The new lease survives the old lease's deadline, and expires ten seconds later.
+    for is_alive in [true, false] {
+        harness.now = harness.now + Span::millis(10_000);
+        harness.run();
+        harness.run();
+        assert_eq!(harness.replica.store().lease(7).is_some(), is_alive);
+    }
+}
+
+#[test]
+fn a_lease_still_expires_after_a_rejected_revocation() {
+    let mut harness = Harness::with_lease();
+    let revoke = Command::RevokeLeases { leases: vec![7] };
+    // Session 99 does not exist, so the store rejects this revocation.
+    let unknown_session = raftwerk_kv::Request::tagged(99, 1, revoke);
+    harness.request(Request::Write(unknown_session.encode().into()));
+    harness.now = harness.now + Span::millis(10_000);
+    // The first run applies the rejected revocation, and the second one the expiry.
+    for is_alive in [true, false] {
+        harness.run();
+        assert_eq!(harness.replica.store().lease(7).is_some(), is_alive);
+    }
+}
+
+#[test]
+fn continuous_rejected_revocations_do_not_defer_an_expiry() {
+    let mut harness = Harness::with_lease();
+    let revoke = Command::RevokeLeases { leases: vec![7] };
+    let entry = raftwerk_kv::Request::tagged(99, 1, revoke).encode();
+    harness.now = harness.now + Span::millis(10_000);
+    for _ in 0..3 {
+        harness.request(Request::Write(entry.clone().into()));
+        harness.sync();
+        let to = harness.replica.applicable();
+        harness.replica.apply(harness.now, to, &mut harness.host);
+    }
+    assert_eq!(harness.replica.store().lease(7), None);
+}
+
+#[test]
+fn deposed_leader_serves_no_lease_reads() {
+    for subject in [
+        ReadSubject::Renewal(7),
+        ReadSubject::LeaseTtls,
+        ReadSubject::Store,
+    ] {
+        let mut harness = Harness::with_lease();
+        harness.request(read(subject));
+        harness.drain();
+        harness.step_down();
+        let reply = harness.serve();
+        assert_eq!(is_permitted(&reply), subject == ReadSubject::Store);
+        assert_eq!(reply == Some(LEADER_LOST), subject != ReadSubject::Store);
+    }
+}
+
+#[test]
+fn late_renewal_waits_for_expiry_to_commit() {
+    let mut harness = Harness::with_lease();
+    harness.renew_late();
+    assert!(is_permitted(&harness.run()));
+    assert_eq!(harness.replica.store().lease(7), None);
+}
+
+#[test]
+fn a_late_renewal_is_retried_if_the_leader_steps_down_first() {
+    let mut harness = Harness::with_lease();
+    harness.renew_late();
+    harness.step_down();
+    assert_eq!(harness.serve(), Some(LEADER_LOST));
+}
+
+#[test]
+fn a_late_renewal_of_a_caller_that_is_gone_is_dropped() {
+    let mut harness = Harness::with_lease();
+    harness.renew_late();
+    harness.replica.drop_abandoned(|()| true);
+    assert_eq!(harness.run(), None);
+}

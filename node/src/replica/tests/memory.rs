@@ -1,0 +1,118 @@
+//! Compaction and snapshots, which bound the memory of the history and the log.
+
+use super::*;
+
+/// History is kept for 100 ms. The leader proposes no second compaction before the first is
+/// applied.
+#[test]
+fn only_a_leader_compacts_and_one_step_at_a_time() {
+    let time = Some(Span::millis(100));
+    let bytes = u64::MAX;
+    let mut harness = Harness::leading(ReplicaOptions {
+        retention: Some(crate::Retention {
+            time,
+            bytes,
+            ceiling: u64::MAX,
+        }),
+        ..ReplicaOptions::default()
+    });
+    // Request format 6 makes the leader, not the store, responsible for compaction.
+    let first = raftwerk_kv::Request::upgrade_format(&encoded(Command::put("x", "1")), 6).unwrap();
+    assert!(is_applied(&harness.call(Request::Write(first.into()))));
+    let entries = |harness: &Harness| harness.replica.raft().view().last().index.0;
+    let before = entries(&harness);
+    for _ in 0..5 {
+        harness.now = harness.now + Span::millis(100);
+        harness.drain();
+    }
+    assert_eq!(entries(&harness), before + 1);
+    assert!(is_applied(&harness.call(put())));
+    assert_eq!(harness.replica.store().oldest_revision(), 2);
+    // A follower proposes no compaction, however old its history is.
+    harness.step_down();
+    for _ in 0..5 {
+        harness.now = harness.now + Span::millis(100);
+        harness.sync();
+    }
+    assert_eq!(entries(&harness), before + 2);
+    harness
+        .replica
+        .input(harness.now, Input::Fire(Timer::Election));
+    (0..2).for_each(|_| assert_eq!(harness.run(), None));
+    assert_eq!(
+        harness.replica.store().oldest_revision(),
+        3,
+        "history aged while it was a follower"
+    );
+}
+
+/// When free memory (headroom) is short, the replica keeps a shorter log. When memory is plentiful
+/// again, it returns to the configured snapshot threshold.
+#[test]
+fn snapshot_threshold_follows_memory_limit() {
+    let mut config = Config::server(NodeId(1), ClusterId(1), 1);
+    config.switches.snapshots = true;
+    let durable = Durable::bootstrap(&Members::of_voters([NodeId(1)]));
+    let raft = Raft::boot(config, durable, Time(0)).unwrap();
+    let mut harness = Harness::new(ReplicaOptions::default());
+    harness.replica = Replica::new(raft, Store::new(), ReplicaOptions::default());
+    harness.elect();
+    for _ in 0..20 {
+        let put = Command::put("x", vec![7; 50_000]);
+        assert!(is_applied(&harness.call(Request::Write(encoded(put)))));
+    }
+    // Applies a memory measurement, and returns the number of entries left in the log.
+    let fit = |harness: &mut Harness, headroom| {
+        let usage = MemoryUsage {
+            headroom,
+            replicas: 2,
+            history: 0,
+        };
+        harness.replica.fit_memory(harness.now, usage);
+        harness.sync();
+        let view = harness.replica.raft().view();
+        view.last().index.0 - view.base().index.0
+    };
+    assert!(!harness.replica.wants_snapshot());
+    fit(&mut harness, 8 << 20);
+    let meta = harness.replica.begin_snapshot(harness.now).unwrap();
+    harness
+        .replica
+        .input(harness.now, Input::SnapshotTaken(meta));
+    // Less free memory keeps fewer of the twenty entries, and unlimited memory restores the
+    // configured threshold of 64 MiB.
+    assert_eq!(fit(&mut harness, 8 << 20), 10);
+    assert_eq!(fit(&mut harness, 2 << 20), 2);
+    fit(&mut harness, u64::MAX);
+    assert_eq!(
+        harness.replica.raft().view().config().limits.snapshot_bytes,
+        64 << 20
+    );
+}
+
+#[test]
+fn the_log_before_a_failed_snapshot_still_counts() {
+    let mut harness = Harness::with_lease();
+    let logged = harness.replica.snapshots.log_bytes;
+    assert!(logged > 0);
+    harness.replica.input(harness.now, Input::SnapshotCorrupt);
+    assert!(harness.replica.begin_snapshot(harness.now).is_some());
+    harness.replica.input(harness.now, Input::SnapshotFailed);
+    assert_eq!(harness.replica.snapshots.log_bytes, logged);
+}
+
+/// The histories of four replicas may use 100 bytes together (half of the headroom), and currently
+/// use 110. A replica may use whatever the others leave free, but always at least its quarter. For
+/// example, if it has 90 bytes, the others have 20, so its limit is 80.
+#[test]
+fn histories_share_half_the_headroom() {
+    let usage = MemoryUsage {
+        headroom: 200,
+        replicas: 4,
+        history: 110,
+    };
+    assert_eq!(
+        [110, 90, 20].map(|current| usage.history_limit(current)),
+        [100, 80, 25]
+    );
+}
