@@ -86,7 +86,7 @@ pub(crate) trait Sink {
         self.raw(bytes);
     }
 
-    /// A presence byte: 0 or 1.
+    /// A boolean as one byte: 0 or 1.
     fn flag(&mut self, flag: bool) {
         self.byte(u8::from(flag));
     }
@@ -108,11 +108,13 @@ pub(crate) struct Reader<'a> {
     /// The read offset in `bytes`.
     read: usize,
     source: Option<Source<'a>>,
-    /// Whether a value above [`crate::MAX_VALUE_BYTES`] was read, which older formats do not allow.
-    pub has_large_value: bool,
-    /// Whether a key above [`crate::MAX_SHORT_KEY_BYTES`], or anything above
-    /// [`crate::Limits::DEFAULT`], was read.
-    pub beyond_format_5: bool,
+    /// Whether the input so far needs at least request format 5, because it has a value longer than
+    /// [`crate::MAX_VALUE_BYTES`].
+    pub needs_format_5: bool,
+    /// Whether the input so far needs at least request format 6, because it has a key longer than
+    /// [`crate::MAX_SHORT_KEY_BYTES`], a value longer than [`crate::MAX_LARGE_VALUE_BYTES`], or a
+    /// lease that a migration has copied.
+    pub needs_format_6: bool,
 }
 
 impl<'a> Reader<'a> {
@@ -121,8 +123,8 @@ impl<'a> Reader<'a> {
             bytes: Cow::Borrowed(bytes),
             read: 0,
             source: None,
-            has_large_value: false,
-            beyond_format_5: false,
+            needs_format_5: false,
+            needs_format_6: false,
         }
     }
 
@@ -188,6 +190,7 @@ impl<'a> Reader<'a> {
         self.take(length)
     }
 
+    /// Reads a boolean. `of` names the field in the error.
     pub fn flag(&mut self, of: &'static str) -> Result<bool, DecodeError> {
         match self.byte()? {
             0 => Ok(false),

@@ -60,7 +60,7 @@ pub enum Command {
         /// The new value; `None` removes the key.
         value: Option<Payload>,
     },
-    /// Open a session; its ID is the log index of this entry.
+    /// Open a session. The store chooses its [ID](crate::SessionInfo::id).
     OpenSession,
     /// Close a session and drop its cached result.
     CloseSession {
@@ -231,8 +231,11 @@ impl Command {
         }
     }
 
-    /// A command that changes nothing, and fails with [`crate::StoreError::NoSuchMigration`]. In a session,
-    /// it uses up a sequence number, so that a delayed write with that number is not executed.
+    /// A command that changes nothing. In a session it uses up a sequence number, so that a delayed
+    /// write with the same number is not executed.
+    ///
+    /// It is a step of a migration that cannot exist, so its result is
+    /// [`crate::StoreError::NoSuchMigration`].
     pub fn void() -> Self {
         // Migration IDs start at 1.
         let step = MigrationStep::Receive { parts: Vec::new() };
@@ -279,6 +282,7 @@ impl Command {
 
     /// Whether its values and operations are within [`Limits::DEFAULT`].
     pub(crate) fn is_within_default_limits(&self) -> bool {
+        // Only the size matters here, so a transaction skips the search for duplicate keys.
         let checked = match self {
             Self::Transaction(transaction) => transaction.check_size(Limits::DEFAULT),
             _ => self.validate(),
@@ -356,6 +360,7 @@ impl Request {
                 format!("grant lease {lease} of {seconds} s")
             }
             Command::RevokeLeases { leases } => match &leases[..] {
+                // A leader logs lease deadlines in the form of a revocation that the store ignores.
                 _ if LeaseCheckpoint::payload(self).is_some() => "note on leases".to_owned(),
                 [only] => format!("revoke lease {only}"),
                 more => format!("revoke {} leases", more.len()),
@@ -369,7 +374,8 @@ impl Request {
     }
 }
 
-/// The keys that a command may read or change by name.
+/// The keys and intervals that a command names. Keys that it affects only indirectly, such as those
+/// of a revoked lease, are not included.
 #[must_use]
 pub fn keys_of(command: &Command) -> Vec<Keys> {
     match command {

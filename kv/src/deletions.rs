@@ -15,18 +15,24 @@ use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 
 // These limits determine the replicated state, so changing one needs a new request format.
-/// The minimum size charged per interval, which otherwise costs the length of its start key.
+/// An interval counts toward [`MAX_BYTES`] with the length of its start key, but with at least
+/// this.
 const MIN_INTERVAL_BYTES: usize = 128;
+/// The size limit of the summary. Beyond it, neighboring intervals are merged.
 const MAX_BYTES: usize = 4_096 * MIN_INTERVAL_BYTES;
-/// If an entry discards more deletions, the rest are recorded as one interval, which bounds its work.
+/// One compaction records at most this many deletions individually. It records the rest as a single
+/// interval, which bounds the time that it takes.
 const MAX_RECORDED_AT_ONCE: usize = 131_072;
 
 /// This bit of an encoded revision holds [`Deletion::is_exact`].
 const IS_EXACT: u64 = 1 << 63;
 
+/// A summary of the deletions that compaction has removed from the history. It divides all keys
+/// into intervals, and holds the last deletion in each.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Deletions {
-    /// By first key. The first interval starts at the empty key, and each ends where the next starts.
+    /// The intervals by start key. The first starts at the empty key, and each ends where the next
+    /// starts.
     intervals: Arc<BTreeMap<Arc<[u8]>, Deletion>>,
     bytes: usize,
 }
@@ -41,6 +47,7 @@ pub(crate) struct Deletion {
 }
 
 impl Deletion {
+    /// Any key of the interval may have been deleted, but not after `revision`.
     pub fn at_most(revision: u64) -> Deletion {
         let is_exact = false;
         Deletion { revision, is_exact }
@@ -72,8 +79,9 @@ impl Deletions {
     }
 
     /// Records `deletion` as the last deletion of `keys`, which become one interval of the summary.
-    /// An interval is stored under its start key (a boundary), and ends at the next one. Revisions
-    /// must not decrease from call to call.
+    /// Revisions must not decrease from call to call.
+    ///
+    /// An interval is stored under its start key (a boundary), and ends at the next boundary.
     pub fn record(&mut self, keys: &Keys, deletion: Deletion) {
         let first = &keys.first()[..];
         let end: Option<Arc<[u8]>> = match keys {
@@ -81,8 +89,9 @@ impl Deletions {
             Keys::Between(_, end) => Some(end[..].into()),
             Keys::From(_) => None,
         };
-        // Keys after the new interval keep their previous deletion, so they need their own
-        // boundary.
+        // The new interval may end inside an old one. For example, recording `c..e` cuts `a..z`
+        // into `a..c`, `c..e` and `e..z`. The last part keeps the old deletion, and needs a
+        // boundary at `e`.
         let following = end.map(|end| {
             let (_, previous_deletion) = self.interval_containing(&end);
             (Arc::clone(&end), *previous_deletion)
@@ -109,15 +118,15 @@ impl Deletions {
         }
     }
 
-    /// Halves the summary by dropping boundaries (start keys), which merges the adjacent intervals.
-    /// Long boundaries go first, as do those between keys with a long common prefix. Unrelated
-    /// prefixes thus stay apart.
+    /// Shrinks the summary to half of its size limit by dropping boundaries (start keys), which
+    /// merges the intervals on both sides. It prefers to merge similar keys, such as `jobs/1` and
+    /// `jobs/2`, so that a watch of `config/` is not affected by their deletions.
     fn coarsen(&mut self) {
         let (starts, deletions): (Vec<&Arc<[u8]>>, Vec<&Deletion>) = self.intervals.iter().unzip();
         // The indexes of the boundaries to keep. Boundary 0 is the empty key, which always stays.
         let mut kept = Vec::from_iter(1..starts.len());
-        // A boundary is worth keeping if it is short, and if its two neighbors share only a short
-        // prefix, because it then separates unrelated keys. Sort the best boundaries first.
+        // Sort the boundaries that are most worth keeping first. A short boundary takes little
+        // space. A boundary whose two neighbors share only a short prefix separates unrelated keys.
         kept.sort_by_cached_key(|index| {
             let next_start = starts.get(index + 1).map_or(&[][..], |start| &start[..]);
             let byte_pairs = starts[index - 1].iter().zip(next_start);
@@ -132,10 +141,12 @@ impl Deletions {
             kept_bytes += interval_cost(starts[*index]);
             kept_bytes <= MAX_BYTES / 2
         });
+        // Add the first boundary, and an index that stands for the end of the last interval.
         kept.extend([0, starts.len()]);
         kept.sort_unstable();
-        // The old intervals between two kept boundaries become one. It no longer tells which key
-        // was deleted when, so it gets their latest revision as an upper bound.
+        // The old intervals between two kept boundaries are merged. A merged interval no longer
+        // tells which key was deleted when, so it gets the latest of their revisions as an upper
+        // bound.
         let merged = kept.windows(2).map(|pair| {
             let first = pair[0];
             let end = pair[1];
@@ -196,40 +207,40 @@ impl Store {
     /// Adds the deletions up to revision `until` to the summary, before a compaction discards them.
     /// The summary lets a watch prove that none of its keys was deleted in the compacted revisions.
     pub(crate) fn summarize_deletions(&mut self, until: u64) {
-        // Only a store of request format 7 or later has a lease log. An older store keeps no
-        // summary, because its snapshots cannot hold one.
+        // The summary came with request format 7, and older snapshots cannot hold it. `lease_log`
+        // came with the same format, so its presence tells whether this store keeps a summary.
         let (HistoryState::Mvcc(versions), Some(imports), Some(_)) =
             (&self.history, &mut self.imports, &self.lease_log)
         else {
             return;
         };
-        // An existing summary already covers the revisions up to the last compaction.
+        // The revisions to add are those after `summarized_until`, up to `until`. An existing
+        // summary already covers everything up to the last compaction.
         let mut summarized_until = versions.oldest_revision();
         let until = until.max(summarized_until);
         let summary = imports.deletions.get_or_insert_with(|| {
-            // A new summary must assume that any key was deleted in the discarded revisions. The
-            // history still has the changes of its oldest revision, so those are recorded below.
+            // There is no summary yet, so any key may have been deleted in the revisions that are
+            // already compacted. Start with one interval of all keys (from the empty key on) that
+            // says so. A compaction at revision N keeps the changes of N, so only those up to N - 1
+            // are unknown.
             summarized_until = summarized_until.saturating_sub(1);
-            Deletions::new(BTreeMap::from([(
-                Arc::default(),
-                Deletion::at_most(summarized_until),
-            )]))
+            let empty_key = Arc::default();
+            let unknown = Deletion::at_most(summarized_until);
+            Deletions::new(BTreeMap::from([(empty_key, unknown)]))
         });
         let discarded = versions
             .after(summarized_until)
             .take_while(|revision| revision.number <= until);
         let mut deleted = discarded.flat_map(|revision| {
-            let deleted = revision
-                .changes
-                .iter()
-                .filter(|change| change.key_count_delta < 0);
+            let deleted = revision.changes.iter().filter(|change| change.is_delete());
             deleted.map(|change| (&change.key, revision.number))
         });
         for (key, revision) in deleted.by_ref().take(MAX_RECORDED_AT_ONCE) {
             let is_exact = true;
             summary.record(&Keys::One(key.clone()), Deletion { revision, is_exact });
         }
-        // Record any further deletions as one inexact interval from the lowest key to the highest.
+        // Recording each key of a mass deletion would take too long. Record the remaining keys as
+        // one interval from the lowest to the highest, with the revision of the last deletion.
         let rest = deleted.map(|(key, revision)| (key, key, revision));
         let rest = rest.reduce(|(min_key, max_key, _), (key, _, revision)| {
             (min_key.min(key), max_key.max(key), revision)

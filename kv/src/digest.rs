@@ -39,7 +39,8 @@ impl Sink for Digest {
         let (words, remainder) = bytes.as_chunks();
         let pending_bits = 8 * (self.length % 8);
         for word in words {
-            // The low bits complete the pending word, and the high bits start the next one.
+            // Earlier input may have left an incomplete word in `pending`. The low bytes of this
+            // word complete it, and the high bytes become the next incomplete word.
             let both = u128::from(u64::from_le_bytes(*word)) << pending_bits;
             self.state = mix(self.state, self.pending | both as u64);
             self.pending = (both >> 64) as u64;

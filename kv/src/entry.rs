@@ -42,8 +42,9 @@ use transaction::{read_transaction, write_transaction};
 pub const REQUEST_VERSION: u8 = 8;
 /// From the first request of this version on, a key migration compacts only the intervals that it moves.
 pub const MIGRATED_VERSION: u8 = 8;
-/// The version with the [lease log](crate::LeaseLog). From the first request of this version on, the
-/// store rejects [`Command::RevokeLeases`] for a shared lease.
+/// The version with the [lease log](crate::LeaseLog), which renews and ends the leases that several
+/// stores share. From the first request of this version on, the store rejects
+/// [`Command::RevokeLeases`] for such a lease.
 pub const LEASE_LOG_VERSION: u8 = 7;
 /// The version with imports, key migrations, keys above [`MAX_SHORT_KEY_BYTES`], and commands above
 /// [`Limits::DEFAULT`].
@@ -107,7 +108,8 @@ impl Request {
             _ => DETAIL_VERSION,
         };
         let entry = self.encode_as(version, detail);
-        // Decoding finds any value that is too large for this version, however deeply it is nested.
+        // A value above `MAX_VALUE_BYTES` needs version 5. The decoder already checks every value,
+        // even in nested transactions, so decode a large entry to find out whether it has one.
         if version < SETTINGS_VERSION
             && entry.len() > MAX_VALUE_BYTES
             && Request::decode(&entry).is_err()
@@ -172,11 +174,13 @@ impl Request {
         content
     }
 
-    /// Whether the checksum is valid, in any version. If not, the entry was corrupted on this node.
-    /// Its peers have the intact entry, so this node must not apply anything in its place.
+    /// Whether the checksum is valid, even if this build does not know the entry's version. If not,
+    /// the entry was corrupted on this node. The peers have the intact entry, so this node must not
+    /// apply anything in its place.
     #[must_use]
     pub fn is_intact(entry: &[u8]) -> bool {
         match entry.split_last_chunk() {
+            // Version 1 has no checksum, so decoding is the only possible check.
             _ if entry.first() == Some(&NO_CHECKSUM_VERSION) => Request::decode(entry).is_ok(),
             Some((content, sum)) => *sum == checksum(content),
             None => false,
@@ -259,8 +263,10 @@ impl Request {
             DETAIL_VERSION.. => read_detail(&mut from, version)?,
             _ => Detail::Unbounded,
         };
-        if (from.has_large_value && version < SETTINGS_VERSION)
-            || (from.beyond_format_5 && version < IMPORT_VERSION)
+        // An entry must not contain a key, value or lease that its version does not allow. Older
+        // builds reject such an entry, so this build must not execute it either.
+        if (from.needs_format_5 && version < SETTINGS_VERSION)
+            || (from.needs_format_6 && version < IMPORT_VERSION)
         {
             return Err(DecodeError::Inconsistent("format version"));
         }
@@ -455,7 +461,8 @@ fn read_command(from: &mut Reader, version: u8) -> Result<Command, DecodeError> 
 
 fn read_detail(from: &mut Reader, version: u8) -> Result<Detail, DecodeError> {
     match from.byte()? {
-        // Version 3 was never written with unbounded detail.
+        // Version 2 already implies unbounded detail, so no build writes it in version 3. Rejecting
+        // that combination keeps the encoding canonical.
         0 if version > DETAIL_VERSION => Ok(Detail::Unbounded),
         1 => Ok(Detail::Value),
         2 => Ok(Detail::Revisions),
@@ -471,9 +478,10 @@ pub(crate) fn read_key(from: &mut Reader) -> Result<Payload, DecodeError> {
     borrow_key(from).map(Payload::from)
 }
 
+/// Like [`read_key`], without copying the key.
 pub(crate) fn borrow_key<'a>(from: &'a mut Reader) -> Result<&'a [u8], DecodeError> {
     let length = from.length()?;
-    from.beyond_format_5 |= length > MAX_SHORT_KEY_BYTES;
+    from.needs_format_6 |= length > MAX_SHORT_KEY_BYTES;
     let key = from.take(length)?;
     check_key(key)?;
     Ok(key)
@@ -483,13 +491,15 @@ pub(crate) fn read_value(from: &mut Reader) -> Result<Payload, DecodeError> {
     borrow_value(from).map(|(value, [])| value.into())
 }
 
-/// Reads a value and the `N` numbers after it. Reading them later could refill the borrowed buffer.
+/// Reads a value without copying it, together with the `N` numbers that follow it. The value
+/// borrows the reader's buffer, so the caller could not read those numbers while it holds the
+/// value.
 pub(crate) fn borrow_value<'a, const N: usize>(
     from: &'a mut Reader,
 ) -> Result<(&'a [u8], [u64; N]), DecodeError> {
     let length = from.length()?;
-    from.beyond_format_5 |= length > MAX_LARGE_VALUE_BYTES;
-    from.has_large_value |= length > MAX_VALUE_BYTES;
+    from.needs_format_6 |= length > MAX_LARGE_VALUE_BYTES;
+    from.needs_format_5 |= length > MAX_VALUE_BYTES;
     let (value, numbers) = from.take(length.saturating_add(8 * N))?.split_at(length);
     check_value(value, Limits::MAX)?;
     let number = |at: usize| u64::from_le_bytes(numbers.as_chunks().0[at]);

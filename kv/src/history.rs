@@ -92,6 +92,7 @@ impl Row for Change {
 pub(crate) struct History {
     changes: Table<Change>,
     bytes: u64,
+    /// The revision of the last change that was evicted, or 0.
     compacted: u64,
 }
 
@@ -105,6 +106,7 @@ impl History {
         }
     }
 
+    /// Appends a change, and evicts the oldest ones while the history exceeds a limit.
     pub fn push(&mut self, change: Change) {
         let revision = change.revision();
         if let Some(last) = self.changes.last() {

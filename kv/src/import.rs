@@ -11,7 +11,7 @@ use crate::codec::Sink;
 use crate::deletions::Deletions;
 use crate::digest::Digest;
 use crate::lease_log::LeaseLog;
-use crate::leases::{Lease, Leases};
+use crate::leases::{Lease, Leases, NO_LEASE};
 use crate::limits::MAX_FIRST_REVISION;
 use crate::migrated::Migrated;
 use crate::migration::MigrationState;
@@ -52,15 +52,18 @@ pub enum ImportStep {
 pub(crate) struct Imports {
     /// The ID of the import in progress, or else of the last finished one, or 0.
     pub id: u64,
-    /// The revision to which the store last skipped; 0 if it never has.
+    /// The revision to which a restore, recovery or key migration last skipped; 0 if none has.
     pub origin: u64,
+    /// The data that the import in progress has received so far.
     pub staged: Option<Staged>,
     pub migrations: MigrationState,
-    /// `None`: any key may have been deleted in the compacted revisions.
+    /// A summary of the deletions in the compacted revisions. If `None`, any key may have been
+    /// deleted in them.
     pub deletions: Option<Deletions>,
 }
 
-/// The keys and leases of an import or a migration that is not finished.
+/// The keys and leases of an unfinished import or migration. They are kept apart from the store's
+/// own, so clients cannot see them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Staged {
     pub keys: Table<Record>,
@@ -93,7 +96,7 @@ impl Staged {
         };
         if items
             .iter()
-            .any(|item| item.lease != 0 && !exists(item.lease))
+            .any(|item| item.lease != NO_LEASE && !exists(item.lease))
         {
             return Err(StoreError::NoSuchLease);
         }
@@ -110,7 +113,8 @@ impl Staged {
 
     /// Adds a new key, whose lease is staged.
     pub fn insert(&mut self, item: Record) {
-        self.leases.reattach(item.key(), 0, item.header().lease);
+        self.leases
+            .reattach(item.key(), NO_LEASE, item.header().lease);
         self.bytes += item.bytes();
         self.max_revision = self.max_revision.max(item.mod_revision());
         self.keys.insert(item);
@@ -120,7 +124,7 @@ impl Staged {
 impl Store {
     /// Whether an import has begun and is not finished.
     pub fn is_importing(&self) -> bool {
-        self.staged().is_some()
+        self.staged_by_import().is_some()
     }
 
     /// The ID of the import in progress.
@@ -135,7 +139,7 @@ impl Store {
     ///
     /// Call this outside the log only for a store that becomes the first snapshot of a new cluster.
     pub fn skip_to(&mut self, revision: u64) {
-        self.advance_origin(revision);
+        self.skip_revisions(revision);
         self.history = HistoryState::Mvcc(Versions::new(self.revision, Vec::new()));
         self.imports.get_or_insert_default().deletions = None;
         if let Some(migrated) = &mut self.migrated {
@@ -143,16 +147,21 @@ impl Store {
         }
     }
 
-    /// Skips to this revision, or above the current one if that is higher.
-    pub(crate) fn advance_origin(&mut self, revision: u64) {
-        // Advance by at least two revisions. A watch may start at the compaction revision, so after
-        // a skip of only one, a watch that had caught up would continue instead of being cancelled.
+    /// Moves the store's revision forward to at least `revision`, without changing any key, and
+    /// records the new revision as the [origin](Store::origin).
+    pub(crate) fn skip_revisions(&mut self, revision: u64) {
+        // A skip must cancel even a watch that has read everything. Suppose the store is at
+        // revision 5, so the watch needs revision 6 next. Compaction keeps the changes of the
+        // revision that it compacts at, so after a skip to 6 the watch would continue. Skip to at
+        // least 7.
         self.revision = revision.min(MAX_FIRST_REVISION).max(self.revision + 2);
+        // Every snapshot version that can hold the origin also requires the settings.
         self.settings.get_or_insert_default();
         self.imports.get_or_insert_default().origin = self.revision;
     }
 
-    pub(crate) fn staged(&self) -> Option<&Staged> {
+    /// The data that the import in progress has received so far.
+    pub(crate) fn staged_by_import(&self) -> Option<&Staged> {
         self.imports.as_ref()?.staged.as_ref()
     }
 
@@ -166,11 +175,12 @@ impl Store {
         self.imports.as_ref().map_or(0, |imports| imports.origin)
     }
 
-    /// The ID for the session that the entry at `index` opens.
+    /// The ID for the session that the entry at `index` opens: normally that index.
     ///
-    /// After a skip, clients may still hold session IDs from a lost log, whose indexes recur in
-    /// this one. A collision would drop a client's write and return another client's result, so the
-    /// ID is hashed.
+    /// After a restore, clients may still hold session IDs from the lost log, whose indexes recur
+    /// in the new log. If two clients had the same ID, one would get the other's cached result
+    /// instead of having its write executed. A store that has ever skipped revisions therefore
+    /// derives the ID from a hash.
     pub(crate) fn next_session(&self, index: u64) -> u64 {
         if self.origin() == 0 {
             return index;
@@ -195,8 +205,9 @@ impl Store {
                 self.check_keys(&Keys::One(item.key.clone()))?;
             }
         }
-        let has_keys = self.keys.len() > 0 || self.migrating().is_some();
+        let has_keys = self.keys.len() > 0 || self.staged_by_migration().is_some();
         let imports = self.imports.get_or_insert_default();
+        // Whether this step replaces all keys and leases of the store.
         let mut replaced = false;
         match (step, &mut imports.staged) {
             (ImportStep::Abort, None) => {}
@@ -212,9 +223,9 @@ impl Store {
                 imports.staged = Some(Staged::new());
                 self.leases = Leases::new();
                 replaced = true;
-                // Clear the lease log, which records the ends of shared leases. The backup may
-                // contain leases that have ended since it was taken, and they must be renewable
-                // again.
+                // The backup may contain leases that have ended since it was taken, and they must
+                // be renewable again. For leases that several stores share, the lease log would
+                // still record those ends, so clear it.
                 if let Some(log) = &mut self.lease_log {
                     *log = LeaseLog::starting_after(log.last_sequence());
                 }

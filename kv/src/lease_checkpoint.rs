@@ -7,21 +7,23 @@
 
 use crate::command::{Command, Request};
 
-/// Session IDs are log indexes, and no log gets this far.
+/// No session has this ID, because IDs are log indexes or hashes below 2^52.
 const NO_SESSION: u64 = u64::MAX;
 
 /// The first number of the payload is the checkpoint type.
 const RENEWED: i64 = 1;
 const REMAINING_TTLS: i64 = 2;
 
-/// A log entry that tells followers about lease deadlines.
+/// A log entry that tells followers about lease deadlines. The leader does not log each renewal, so
+/// a follower that takes over needs checkpoints to know which leases may have been renewed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LeaseCheckpoint {
     /// From now on, the leader may renew these leases without logging it.
     Renewed(Vec<i64>),
     /// Remaining TTLs. The leader logs another checkpoint before it renews these leases again.
     RemainingTtls {
-        /// The leader's applied index. A later grant of the same ID is a different lease.
+        /// The leader's applied index when it measured the TTLs. They do not apply to a lease that
+        /// is granted later with the same ID.
         applied: u64,
         /// Lease IDs with their remaining microseconds.
         times: Vec<(i64, u64)>,
@@ -31,8 +33,9 @@ pub enum LeaseCheckpoint {
 impl LeaseCheckpoint {
     /// The bytes of a log entry.
     pub fn encode(&self) -> Vec<u8> {
-        // The checkpoint travels in the lease list of a revocation that the store ignores. The list
-        // holds the checkpoint type, the applied index (0 if unused), and then the data.
+        // Older members must be able to skip a checkpoint, so it is disguised as a revocation in a
+        // session that does not exist, which every store rejects. The list of "lease IDs" holds the
+        // checkpoint type, the applied index (0 if unused), and then the data.
         let leases = match self {
             LeaseCheckpoint::Renewed(leases) => [&[RENEWED, 0], &leases[..]].concat(),
             LeaseCheckpoint::RemainingTtls { applied, times } => {
@@ -62,7 +65,7 @@ impl LeaseCheckpoint {
         }
     }
 
-    /// The payload of a request, if it is a checkpoint.
+    /// The numbers that encode a checkpoint, or `None` if the request is not a checkpoint.
     pub(crate) fn payload(request: &Request) -> Option<&[i64]> {
         match &request.command {
             Command::RevokeLeases { leases } if request.session?.session == NO_SESSION => {
@@ -81,6 +84,8 @@ mod tests {
     #[test]
     fn checkpoint_round_trips_and_changes_no_lease() {
         let mut store = Store::new();
+        // The lease ID equals the type code that starts a checkpoint's list. If the store executed
+        // the checkpoint as a revocation, this lease would be gone.
         let lease = RENEWED;
         let seconds = 5;
         let grant = Request::from(Command::GrantLease { lease, seconds });
@@ -103,6 +108,8 @@ mod tests {
 
     #[test]
     fn revocation_is_not_a_checkpoint() {
+        // Even with the session ID of checkpoints, a client's revocation has only one lease, which
+        // is too short a list for a checkpoint. In any other session, no list is a checkpoint.
         for (session, leases) in [(NO_SESSION, vec![RENEWED]), (5, vec![RENEWED, 0])] {
             let revoke = Request::tagged(session, 1, Command::RevokeLeases { leases });
             assert_eq!(LeaseCheckpoint::decode(&revoke.encode()), None);

@@ -45,18 +45,19 @@ use crate::result::CommandResult;
 use crate::store::{Batch, Store};
 use crate::table::{Row, Table};
 
-/// Identifies a shared lease across stores.
+/// Identifies a lease that a key migration has copied to several stores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct SharedLease {
     /// The lease ID.
     pub id: i64,
-    /// See [`Copies::mark`](crate::Copies::mark).
+    /// A number that is the same in all copies. It tells them from unrelated leases with the same
+    /// ID.
     pub mark: u64,
 }
 
-/// An operation on shared leases. Those for the lease log return [`CommandResult::Compared`], which
-/// succeeds if every lease was updated.
+/// An operation on shared leases. All but `Release` append to the lease log, and return a
+/// [`CommandResult::Compared`] that succeeds if every lease was updated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum LeaseStep {
@@ -64,7 +65,7 @@ pub enum LeaseStep {
     Renew,
     /// Log the end of a lease, unless it was renewed after `seen`.
     Expire {
-        /// The last sequence number that the proposer's deadline accounts for.
+        /// The sequence number of the last record that the proposer had read from the lease log.
         seen: u64,
     },
     /// Log the end of a lease.
@@ -84,12 +85,15 @@ pub struct LeaseRecord {
     pub has_ended: bool,
 }
 
-/// The latest record of each shared lease, indexed by sequence number and by lease. Clones are
-/// cheap.
+/// The renewals and ends of the leases that several stores share. It is part of the store's state,
+/// and separate from the Raft log. It keeps only the latest record of each lease. Clones are cheap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaseLog {
+    /// The highest sequence number that was dropped, because the log was full or was cleared.
     truncated: u64,
+    /// The records by sequence number.
     records: Table<LeaseRecord>,
+    /// The same records by lease.
     by_lease: Table<ByLease>,
 }
 
@@ -153,6 +157,8 @@ impl LeaseLog {
             .map_or(self.truncated, |record| record.sequence)
     }
 
+    /// Appends a record, which replaces any earlier record of the same lease. If the log is full,
+    /// the oldest record is dropped.
     pub(crate) fn append(&mut self, record: LeaseRecord) {
         if let Some(ByLease(replaced)) = self.by_lease.insert(ByLease(record)) {
             self.records.remove(&replaced.sequence);
@@ -165,7 +171,9 @@ impl LeaseLog {
         }
     }
 
-    /// Appends a record unless the lease has ended or the expiry is stale. Returns whether it did.
+    /// Records a renewal, expiry or revocation, and returns whether it was accepted. Nothing is
+    /// accepted for a lease that has ended. An expiry is also rejected if the lease was renewed
+    /// after the last record that the expiry's proposer had `seen`.
     fn update(&mut self, lease: SharedLease, step: LeaseStep) -> bool {
         // The sequence number of the last renewal. A lease without a record may have been renewed
         // in the part of the log that was dropped.
@@ -197,6 +205,8 @@ impl Store {
         self.lease(id)?.shared()
     }
 
+    /// Applies a step to leases that several stores share. `Release` deletes this store's copies of
+    /// them. Every other step only records a renewal or an end in the lease log.
     pub(crate) fn update_shared_leases(
         &mut self,
         batch: &mut Batch,
@@ -204,6 +214,7 @@ impl Store {
         mut leases: Vec<SharedLease>,
     ) -> CommandResult {
         if step == LeaseStep::Release {
+            // The ID may since have been reused for an unrelated lease, which must stay.
             leases.retain(|lease| self.shared_lease(lease.id) == Some(*lease));
             return self.revoke(batch, &Vec::from_iter(leases.iter().map(|lease| lease.id)));
         }

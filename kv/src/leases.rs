@@ -15,6 +15,9 @@ use crate::range::Keys;
 use crate::table::{Row, Table};
 use std::sync::Arc;
 
+/// The lease ID of a key that has no lease.
+pub(crate) const NO_LEASE: i64 = 0;
+
 /// A lease.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -23,21 +26,25 @@ pub struct Lease {
     pub id: i64,
     /// Its TTL.
     pub seconds: u64,
-    /// `None` until a migration copies it.
+    /// Set once a key migration has copied the lease to another store.
     pub copies: Option<Arc<Copies>>,
 }
 
-/// Locates the copies of a shared lease.
+/// Identifies and locates the copies of a shared lease. When a key with a lease migrates to another
+/// store, the lease is copied there, and both stores then share it.
 ///
-/// Stores are identified by keys, because keys stay meaningful after a merge, recovery or restore.
+/// The other stores are named by keys that they serve, and not by group IDs, because a key can
+/// still be routed after a merge, recovery or restore.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Copies {
-    /// Identical in all copies. Distinguishes them from unrelated leases with the same ID.
+    /// A number that is chosen when the lease is first copied, and is the same in all copies. It
+    /// tells them from unrelated leases that have the same ID in other stores.
     pub mark: u64,
-    /// Sorted keys that only serve as addresses, and need not exist. The store that serves an
-    /// anchor has a copy of the lease, and that copy may list further anchors. To keep this true, a
-    /// migration that moves an anchor also copies the lease.
+    /// The addresses of the copies, as sorted keys. For example, `["a", "m"]` means that the store
+    /// that serves `a` has a copy, and so does the store that serves `m`. The keys need not exist,
+    /// and another copy may list more. A migration that moves one of these keys copies the lease
+    /// along.
     pub anchors: Vec<Payload>,
 }
 
@@ -58,22 +65,23 @@ impl Lease {
             && self.anchors().is_sorted_by(|key, next| key < next)
     }
 
-    /// See [`Copies::mark`].
+    /// The number that all copies of this lease have in common, or `None` if it was never copied.
     pub fn mark(&self) -> Option<u64> {
         self.copies.as_ref().map(|copies| copies.mark)
     }
 
-    /// Its identity in the lease log, if a key migration has copied it.
+    /// Identifies this lease across stores, or `None` if it was never copied.
     pub fn shared(&self) -> Option<SharedLease> {
         self.mark().map(|mark| SharedLease { id: self.id, mark })
     }
 
-    /// See [`Copies::anchors`].
+    /// The keys whose stores have a copy of this lease. Empty if it was never copied.
     pub fn anchors(&self) -> &[Payload] {
         self.copies.as_ref().map_or(&[], |copies| &copies.anchors)
     }
 
-    /// Whether one of its anchors is among these keys.
+    /// Whether these intervals contain one of the lease's anchors. An anchor is a key that serves
+    /// as an address: the store that serves the key has a copy of the lease.
     pub fn is_anchored_in(&self, parts: &[Keys]) -> bool {
         let is_inside = |key: &Payload| parts.iter().any(|part| part.contains(key));
         self.anchors().iter().any(is_inside)
@@ -86,18 +94,20 @@ impl Lease {
         anchors.sum::<u64>() + 40
     }
 
-    /// Merges the anchors of another copy, and adopts its mark if this lease has none. A lease with
-    /// a different mark is ignored.
+    /// Adds the anchors of `copy` to this lease, which then leads to the same stores. All copies of
+    /// a lease have the same number, their mark. If this lease has no mark yet, it takes that of
+    /// `copy`. If the marks differ, the leases are unrelated, and nothing changes.
     pub fn link(&mut self, copy: &Lease) {
         if let Some(Copies { mark, anchors }) = copy.copies.as_deref()
             && self.mark().is_none_or(|existing| existing == *mark)
         {
-            anchors.iter().for_each(|key| self.anchor(*mark, key));
+            anchors.iter().for_each(|key| self.add_anchor(*mark, key));
         }
     }
 
-    /// Adds an anchor, and sets the mark if there is none yet.
-    pub(crate) fn anchor(&mut self, mark: u64, key: &Payload) {
+    /// Records that the store that serves `key` has a copy. `mark` is used only if this lease has
+    /// none yet.
+    pub(crate) fn add_anchor(&mut self, mark: u64, key: &Payload) {
         let anchors = Vec::new();
         let copies = self
             .copies
@@ -108,8 +118,8 @@ impl Lease {
     }
 }
 
-/// A row for a lease or for an attached key. The lease's own row has the empty key, which is not a
-/// valid key, so it sorts first.
+/// A row of the lease table, sorted by (lease ID, key). Each lease has one row with the empty key,
+/// which is not a valid key and sorts first, followed by one row per attached key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct LeaseRow {
     id: (i64, Payload),
@@ -148,7 +158,8 @@ impl Row for LeaseRow {
     }
 }
 
-/// All leases and their keys.
+/// All leases and their attached keys, in one table sorted by (lease ID, key). The row with the
+/// empty key describes the lease itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Leases(Table<LeaseRow>);
 
@@ -185,6 +196,7 @@ impl Leases {
         });
     }
 
+    /// Removes a lease, and returns whether it existed. The caller must detach its keys.
     pub fn remove(&mut self, id: i64) -> bool {
         self.0.remove(&(id, Payload::default())).is_some()
     }
@@ -198,7 +210,7 @@ impl Leases {
         self.0.rows(first..end).map(|row| &row.id.1)
     }
 
-    /// The first key under a lease that is not below `from`.
+    /// The lowest key at or above `from` that is attached to a lease.
     pub fn key_from(&self, id: i64, from: &[u8]) -> Option<&Payload> {
         // The row with the empty key describes the lease itself. Skip it by starting at the
         // smallest valid key, a single zero byte.
@@ -208,21 +220,22 @@ impl Leases {
         (*lease == id).then_some(key)
     }
 
-    /// Moves a key from one lease to another; 0 is none.
+    /// Moves a key from lease `before` to lease `after`. Either may be [`NO_LEASE`].
     pub fn reattach(&mut self, key: &Payload, before: i64, after: i64) {
         if before == after {
             return;
         }
-        if before != 0 {
+        if before != NO_LEASE {
             self.0.remove(&(before, key.clone()));
         }
-        if after != 0 {
+        if after != NO_LEASE {
             self.0.insert(LeaseRow::of_key(after, key));
         }
     }
 
     /// Whether every key is under a lease that exists.
     pub fn is_consistent(&self) -> bool {
+        // A lease's own row comes directly before the rows of its keys.
         let mut lease = None;
         self.0.iter().all(|row| {
             if row.is_lease() {

@@ -15,7 +15,8 @@ pub const MAX_VALUE_BYTES: usize = 1 << 20;
 pub const MAX_LARGE_VALUE_BYTES: usize = 3 << 19;
 
 /// The default limit on a transaction's comparisons, and on the operations in each branch. A nested
-/// transaction gets what its parent leaves over, up to this limit, which also bounds the depth.
+/// transaction gets its parent's limit minus the length of the parent's longest list, and never
+/// more than this. That also bounds the depth.
 pub const MAX_OPERATIONS: usize = 128;
 
 /// The limit on a transaction's comparisons and operations, including nested ones.
@@ -52,7 +53,8 @@ impl Limits {
         self.value_bytes.max(MAX_TRANSACTION_BYTES)
     }
 
-    /// Enough for full comparisons and branches without nesting.
+    /// The limit on all comparisons and operations, including nested ones. A transaction without
+    /// nesting may fill each of its three lists: the comparisons and both branches.
     pub(crate) fn all_operations(self) -> usize {
         (3 * self.operations).max(MAX_ALL_OPERATIONS)
     }
@@ -97,6 +99,6 @@ const _: () = assert!((MAX_SHORT_KEY_BYTES + MAX_VALUE_BYTES) as u64 <= MAX_HIST
 /// The maximum number of shared leases in the [lease log](crate::LeaseLog).
 pub const MAX_LEASE_RECORDS: usize = 100_000;
 
-/// A store remembers this many intervals that migrations have moved. Beyond that, it compacts all keys up to
-/// the oldest of those migrations.
+/// A store remembers this many key intervals that migrations have moved. To make room for another,
+/// it forgets the oldest, and compacts the history of all keys up to that migration.
 pub const MAX_MIGRATED_INTERVALS: usize = 1_024;

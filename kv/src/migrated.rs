@@ -20,12 +20,16 @@ use crate::range::Keys;
 use crate::store::{HistoryState, Store};
 use std::sync::Arc;
 
-/// The migrated intervals, which are tracked from request format 8 on.
+/// The key intervals that migrations have moved into or out of this store. A migration makes the
+/// store skip to a later revision, and discards the earlier history of the moved keys only. Stores
+/// track these intervals from request format 8 on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Migrated {
-    /// Before this revision, any key may have been restored or migrated.
+    /// The revision of the last restore or migration that `intervals` does not list, or 0. It may
+    /// have affected any key.
     pub since: u64,
-    /// The later migrations, oldest first, each with the revision to which it skipped.
+    /// The intervals that migrated after `since`, oldest first, each with the revision to which the
+    /// store skipped.
     intervals: Arc<Vec<(u64, Keys)>>,
 }
 
@@ -42,13 +46,13 @@ impl Migrated {
         self.intervals.last().map_or(0, |(revision, _)| *revision)
     }
 
-    /// The last migration after a revision whose interval matches. Returns `after` if there is none.
-    fn last(&self, after: u64, matches: impl Fn(&Keys) -> bool) -> u64 {
+    /// The revision of the last migration whose interval `matches`, but at least `floor`.
+    fn last_matching(&self, floor: u64, matches: impl Fn(&Keys) -> bool) -> u64 {
         let intervals = self.intervals.iter().rev();
         intervals
-            .take_while(|(revision, _)| *revision > after)
+            .take_while(|(revision, _)| *revision > floor)
             .find(|(_, keys)| matches(keys))
-            .map_or(after, |(revision, _)| *revision)
+            .map_or(floor, |(revision, _)| *revision)
     }
 
     pub fn write(&self, out: &mut impl Sink) {
@@ -77,55 +81,66 @@ impl Migrated {
 }
 
 impl Store {
-    /// The later of `revision` and the last migration of any of these keys.
-    pub(crate) fn last_migration_of(&self, keys: &Keys, revision: u64) -> u64 {
-        self.migrated.as_ref().map_or(revision, |migrated| {
-            migrated.last(revision, |moved| moved.overlap(keys).is_some())
+    /// The revision at which any of these keys last migrated into or out of this store, but at
+    /// least `floor`. The history of migrated keys starts at that revision.
+    pub(crate) fn last_migration_of(&self, keys: &Keys, floor: u64) -> u64 {
+        self.migrated.as_ref().map_or(floor, |migrated| {
+            migrated.last_matching(floor, |moved| moved.overlap(keys).is_some())
         })
     }
 
     /// Like [`Store::last_migration_of`], for one key.
-    pub(crate) fn last_migration_of_key(&self, key: &[u8], revision: u64) -> u64 {
-        self.migrated.as_ref().map_or(revision, |migrated| {
-            migrated.last(revision, |moved| moved.contains(key))
+    pub(crate) fn last_migration_of_key(&self, key: &[u8], floor: u64) -> u64 {
+        self.migrated.as_ref().map_or(floor, |migrated| {
+            migrated.last_matching(floor, |moved| moved.contains(key))
         })
     }
 
-    /// The revision before which the history of any key may belong to another store.
-    pub(crate) fn history_origin(&self) -> u64 {
+    /// Whether any of these keys migrated into or out of this store after `revision`.
+    pub(crate) fn has_migrated_after(&self, keys: &Keys, revision: u64) -> bool {
+        self.last_migration_of(keys, revision) > revision
+    }
+
+    /// The revision of the last restore or migration for which the store does not know the affected
+    /// keys, or 0. Any key may have been replaced at that revision.
+    pub(crate) fn last_untracked_skip(&self) -> u64 {
         let migrated = self.migrated.as_ref();
         migrated.map_or(self.origin(), |migrated| migrated.since)
     }
 
-    /// Like [`Store::skip_to`], but discards only the history of these intervals.
-    pub(crate) fn skip_migrated(&mut self, parts: &[Keys], revision: u64) {
-        self.advance_origin(revision);
+    /// Skips to at least `revision` because the keys in `parts` have migrated, and discards their
+    /// history. Unlike with [`Store::skip_to`], all other keys keep their history.
+    pub(crate) fn skip_and_discard_history_of(&mut self, parts: &[Keys], revision: u64) {
+        self.skip_revisions(revision);
         let (HistoryState::Mvcc(versions), Some(migrated)) =
             (&mut self.history, &mut self.migrated)
         else {
             unreachable!("a store of request format 8 keeps versions");
         };
         versions.remove_keys(|key| parts.iter().any(|part| part.contains(key)));
+        // Removing changes shifts the positions of the remaining ones within their revisions. A
+        // replica that loads a snapshot would count differently, so all replicas reset the old
+        // positions.
         versions.positions_after = self.revision;
         let intervals = Arc::make_mut(&mut migrated.intervals);
         for part in parts {
-            // Drop earlier intervals that `part` covers completely.
+            // An earlier interval that lies entirely within `part` is redundant now.
             intervals.retain(|(_, earlier)| !earlier.without(part).is_empty());
             intervals.push((self.revision, part.clone()));
         }
         let excess = intervals.len().saturating_sub(MAX_MIGRATED_INTERVALS);
         for (revision, keys) in Vec::from_iter(intervals.drain(..excess)) {
-            self.forget_migration(revision, &keys);
+            self.compact_past_migration(revision, &keys);
         }
     }
 
-    /// Compacts all keys up to the revision of an old migration, so that its interval need not be
-    /// remembered.
-    fn forget_migration(&mut self, revision: u64, keys: &Keys) {
-        // An error means that it is compacted already.
+    /// Makes it safe to forget that `keys` migrated at `revision`, by compacting the history of all
+    /// keys up to that revision.
+    fn compact_past_migration(&mut self, revision: u64, keys: &Keys) {
+        // This fails only if the store is already compacted that far.
         let _ = self.compact(revision);
-        // Record the interval as deleted, so that no watch of those keys resumes across the
-        // migration.
+        // A watch may resume from a compacted revision if the summary of deletions shows none for
+        // its keys. Record the migrated keys as deleted, so that their watches cannot resume.
         let deletion = Deletion::at_most(self.oldest_revision());
         if let Some(summary) = self
             .imports

@@ -65,7 +65,8 @@ use crate::store::Store;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum MigrationStep {
-    /// On the source: stage these keys, and reject requests for them.
+    /// On the source: move these keys to a staging area, from which they are copied to the target,
+    /// and reject requests for them.
     Seal {
         /// Their intervals, in ascending order.
         parts: Vec<Keys>,
@@ -73,8 +74,8 @@ pub enum MigrationStep {
         /// requests for all keys, and stages all its leases.
         #[cfg_attr(feature = "serde", serde(rename = "whole"))]
         retires_source: bool,
-        /// A key that the source keeps serving. Copies of its leases use it as the anchor to find
-        /// the source.
+        /// A key that the source serves. Leases that are copied to the target store this key as the
+        /// address of the source's copy.
         #[cfg_attr(feature = "serde", serde(rename = "home"))]
         source_anchor: Payload,
     },
@@ -83,26 +84,30 @@ pub enum MigrationStep {
         /// Their intervals, in ascending order.
         parts: Vec<Keys>,
     },
-    /// As the target: stage a [`MigrationChunk`].
+    /// On the target: add a [`MigrationChunk`] to the staging area, which clients cannot see.
     Add {
-        /// The chunk's leases. It is rejected if an unrelated local lease has one of their IDs.
+        /// The chunk's leases. The step fails if the target has an unrelated lease with one of
+        /// their IDs.
         leases: Vec<Lease>,
         /// Its keys.
         items: Vec<KeyValue>,
     },
-    /// Move the staged keys and leases into the store.
+    /// Start serving the staged keys and leases. The target does this to complete a migration, and
+    /// the source to abort one.
     #[cfg_attr(feature = "serde", serde(rename = "Keep"))]
     Activate {
         /// The store's minimum revision afterwards.
         revision: u64,
     },
-    /// Discard what is staged.
+    /// Discard the staged keys and leases. The source does this to complete a migration, and the
+    /// target to abort one.
     Drop {
-        /// Keep rejecting the keys as moved, until another migration brings them back.
+        /// Whether to reject later requests for these keys with [`StoreError::Moved`], until
+        /// another migration brings them back.
         fence: bool,
     },
-    /// Restore the migration state of a lost group, while importing its keys. Migrations up to this
-    /// ID count as finished.
+    /// While a group that lost its data is restored from a backup: tell its new store which keys
+    /// had migrated away. Migrations up to this step's ID then count as finished.
     Recover {
         /// The intervals that had migrated away.
         #[cfg_attr(feature = "serde", serde(rename = "gone"))]
@@ -121,6 +126,7 @@ pub(crate) struct MigrationState {
     pub open: Option<ActiveMigration>,
     /// The intervals that have migrated away.
     pub moved_away: Vec<Keys>,
+    /// The revisions that the last migration skipped.
     pub skip: RevisionSkip,
 }
 
@@ -132,9 +138,9 @@ pub(crate) struct ActiveMigration {
     pub staged: Staged,
 }
 
-/// The jump from revision `from` to revision `to` that the last migration made, in a store below
-/// request format 8. Only the keys in `parts` changed in between, so watches of other keys can
-/// continue.
+/// A migration makes the store skip from revision `from` to revision `to`. Below request format 8,
+/// this discards the history of all keys, although only those in `parts` moved. With this record, a
+/// watch of other keys that had read up to `from` can continue at `to`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RevisionSkip {
     pub from: u64,
@@ -148,9 +154,10 @@ impl Store {
         self.migrations().map_or(0, |state| state.id)
     }
 
-    /// The ID up to which this store has finished its part of every migration.
+    /// The highest ID up to which this store has finished its part of every migration. It is one
+    /// below the latest ID while that migration is in progress.
     pub fn last_finished_migration_id(&self) -> u64 {
-        self.last_migration_id() - u64::from(self.migrating().is_some())
+        self.last_migration_id() - u64::from(self.staged_by_migration().is_some())
     }
 
     /// Whether `id` is the last migration into this store.
@@ -158,18 +165,20 @@ impl Store {
         self.migrations().is_some_and(|state| state.received == id)
     }
 
-    /// Like [`Store::key_of_lease`], for staged keys.
+    /// Like [`Store::key_of_lease`], for the keys that the migration in progress has set aside
+    /// (staged).
     pub fn staged_key_of_lease(&self, id: i64, from: &[u8]) -> Option<&Payload> {
-        self.migrating()?.leases.key_from(id, from)
+        self.staged_by_migration()?.leases.key_from(id, from)
     }
 
+    /// The migration state, or `None` if this store has never seen a migration.
     pub(crate) fn migrations(&self) -> Option<&MigrationState> {
         let state = &self.imports.as_ref()?.migrations;
         (state.id > 0).then_some(state)
     }
 
-    /// The data staged by the migration in progress.
-    pub(crate) fn migrating(&self) -> Option<&Staged> {
+    /// The keys and leases that the migration in progress has set aside. Clients cannot see them.
+    pub(crate) fn staged_by_migration(&self) -> Option<&Staged> {
         Some(&self.migrations()?.open.as_ref()?.staged)
     }
 
@@ -178,6 +187,8 @@ impl Store {
         id: u64,
         step: MigrationStep,
     ) -> Result<CommandResult, StoreError> {
+        // Take the state out, so that the step can borrow it and the store mutably at the same
+        // time.
         let mut state = std::mem::take(&mut self.imports.get_or_insert_default().migrations);
         let outcome = self.take_step(&mut state, id, step);
         self.imports.get_or_insert_default().migrations = state;
@@ -197,6 +208,7 @@ impl Store {
         // The second element is `Some` only if migration `id` is in progress in this store.
         match (step, state.open.as_mut().filter(|_| id == state.id)) {
             (MigrationStep::Activate { revision }, Some(open)) => {
+                // The staged keys keep their revisions, so the store must continue above them.
                 let revision = revision.max(open.staged.max_revision + 1);
                 self.skip_past_history(&mut state.skip, &open.intervals, revision);
                 self.unstage(&open.staged);
@@ -254,18 +266,21 @@ impl Store {
             // A duplicate of the step that started this migration.
             (MigrationStep::Seal { .. } | MigrationStep::Receive { .. }, Some(_)) => {}
             (MigrationStep::Recover { moved_away }, _) => {
-                // A range that lost its data is being restored from a backup, and has to learn
-                // again which keys had migrated away. This applies only until that import finishes,
-                // while the store is empty (revision 1). Keep a higher ID: a later migration may
-                // have started and been aborted while this step was in flight.
+                // A group that lost its data is being restored from a backup, and has to learn
+                // again which keys had migrated away. The step counts only during that import, and
+                // only in a new store (revision 1), so a delayed duplicate has no effect.
                 if self.is_importing() && self.revision == 1 && id > 0 {
+                    // Keep a higher ID, because a later migration may have been aborted while this
+                    // step was in flight.
                     state.id = id.max(state.id);
                     state.moved_away = moved_away;
                 }
             }
             (MigrationStep::Add { leases, items }, Some(open)) if open.is_target => {
-                // A local lease with the same ID must be a copy of the same lease: it has the same
-                // mark, the number that a lease gets when it is first copied.
+                // Each store assigns its own lease IDs, so the target may have an unrelated lease
+                // with the same ID. Copies of one lease have the same mark, a number that is chosen
+                // when the lease is first copied. A local lease with no mark or another mark is
+                // unrelated.
                 let conflicts = |lease: &Lease| {
                     let local = self.leases.get(lease.id);
                     local
@@ -278,7 +293,8 @@ impl Store {
             }
             _ => return Err(StoreError::NoSuchMigration),
         }
-        // A migration in progress reports its staged keys, and an ended one the store's revision.
+        // While the migration is in progress, report how many keys are staged. Once it has ended,
+        // report the store's revision, with the same result type as an import.
         Ok(match state.open.as_ref().filter(|_| id == state.id) {
             Some(open) => CommandResult::Staged {
                 keys: open.staged.keys.len() as u64,
@@ -297,7 +313,8 @@ impl Store {
         match self.revision {
             _ if self.is_importing() => Err(StoreError::Importing),
             _ if !has_no_other_keys => Err(StoreError::NotEmpty),
-            // Staged keys must have revisions below this limit.
+            // The decoder of chunks rejects keys with a revision this high, so they could not be
+            // copied.
             revision @ MAX_FIRST_REVISION.. => Err(StoreError::Future { revision }),
             _ => Ok(()),
         }
@@ -307,7 +324,8 @@ impl Store {
         parts.iter().map(|part| self.items(part).len()).sum()
     }
 
-    /// Stages the keys and leases that leave this store. A merge must leave no keys behind.
+    /// Sets aside the keys in `parts` and their leases, which are about to leave this store. In a
+    /// merge, `parts` must cover all its keys.
     fn seal(
         &mut self,
         parts: Vec<Keys>,

@@ -230,7 +230,7 @@ mod tests {
 
     /// As in etcd, a prefix covers exactly the keys that start with it, even if it ends in 0xff.
     #[test]
-    fn r6_a_prefix_ends_below_its_successor() {
+    fn a_prefix_ends_below_its_successor() {
         for (prefix, inside, outside) in [
             (&b"a"[..], &b"a\xff\xff"[..], &b"b"[..]),
             (b"a\xff", b"a\xff\0", b"b"),

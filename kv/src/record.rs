@@ -20,8 +20,9 @@ pub(crate) struct Header {
     pub create_revision: u64,
     pub version: u64,
     pub lease: i64,
-    /// The put's index among the changes of its revision (etcd's sub-revision), which `HashKV` covers.
-    /// Read it through `Versions::position`.
+    /// The put's index among the changes of its revision. etcd calls it the sub-revision, and
+    /// includes it in the `HashKV` checksum. A restore or migration makes it obsolete, so read it
+    /// through `Versions::position`.
     pub position: u64,
 }
 
@@ -48,12 +49,16 @@ impl Header {
     }
 }
 
-/// A handle to a version. It is just the key, whose bounds also locate the header and the value.
+/// A handle to one version of a key. The header, the key and the value lie in one shared buffer, in
+/// that order. The payload covers only the key, so the header is what precedes it, and the value is
+/// what follows it.
 #[derive(Clone)]
 pub(crate) struct Record(Payload);
 
 impl Record {
     pub fn new(header: Header, key: &[u8], value: &[u8]) -> Self {
+        // Encode the header as varints: seven bits per byte, with the top bit set if more follow.
+        // Afterwards `start` is the header's length, and thus the start of the key.
         let mut encoded = [0; MAX_HEADER_BYTES];
         let mut start = 0;
         for mut number in [
@@ -84,7 +89,8 @@ impl Record {
         Self::new(Header::of(item, position), &item.key, &item.value)
     }
 
-    /// Restores the record from a clone of its own [`key`](Self::key), not from an equal copy.
+    /// Recovers a record from a clone of its [`key`](Self::key), which points into the record's
+    /// buffer. Another payload with equal bytes would not work.
     pub fn from_key(key: Payload) -> Self {
         assert!(key.parts().1.start > 0, "a header precedes the key");
         Self(key)
@@ -158,7 +164,8 @@ impl Row for Record {
     }
 }
 
-/// Ignores the position, which may be obsolete. `Store::state_digest` covers the effective one.
+/// Ignores `Header::position`. A restore or migration makes that field obsolete without rewriting
+/// the records, so it may differ between equal stores.
 impl PartialEq for Record {
     fn eq(&self, other: &Self) -> bool {
         self.item() == other.item()
@@ -193,7 +200,8 @@ mod tests {
         }
     }
 
-    /// Inner tree nodes, leases, sessions and delete events all keep keys for longer than values.
+    /// A key shares its allocation with its value. Inner tree nodes, leases, sessions and delete
+    /// events all hold on to keys, and must not keep superseded values alive through them.
     #[test]
     fn compaction_frees_every_superseded_record() {
         let apply = |store: &mut Store, command, session: Option<u64>| {
@@ -247,6 +255,7 @@ mod tests {
                 .filter(|record| record.strong_count() > 0)
                 .count()
         };
+        // The history still holds the 100 overwritten records and the deleted one.
         assert_eq!(live(), 101);
         apply(store, Command::Compact { revision: 4 }, None);
         assert_eq!(live(), 0);

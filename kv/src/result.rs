@@ -31,8 +31,8 @@ impl KeyValue {
         self.key.len() as u64 + self.value.len() as u64
     }
 
-    /// If the value was omitted, detaches the key from the allocation that they share, so that the
-    /// value can be freed.
+    /// A key from the store shares its allocation with its value. If the value was omitted, this
+    /// copies the key, so that the shared allocation can be freed.
     pub(crate) fn release_omitted_value(&mut self) {
         if self.value.is_empty() {
             self.key = self.key.detached();
@@ -43,7 +43,8 @@ impl KeyValue {
         Header::of(self, 0).has_valid_revisions()
     }
 
-    /// Whether an import accepts its revisions and its version.
+    /// Whether an import accepts this key: its revisions and version must be consistent, and low
+    /// enough for the store to continue above them.
     pub fn can_be_imported(&self) -> bool {
         self.has_valid_revisions() && self.mod_revision < MAX_FIRST_REVISION
     }
@@ -69,15 +70,15 @@ pub enum StoreError {
     NoSuchLease,
     /// There is already a lease with this ID.
     LeaseExists,
-    /// An import is in progress, so nothing can be written.
+    /// An import is in progress, so no key can be written and no lease granted.
     Importing,
-    /// An import cannot begin, since the store has keys.
+    /// The store has keys that prevent an import or migration from starting.
     NotEmpty,
     /// The import never started, was superseded, or was aborted.
     NoSuchImport,
     /// The import cannot finish, because the number of staged keys is not the expected one.
     IncompleteImport,
-    /// The keys are migrating to or from this store.
+    /// The keys or leases are migrating to or from this store.
     Sealed,
     /// The keys have migrated to another store.
     Moved,
@@ -212,16 +213,16 @@ pub enum CommandResult {
         /// Whether this entry has replaced all keys and leases of the store.
         replaced: bool,
     },
-    /// An intermediate migration step succeeded.
+    /// A migration step succeeded, and the migration is still in progress.
     Staged {
-        /// The number of keys staged so far.
+        /// The number of keys that this store has set aside or received for the migration so far.
         keys: u64,
     },
 }
 
 impl CommandResult {
-    /// Drops the value unless `detail` includes it. Transactions specify this per operation
-    /// instead.
+    /// Empties the returned value unless `detail` asks for it. A transaction's result is unchanged,
+    /// because each of its operations says what to return.
     pub(crate) fn with_detail(mut self, detail: Detail) -> CommandResult {
         if detail == Detail::Revisions
             && let Some(item) = self.item_mut()
@@ -231,9 +232,10 @@ impl CommandResult {
         self
     }
 
-    /// A copy for the session cache. It keeps no value alive that
-    /// [`value_bytes`](Self::value_bytes) does not count.
-    pub(crate) fn retained(&self) -> CommandResult {
+    /// A copy for the session cache. A key shares its allocation with its value, so a result that
+    /// omits the value would still keep it in memory, uncounted by
+    /// [`value_bytes`](Self::value_bytes). In the copy, such keys have their own allocations.
+    pub(crate) fn copy_for_cache(&self) -> CommandResult {
         let mut copy = self.clone();
         if let CommandResult::Transaction { results, .. } = &mut copy {
             results

@@ -14,8 +14,9 @@ use crate::table::{Row, Table};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct SessionInfo {
-    /// Its ID: the log index of the entry that opened it, unless the store has
-    /// [skipped](crate::Store::skip_to) before.
+    /// Its ID: the log index of the entry that opened it. Once the store has
+    /// [skipped](crate::Store::skip_to) revisions for a restore or migration, new IDs are hashes
+    /// instead.
     pub id: u64,
     /// The latest executed sequence number, or 0.
     pub last_sequence: u64,
@@ -116,7 +117,8 @@ impl Sessions {
             if tag.sequence > last {
                 return None;
             }
-            // Before the first request `last` is 0, which no request may use.
+            // Only the result of the latest request is cached. A new session has none, so sequence
+            // number 0 is stale too.
             let cached = session.result.clone().filter(|_| tag.sequence == last);
             Some(cached.unwrap_or(CommandResult::StaleSequence { last }))
         });
@@ -133,7 +135,7 @@ impl Sessions {
             );
             session.info.last_sequence = tag.sequence;
             let before = session.value_bytes();
-            session.result = Some(result.retained());
+            session.result = Some(result.copy_for_cache());
             before
         });
         if let Some(before) = replaced {
@@ -141,8 +143,9 @@ impl Sessions {
         }
     }
 
-    /// Evicts cached values in LRU order until they total at most `limit` bytes. An evicted result
-    /// becomes `StaleSequence`, which every snapshot version can store.
+    /// Evicts cached results in LRU order until their values total at most `limit` bytes. An
+    /// evicted result is replaced by `StaleSequence`, which a retry then gets. Using an existing
+    /// result type for this keeps snapshots readable by older members.
     pub fn evict_values(&mut self, limit: u64) {
         if self.value_bytes <= limit {
             return;

@@ -35,10 +35,11 @@ use crate::migrated::Migrated;
 use crate::session::{Session, SessionInfo, Sessions};
 use crate::store::{HistoryState, Store};
 
+// Snapshot versions. They are numbered separately from the request formats in `entry`.
 /// A store without MVCC history.
-const CHANGES_VERSION: u8 = 1;
+const NO_MVCC_VERSION: u8 = 1;
 /// Adds MVCC history and leases.
-const VERSIONS_VERSION: u8 = 2;
+const MVCC_VERSION: u8 = 2;
 /// Adds settings.
 const SETTINGS_VERSION: u8 = 3;
 /// Adds imports and migrations.
@@ -86,7 +87,8 @@ impl Store {
 
     /// A digest for comparing replicas that have applied the same entries.
     ///
-    /// Unlike [`Store::state_digest`], it also covers the indexes that a snapshot rebuilds. It omits
+    /// [`Store::state_digest`] covers only the snapshot's bytes. This also covers what is rebuilt
+    /// from them: the table of current keys, and each lease's list of keys. It omits the running
     /// [`Store::digest`], because a past difference that left no trace in the data does no harm.
     pub fn content_digest(&self) -> u64 {
         let content = Store {
@@ -133,7 +135,7 @@ impl Store {
     /// Reads the sections that the snapshot's version has, and checks that they are consistent.
     fn decode_from(mut from: Reader, older: &Store) -> Result<Self, DecodeError> {
         let version = from.byte()?;
-        if !(CHANGES_VERSION..=MIGRATED_VERSION).contains(&version) {
+        if !(NO_MVCC_VERSION..=MIGRATED_VERSION).contains(&version) {
             return Err(DecodeError::Version { found: version });
         }
         let mut store = Self::new();
@@ -150,8 +152,8 @@ impl Store {
         if version >= IMPORTS_VERSION {
             store.imports = Some(read_imports(&mut from, version)?);
         }
-        // Each applied entry adds at most one revision. Counting starts at revision 1, or at the
-        // revision to which the last restore or migration skipped (the origin).
+        // A new store starts at revision 1, and a restore or migration skips to a later one (the
+        // origin). From there, each applied entry adds at most one revision.
         let first = store.origin().max(1);
         let revisions = first..=store.applied.saturating_add(first).min(MAX_REVISION);
         if !revisions.contains(&revision) {
@@ -161,11 +163,13 @@ impl Store {
             store.settings = Some((from.number()?, read_value(&mut from)?));
         }
         match version {
-            CHANGES_VERSION => store.read_latest(&mut from, revision)?,
-            _ => store.read_versions(&mut from, revision, older)?,
+            NO_MVCC_VERSION => store.read_without_mvcc(&mut from, revision)?,
+            _ => store.read_with_mvcc(&mut from, revision, older)?,
         }
-        if (from.has_large_value && version < SETTINGS_VERSION)
-            || (from.beyond_format_5 && version < IMPORTS_VERSION)
+        // Request formats 5 and 6 allow longer values and keys. A store that has applied them
+        // writes at least these snapshot versions.
+        if (from.needs_format_5 && version < SETTINGS_VERSION)
+            || (from.needs_format_6 && version < IMPORTS_VERSION)
         {
             return Err(DecodeError::Inconsistent("format version"));
         }
@@ -179,12 +183,12 @@ impl Store {
     /// Writes a snapshot in the oldest version that can hold this store.
     fn write(&self, out: &mut impl Sink) {
         out.byte(match self.history {
-            HistoryState::Recent(_) => CHANGES_VERSION,
+            HistoryState::Recent(_) => NO_MVCC_VERSION,
             HistoryState::Mvcc(_) if self.migrated.is_some() => MIGRATED_VERSION,
             HistoryState::Mvcc(_) if self.lease_log.is_some() => LEASE_LOG_VERSION,
             HistoryState::Mvcc(_) if self.imports.is_some() => IMPORTS_VERSION,
             HistoryState::Mvcc(_) if self.settings.is_some() => SETTINGS_VERSION,
-            HistoryState::Mvcc(_) => VERSIONS_VERSION,
+            HistoryState::Mvcc(_) => MVCC_VERSION,
         });
         out.number(self.applied);
         out.number(self.time);
@@ -204,8 +208,8 @@ impl Store {
             out.string(value);
         }
         match &self.history {
-            HistoryState::Recent(history) => self.write_latest(history, out),
-            HistoryState::Mvcc(versions) => self.write_versions(versions, out),
+            HistoryState::Recent(history) => self.write_without_mvcc(history, out),
+            HistoryState::Mvcc(versions) => self.write_with_mvcc(versions, out),
         }
     }
 }
@@ -232,6 +236,7 @@ impl Sink for ChunkSink<'_> {
 fn write_imports(out: &mut impl Sink, imports: &Imports) {
     out.number(imports.id);
     out.number(imports.origin);
+    // Migration IDs start at 1.
     let has_migrations = imports.migrations.id > 0;
     let flag_if = |is_present: bool, flag: u8| if is_present { flag } else { 0 };
     out.byte(
@@ -311,13 +316,14 @@ fn read_sessions(
         let id = from.number()?;
         let last_sequence = from.number()?;
         let last_used = from.number()?;
-        // Until a restore or migration skips revisions, a session's ID is the index of the entry
-        // that opened it. Its last use cannot be earlier than that.
+        // In a store that was never restored or migrated, a session's ID is the index of the entry
+        // that opened it, so the index of its last use cannot be lower.
         let id_is_log_index = store.origin() == 0;
         if id <= previous_id || (id_is_log_index && last_used < id) || last_used > store.applied {
             return Err(DecodeError::Inconsistent("indexes of a session"));
         }
         previous_id = id;
+        // A session that has executed no request has no cached result.
         let result = if last_sequence == 0 {
             None
         } else {

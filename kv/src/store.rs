@@ -29,7 +29,7 @@ use crate::entry::{
 use crate::history::{Change, History};
 use crate::import::Imports;
 use crate::lease_log::LeaseLog;
-use crate::leases::{Lease, Leases};
+use crate::leases::{Lease, Leases, NO_LEASE};
 use crate::limits::MAX_SESSION_CACHE_BYTES;
 use crate::migrated::Migrated;
 use crate::record::{Header, Record};
@@ -53,11 +53,12 @@ pub struct Store {
     pub(crate) history: HistoryState,
     /// The host's opaque settings and their revision. `None` until the first request of format 5.
     pub(crate) settings: Option<(u64, Payload)>,
-    /// `None` until the first request of format 6.
+    /// The state of imports and key migrations. `None` until the first request of format 6.
     pub(crate) imports: Option<Imports>,
-    /// `None` until the first request of format 7.
+    /// The renewals and ends of leases that several stores share. `None` until the first request of
+    /// format 7.
     pub(crate) lease_log: Option<LeaseLog>,
-    /// `None` until the first request of format 8.
+    /// The key intervals that have migrated in or out. `None` until the first request of format 8.
     pub(crate) migrated: Option<Migrated>,
 }
 
@@ -176,7 +177,8 @@ impl Store {
         outcome
     }
 
-    /// The revision of the newest change; 1 for an empty store.
+    /// The current revision. It starts at 1, and advances with each entry that changes keys. A
+    /// restore or migration skips ahead.
     pub fn revision(&self) -> u64 {
         self.revision
     }
@@ -217,7 +219,7 @@ impl Store {
         self.leases.keys(id)
     }
 
-    /// The first key attached to a lease that is not below `from`.
+    /// The lowest key at or above `from` that is attached to a lease.
     pub fn key_of_lease(&self, id: i64, from: &[u8]) -> Option<&Payload> {
         self.leases.key_from(id, from)
     }
@@ -250,12 +252,14 @@ impl Store {
         }
     }
 
-    /// Enables MVCC history, starting at the current revision. Not every replica has the versions
-    /// before it.
+    /// Enables MVCC history, starting at the current revision. Older versions cannot be included,
+    /// because a replica that loaded a snapshot does not have them.
     fn enable_mvcc(&mut self) {
         if let HistoryState::Recent(history) = &self.history {
             // Revision 1 is the empty store, before which there is nothing to compact.
             let compacted = if self.revision == 1 { 0 } else { self.revision };
+            // The MVCC history starts as if compacted at the current revision, so it includes that
+            // revision's change.
             let newest = history.last().map(|change| change.key().clone());
             let changes = self.changes_of(newest.into_iter().collect());
             self.history = HistoryState::Mvcc(Versions::new(compacted, changes));
@@ -264,7 +268,8 @@ impl Store {
 
     /// Executes a request unless its session has already done so.
     fn execute_once(&mut self, index: u64, request: Request, detail: Detail) -> CommandResult {
-        // Checked before the session, which would cache the rejection and return it to a retry.
+        // This check precedes the session, so that the rejection is not cached, and a retry can
+        // succeed after the import.
         if self.is_importing() && conflicts_with_import(&request.command) {
             return CommandResult::Rejected(StoreError::Importing);
         }
@@ -274,19 +279,22 @@ impl Store {
         {
             return cached;
         }
-        // Checked after the session, because an earlier attempt may have executed before the keys
-        // were sealed.
+        // This check rejects keys that are migrating or have migrated away. It follows the session,
+        // so that a retry gets its cached result if the first attempt ran before the migration.
         let outcome = match self.check_command(&request.command) {
             Ok(()) => self.execute(index, request.command).with_detail(detail),
-            // The session caches this rejection. The client repeats the write in another store, so
-            // a delayed duplicate must not execute here if the keys migrate back.
+            // The keys have moved, so the client repeats the write in their new store. Cache the
+            // rejection, or a delayed duplicate would execute here if the keys migrate back.
             Err(StoreError::Moved) => CommandResult::Rejected(StoreError::Moved),
+            // The migration may still be aborted, so a retry may succeed. Do not cache this.
             Err(err) => return CommandResult::Rejected(err),
         };
         let Some(tag) = request.session else {
             return outcome;
         };
         self.sessions.cache_result(tag, &outcome);
+        // Request formats 1 and 2 imply `Unbounded`. Older builds evict nothing for them, and every
+        // replica must do the same.
         if detail != Detail::Unbounded {
             self.sessions.evict_values(MAX_SESSION_CACHE_BYTES);
         }
@@ -298,7 +306,9 @@ impl Store {
         let mut batch = Batch::after(self.revision);
         let outcome = match command {
             Command::Put { key, value } => {
-                let previous = self.put(&mut batch, &key, &value, 0).map(Record::into_item);
+                let previous = self
+                    .put(&mut batch, &key, &value, NO_LEASE)
+                    .map(Record::into_item);
                 CommandResult::Put {
                     revision: self.revision,
                     previous,
@@ -315,7 +325,7 @@ impl Store {
                 let succeeded = is_as_expected(self.keys.get(&key), &expect);
                 match value {
                     Some(value) if succeeded => {
-                        drop(self.put(&mut batch, &key, &value, 0));
+                        drop(self.put(&mut batch, &key, &value, NO_LEASE));
                     }
                     None if succeeded => drop(self.delete(&mut batch, &key)),
                     _ => {}
@@ -366,9 +376,9 @@ impl Store {
                 .unwrap_or_else(CommandResult::Rejected),
         };
         self.finish_batch(batch);
-        // Each version of a key records its position: the index of its put among the changes of its
-        // revision. Until the store has settings, it writes an older snapshot format, which omits
-        // the positions of versions from compacted revisions. Every replica therefore forgets those
+        // Each version of a key has a position: the index of its put among the changes of its
+        // revision. Until request format 5, which also enables the settings, snapshots omit the
+        // positions of versions from compacted revisions. All replicas must then forget those
         // positions, or a replica that loaded a snapshot would differ from the others.
         if let (None, HistoryState::Mvcc(versions)) = (&self.settings, &mut self.history) {
             versions.positions_after = versions.oldest_revision();
@@ -397,13 +407,14 @@ impl Store {
         let record = Record::new(header, key, value);
         self.bytes += record.bytes();
         self.leases
-            .reattach(key, old.map_or(0, |old| old.lease), lease);
+            .reattach(key, old.map_or(NO_LEASE, |old| old.lease), lease);
         batch.changes.push(KeyChange::put(&record));
         let previous = match present {
             Some(present) => Some(std::mem::replace(present, record)),
             None => self.keys.insert(record),
         };
-        self.retire_version(previous.as_ref(), false);
+        let is_deleted = false;
+        self.retire_version(previous.as_ref(), is_deleted);
         previous
     }
 
@@ -419,15 +430,16 @@ impl Store {
         self.revision = batch.revision;
         batch.changes.push(KeyChange::delete(removed.key()));
         self.leases
-            .reattach(removed.key(), removed.header().lease, 0);
-        self.retire_version(Some(removed), true);
+            .reattach(removed.key(), removed.header().lease, NO_LEASE);
+        let is_deleted = true;
+        self.retire_version(Some(removed), is_deleted);
     }
 
     /// Moves an overwritten or deleted version to the history.
-    fn retire_version(&mut self, old: Option<&Record>, removed: bool) {
+    fn retire_version(&mut self, old: Option<&Record>, is_deleted: bool) {
         self.bytes -= old.map_or(0, Record::bytes);
         if let (HistoryState::Mvcc(versions), Some(old)) = (&mut self.history, old) {
-            versions.replace(old, self.revision, removed);
+            versions.keep_replaced(old, self.revision, is_deleted);
         }
     }
 
@@ -468,20 +480,22 @@ impl Store {
 
     /// Grants a lease in the entry at `index`. An `id` of 0 asks the store to choose one.
     fn grant(&mut self, index: u64, id: i64, seconds: u64) -> Result<CommandResult, StoreError> {
-        let is_staged = |id| {
-            self.migrating()
+        // An ID is also taken if an unfinished migration is bringing a lease with that ID here.
+        let is_arriving = |id| {
+            self.staged_by_migration()
                 .is_some_and(|staged| staged.leases.get(id).is_some())
         };
-        let exists = |id| self.leases.get(id).is_some() || is_staged(id);
+        let exists = |id| self.leases.get(id).is_some() || is_arriving(id);
         let mut lease = id;
         if id == 0 {
-            // Start from the log index, with two offsets. The origin (the revision to which a
-            // restore skipped) avoids the IDs of leases that the restore lost and that clients
-            // still renew. The ID of the last migration into this store avoids the IDs that its
-            // source generated.
+            // The log index is unique only within this log, so two offsets are added. After a
+            // restore, clients may still renew leases of the lost log: adding the revision to which
+            // the restore skipped avoids their IDs. A migration brings IDs from another log:
+            // putting the migration's ID in the upper 32 bits avoids those.
+            let restore_offset = self.origin();
             let migration_offset = self.migrations().map_or(0, |state| state.received << 32);
             let first_candidate = index
-                .saturating_add(self.origin())
+                .saturating_add(restore_offset)
                 .saturating_add(migration_offset);
             lease = i64::try_from(first_candidate).unwrap_or(i64::MAX);
             // A client may have chosen any ID for its own lease, so search for a free one.
@@ -499,6 +513,7 @@ impl Store {
         })
     }
 
+    /// Removes leases and deletes their keys. Unknown IDs are ignored.
     pub(crate) fn revoke(&mut self, batch: &mut Batch, leases: &[i64]) -> CommandResult {
         let mut count = 0;
         for lease in leases {

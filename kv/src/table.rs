@@ -36,10 +36,12 @@ enum Node<R: Row> {
     Inner(Slots<Child<R>>),
 }
 
+/// An inner node's entry for one of its subtrees.
 #[derive(Clone)]
 struct Child<R: Row> {
-    /// No row below this child has a lower key.
-    from: R::Key,
+    /// No row in this subtree has a lower key.
+    lower_bound: R::Key,
+    /// The number of rows in this subtree.
     rows: usize,
     node: Arc<Node<R>>,
 }
@@ -47,18 +49,22 @@ struct Child<R: Row> {
 impl<R: Row> Row for Child<R> {
     type Key = R::Key;
     fn key(&self) -> &R::Key {
-        &self.from
+        &self.lower_bound
     }
 }
 
 impl<R: Row> Child<R> {
-    /// For a node that is not empty.
+    /// Creates the entry for a subtree, which must not be empty.
     fn new(node: Arc<Node<R>>) -> Self {
-        let (from, rows) = match &*node {
+        let (lower_bound, rows) = match &*node {
             Node::Leaf(rows) => (rows[0].key().separator(), rows.len()),
-            Node::Inner(children) => (children[0].from.clone(), count(children)),
+            Node::Inner(children) => (children[0].lower_bound.clone(), total_rows(children)),
         };
-        Self { from, rows, node }
+        Self {
+            lower_bound,
+            rows,
+            node,
+        }
     }
 }
 
@@ -82,7 +88,7 @@ impl<R: Row> Table<R> {
         loop {
             match &**node {
                 Node::Leaf(rows) => return rows.get(rows.search(key).ok()?),
-                Node::Inner(children) => node = &children[child_of(children, key)].node,
+                Node::Inner(children) => node = &children[child_for_key(children, key)].node,
             }
         }
     }
@@ -98,8 +104,8 @@ impl<R: Row> Table<R> {
                     return rows.search(key).map(|at| rank + at).map_err(|at| rank + at);
                 }
                 Node::Inner(children) => {
-                    let at = child_of(children, key);
-                    rank += count(&children[..at]);
+                    let at = child_for_key(children, key);
+                    rank += total_rows(&children[..at]);
                     node = &children[at].node;
                 }
             }
@@ -119,8 +125,10 @@ impl<R: Row> Table<R> {
             match &**node {
                 Node::Leaf(rows) => return rank + rows.partition_point(|row| before(row.key())),
                 Node::Inner(children) => {
-                    let at = children[1..].partition_point(|child| before(&child.from));
-                    rank += count(&children[..at]);
+                    // Find the last child whose lower bound satisfies `before`, or else the first
+                    // child.
+                    let at = children[1..].partition_point(|child| before(&child.lower_bound));
+                    rank += total_rows(&children[..at]);
                     node = &children[at].node;
                 }
             }
@@ -149,6 +157,7 @@ impl<R: Row> Table<R> {
         if self.rows == 0 {
             *self = Self::new();
         }
+        // A root with a single child is redundant, so that child becomes the root.
         while let Node::Inner(children) = &*self.root
             && let [only] = &children[..]
         {
@@ -159,7 +168,7 @@ impl<R: Row> Table<R> {
 
     /// Changes the row with this key in place. Its key must stay the same.
     pub fn update<T>(&mut self, key: &R::Key, change: impl FnOnce(&mut R) -> T) -> Option<T> {
-        // Nothing is copied for a key that does not exist.
+        // `get_mut` copies the shared nodes on its path, so first check that the row exists.
         self.get(key)?;
         let row = self.get_mut(key)?;
         let result = change(row);
@@ -178,7 +187,7 @@ impl<R: Row> Table<R> {
                     return rows.get_mut(index_in_node);
                 }
                 Node::Inner(children) => {
-                    let at = child_of(children, key);
+                    let at = child_for_key(children, key);
                     node = &mut children[at].node;
                 }
             }
@@ -215,7 +224,7 @@ impl<R: Row> Table<R> {
             match &**node {
                 Node::Leaf(rows) => return (rows, index),
                 Node::Inner(children) => {
-                    node = &children[child_at(children, &mut index)].node;
+                    node = &children[child_for_index(children, &mut index)].node;
                 }
             }
         }
@@ -273,7 +282,7 @@ impl<R: Row> DoubleEndedIterator for Rows<'_, R> {
 impl<R: Row> ExactSizeIterator for Rows<'_, R> {}
 
 /// The last child that begins at this key or before it, or else the first one.
-fn child_of<R: Row, Q: Key + ?Sized>(children: &Slots<Child<R>>, key: &Q) -> usize
+fn child_for_key<R: Row, Q: Key + ?Sized>(children: &Slots<Child<R>>, key: &Q) -> usize
 where
     R::Key: Borrow<Q>,
 {
@@ -282,7 +291,7 @@ where
 }
 
 /// Finds the child that holds the row at an index, and makes the index relative to that child.
-fn child_at<R: Row>(children: &[Child<R>], index: &mut usize) -> usize {
+fn child_for_index<R: Row>(children: &[Child<R>], index: &mut usize) -> usize {
     let mut at = 0;
     while *index >= children[at].rows {
         *index -= children[at].rows;
@@ -291,7 +300,7 @@ fn child_at<R: Row>(children: &[Child<R>], index: &mut usize) -> usize {
     at
 }
 
-fn count<R: Row>(children: &[Child<R>]) -> usize {
+fn total_rows<R: Row>(children: &[Child<R>]) -> usize {
     children.iter().map(|child| child.rows).sum()
 }
 
@@ -302,17 +311,18 @@ fn insert<R: Row>(node: &mut Arc<Node<R>>, row: R) -> (Option<R>, Option<Child<R
         Node::Leaf(rows) => match rows.search(row.key()) {
             Ok(found) => (Some(std::mem::replace(&mut rows[found], row)), None),
             Err(index_in_node) => {
-                let upper = rows.add(index_in_node, row).map(Node::Leaf);
+                let upper = rows.insert_or_split(index_in_node, row).map(Node::Leaf);
                 (None, upper.map(|node| Child::new(node.into())))
             }
         },
         Node::Inner(children) => {
-            let at = child_of(children, row.key());
-            // A new lowest key lowers the first child's bound. Reinserting updates the node's
-            // hints.
-            if at == 0 && *row.key() < children[0].from {
+            let at = child_for_key(children, row.key());
+            // The row's key may be below every bound, and then the first child's bound must be
+            // lowered. A node caches parts of its keys for searching, so the child is reinserted
+            // instead of being changed in place.
+            if at == 0 && *row.key() < children[0].lower_bound {
                 let mut first = children.remove(0);
-                first.from = row.key().separator();
+                first.lower_bound = row.key().separator();
                 children.insert(0, first);
             }
             let (old, upper) = insert(&mut children[at].node, row);
@@ -324,7 +334,7 @@ fn insert<R: Row>(node: &mut Arc<Node<R>>, row: R) -> (Option<R>, Option<Child<R
                 return (None, None);
             };
             children[at].rows -= upper.rows;
-            let upper = children.add(at + 1, upper).map(Node::Inner);
+            let upper = children.insert_or_split(at + 1, upper).map(Node::Inner);
             (None, upper.map(|node| Child::new(node.into())))
         }
     }
@@ -335,7 +345,7 @@ fn remove<R: Row>(node: &mut Arc<Node<R>>, mut index: usize) -> R {
     match Arc::make_mut(node) {
         Node::Leaf(rows) => rows.remove(index),
         Node::Inner(children) => {
-            let at = child_at(children, &mut index);
+            let at = child_for_index(children, &mut index);
             let row = remove(&mut children[at].node, index);
             children[at].rows -= 1;
             if children[at].rows == 0 {

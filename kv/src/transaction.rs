@@ -134,6 +134,7 @@ pub enum OperationResult {
 }
 
 impl OperationResult {
+    /// Gives each key whose value was omitted its own allocation, so that the value can be freed.
     pub(crate) fn release_omitted_values(&mut self) {
         match self {
             Self::Range { found, .. } => found
@@ -234,16 +235,21 @@ impl Transaction {
     }
 }
 
-/// The operation limit for nested transactions, given the parent's limit and its comparison,
-/// success and failure counts.
-pub(crate) fn nested_limit(max_ops: usize, parts: [usize; 3]) -> Result<usize, CommandError> {
-    let largest = parts.into_iter().fold(0, usize::max);
+/// Checks a transaction's three lists (comparisons, success and failure) against `max_ops`, and
+/// returns the limit for its nested transactions. As in etcd, that is what the longest list leaves
+/// over: with a limit of 128, a branch of 100 operations leaves 28.
+pub(crate) fn nested_limit(
+    max_ops: usize,
+    list_lengths: [usize; 3],
+) -> Result<usize, CommandError> {
+    let largest = list_lengths.into_iter().fold(0, usize::max);
     let left = max_ops
         .checked_sub(largest)
         .ok_or(CommandError::TooManyOperations)?;
     Ok(left.min(MAX_OPERATIONS))
 }
 
+/// Sums up the operations and bytes of a transaction, including nested ones.
 struct SizeCounter {
     limits: Limits,
     operations: usize,
@@ -258,61 +264,66 @@ impl SizeCounter {
             success,
             failure,
         } = transaction;
-        let parts = [compares.len(), success.len(), failure.len()];
-        let max_ops = nested_limit(max_ops, parts)?;
-        self.operations += parts.iter().sum::<usize>();
+        let list_lengths = [compares.len(), success.len(), failure.len()];
+        let max_nested_ops = nested_limit(max_ops, list_lengths)?;
+        self.operations += list_lengths.iter().sum::<usize>();
         if self.operations > self.limits.all_operations() {
             return Err(CommandError::TooManyOperations);
         }
         for Compare { keys, target, .. } in compares {
-            self.keys(keys)?;
+            self.add_keys(keys)?;
             if let Target::Value(value) = target {
-                self.value(value)?;
+                self.add_value(value)?;
             }
         }
         for operation in success.iter().chain(failure) {
             match operation {
                 Operation::Range(Range { keys, .. }) | Operation::Delete { keys, .. } => {
-                    self.keys(keys)?;
+                    self.add_keys(keys)?;
                 }
                 Operation::Put(put) => {
                     check_key(&put.key)?;
                     self.bytes += put.key.len();
-                    put.value.iter().try_for_each(|value| self.value(value))?;
+                    put.value
+                        .iter()
+                        .try_for_each(|value| self.add_value(value))?;
                 }
-                Operation::Transaction(inner) => self.add(inner, max_ops)?,
+                Operation::Transaction(inner) => self.add(inner, max_nested_ops)?,
             }
         }
         Ok(())
     }
 
-    fn keys(&mut self, keys: &Keys) -> Result<(), CommandError> {
+    fn add_keys(&mut self, keys: &Keys) -> Result<(), CommandError> {
         self.bytes += keys.bytes();
         keys.validate()
     }
 
-    fn value(&mut self, value: &Payload) -> Result<(), CommandError> {
+    fn add_value(&mut self, value: &Payload) -> Result<(), CommandError> {
         self.bytes += value.len();
         check_value(value, self.limits)
     }
 }
 
-/// The writes of one branch, each with the index of its top-level operation.
+/// The writes of one branch of a transaction, collected to find a key that would change twice. Each
+/// comes with the index of the branch's operation that contains it.
 #[derive(Default)]
-struct Changes<'a> {
+struct BranchWrites<'a> {
     /// Sorted by key, to avoid a quadratic duplicate check.
     puts: Vec<(&'a [u8], usize)>,
     deletes: Vec<(&'a Keys, usize)>,
 }
 
-impl<'a> Changes<'a> {
-    /// Only one branch of a nested transaction executes, so both count as one operation and may
-    /// change the same key.
+impl<'a> BranchWrites<'a> {
+    /// Adds the writes of the operation at `op_index`, and fails if another operation puts the same
+    /// key. Both branches of a nested transaction get that same index: only one of them executes,
+    /// so they may change the same key.
     fn add(&mut self, operation: &'a Operation, op_index: usize) -> Result<(), CommandError> {
         match operation {
             Operation::Range(_) => {}
             Operation::Put(put) => {
                 match self.puts.binary_search_by(|(key, _)| (*key).cmp(&put.key)) {
+                    // Both puts are in the same nested transaction, which is checked separately.
                     Ok(at) if self.puts[at].1 == op_index => {}
                     Ok(_) => return Err(CommandError::KeyChangedTwice),
                     Err(at) => self.puts.insert(at, (&put.key, op_index)),
@@ -328,8 +339,8 @@ impl<'a> Changes<'a> {
         Ok(())
     }
 
-    /// Whether one operation may remove a key that another sets.
-    fn deletes_a_put(&self) -> bool {
+    /// Whether one operation may delete a key that a different operation puts.
+    fn deletes_a_written_key(&self) -> bool {
         self.deletes.iter().any(|(keys, op_index)| {
             let first = self.puts.partition_point(|(key, _)| keys.begins_after(key));
             let mut removed = self.puts[first..]
@@ -342,7 +353,7 @@ impl<'a> Changes<'a> {
 
 /// Checks that no two operations of a branch may change the same key, unless both remove it.
 fn check_changes(operations: &[Operation]) -> Result<(), CommandError> {
-    let mut changes = Changes::default();
+    let mut changes = BranchWrites::default();
     for (op_index, operation) in operations.iter().enumerate() {
         if let Operation::Transaction(inner) = operation {
             check_changes(&inner.success)?;
@@ -350,7 +361,7 @@ fn check_changes(operations: &[Operation]) -> Result<(), CommandError> {
         }
         changes.add(operation, op_index)?;
     }
-    if changes.deletes_a_put() {
+    if changes.deletes_a_written_key() {
         return Err(CommandError::KeyChangedTwice);
     }
     Ok(())

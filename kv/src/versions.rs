@@ -70,7 +70,8 @@ pub(crate) struct Revision {
 /// A change of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct KeyChange {
-    /// For a put, the key within the new [`Record`].
+    /// For a put, this points into the buffer of the new [`Record`], so the value can be reached
+    /// from it.
     pub key: Payload,
     /// The change in the number of keys: 1 for a create, 0 for an update, -1 for a delete.
     pub key_count_delta: i8,
@@ -85,16 +86,21 @@ impl KeyChange {
     }
 
     pub fn delete(key: &Payload) -> Self {
-        // A compaction at this revision keeps the change, but must free the value.
+        // The key shares its allocation with the deleted value. This change can outlive that value
+        // in the history, so it gets a copy of the key.
         Self {
             key: key.detached(),
             key_count_delta: -1,
         }
     }
 
+    pub fn is_delete(&self) -> bool {
+        self.key_count_delta < 0
+    }
+
     /// The version that a put wrote, or `None` for a delete.
     pub fn record(&self) -> Option<Record> {
-        (self.key_count_delta >= 0).then(|| Record::from_key(self.key.clone()))
+        (!self.is_delete()).then(|| Record::from_key(self.key.clone()))
     }
 
     /// The public form, given the revision that made this change.
@@ -119,8 +125,10 @@ impl Row for Revision {
 /// A superseded version of a key.
 #[derive(Clone, Debug, Eq)]
 pub(crate) struct PastVersion {
-    /// The revision that replaced or removed it, and the key within its [`Record`].
+    /// The revision that replaced or deleted this version, and its key. The key points into the
+    /// buffer of the [`Record`], so the value can be reached from it.
     id: (u64, Payload),
+    /// Whether `Versions::bookmarks` has an index entry for this version.
     has_bookmark: bool,
 }
 
@@ -156,8 +164,8 @@ impl PastVersion {
     }
 }
 
-/// An index entry: a key, and the revision at which one of its versions ended. Every delete has
-/// one.
+/// An entry in the index of superseded versions: a key, and the revision at which one of its
+/// versions ended. Only deleted versions and every 16th version are indexed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Bookmark((Payload, u64));
 
@@ -171,22 +179,26 @@ impl Row for Bookmark {
 /// The MVCC history.
 #[derive(Clone, Debug, Eq)]
 pub(crate) struct Versions {
+    /// The changes of each revision, for watches.
     revisions: Table<Revision>,
+    /// The overwritten and deleted versions, for historical reads.
     replaced: Table<PastVersion>,
+    /// A sparse index into `replaced`, sorted by key.
     bookmarks: Table<Bookmark>,
-    /// A version's position is the index of its put within its revision. Versions up to this
-    /// revision report position 0, because they precede a restore or migration, or were compacted
-    /// while snapshots could not store positions.
+    /// A version's position is the index of its put within its revision. It is known only for
+    /// versions after this revision, and counts as 0 for older ones. A restore or migration resets
+    /// positions, and so does a compaction if the store's snapshot version cannot hold them.
     pub positions_after: u64,
-    /// All changes in `revisions`.
+    /// The number of changes in `revisions`.
     changes: usize,
-    /// Keys and values in `replaced`.
+    /// The size of the keys and values in `replaced`.
     bytes: u64,
-    /// 0 before the first compaction.
+    /// The revision of the last compaction, or 0.
     compacted: u64,
 }
 
-/// Ignores `positions_after`, which snapshots apply to each version instead of storing it.
+/// Ignores `positions_after`. A snapshot stores the resulting position of each version instead, so
+/// this field may differ between equal stores.
 impl PartialEq for Versions {
     fn eq(&self, other: &Self) -> bool {
         let totals = |of: &Self| (of.changes, of.bytes, of.compacted);
@@ -198,7 +210,7 @@ impl PartialEq for Versions {
 }
 
 impl Versions {
-    /// An empty history at revision `compacted`, which made `changes`.
+    /// A history that starts at revision `compacted`. `changes` are those of that revision itself.
     pub fn new(compacted: u64, changes: Vec<KeyChange>) -> Self {
         let mut versions = Self {
             revisions: Table::new(),
@@ -232,15 +244,18 @@ impl Versions {
 
     /// The approximate memory that compacting at the current revision would free.
     pub fn memory(&self) -> u64 {
+        // The last compaction kept the changes of its own revision. Do not count them, because the
+        // next compaction keeps one revision too.
         let oldest = self.revisions.first();
         let retained = oldest.filter(|oldest| oldest.number == self.compacted);
         let changes = self.changes - retained.map_or(0, |oldest| oldest.changes.len());
         self.bytes + CHANGE_BYTES * changes as u64
     }
 
-    /// The revision within `revisions` at which to compact next. The step ends once it frees
-    /// `bytes`, and covers at most `max_changes` unless its first revision alone has more.
-    pub fn step(&self, revisions: Range<u64>, bytes: u64, max_changes: usize) -> u64 {
+    /// The revision at which the next step of a large compaction should compact, after
+    /// `revisions.start` and at most `revisions.end`. The step ends once it frees `bytes`, and
+    /// covers at most `max_changes` unless its first revision alone has more.
+    pub fn compaction_step(&self, revisions: Range<u64>, bytes: u64, max_changes: usize) -> u64 {
         let first = self.replaced.rank(|(until, _)| *until <= revisions.start);
         let mut replaced = self.replaced.rows(first..self.replaced.len()).peekable();
         let mut last = revisions.start;
@@ -261,7 +276,8 @@ impl Versions {
         last
     }
 
-    /// A version's position within its revision, as snapshots and etcd's hash see it.
+    /// The index of a version's put among the changes of its revision, or 0 if that index is no
+    /// longer known. Snapshots and etcd's `HashKV` checksum use this value.
     pub fn position(&self, record: &Record) -> u64 {
         let header = record.header();
         if header.mod_revision > self.positions_after {
@@ -271,9 +287,11 @@ impl Versions {
         }
     }
 
-    /// Keeps a version that revision `until` has overwritten, or deleted if `removed` is set.
-    pub fn replace(&mut self, old: &Record, until: u64, removed: bool) {
-        let has_bookmark = removed || old.header().version.is_multiple_of(BOOKMARK_INTERVAL);
+    /// Keeps a version that revision `until` has overwritten or deleted.
+    pub fn keep_replaced(&mut self, old: &Record, until: u64, is_deleted: bool) {
+        // A bookmark is an index entry by key. It lets a read find a key that no longer exists, and
+        // shortens the search through a key with many versions.
+        let has_bookmark = is_deleted || old.header().version.is_multiple_of(BOOKMARK_INTERVAL);
         if has_bookmark {
             self.bookmarks.insert(Bookmark((old.key().clone(), until)));
         }
@@ -293,12 +311,13 @@ impl Versions {
         self.revisions.insert(Revision { number, changes });
     }
 
-    /// Compacts what is beyond the fixed limits. `number` is the newest revision.
-    pub fn compact_to_fixed_limits(&mut self, number: u64) {
+    /// Compacts one revision at a time until the history is within the fixed limits. The changes of
+    /// the `newest` revision always stay.
+    pub fn compact_to_fixed_limits(&mut self, newest: u64) {
         while (self.changes > MAX_KEPT_CHANGES || self.bytes > MAX_KEPT_BYTES)
-            && self.compacted < number
+            && self.compacted < newest
         {
-            let first = self.revisions.first().map_or(number, |first| first.number);
+            let first = self.revisions.first().map_or(newest, |first| first.number);
             self.compact(first.max(self.compacted + 1));
         }
     }
@@ -346,7 +365,8 @@ impl Versions {
         }
     }
 
-    /// Accounts for a version that was taken out of `replaced`.
+    /// Subtracts the size of a version that was taken out of `replaced`, and removes its index
+    /// entry.
     fn release(&mut self, old: PastVersion) {
         self.bytes -= old.bytes();
         if old.has_bookmark {
@@ -377,18 +397,20 @@ impl Versions {
         self.revisions.get(&revision)
     }
 
-    /// The version of a key at a revision. `current` is its current version. The search walks back
-    /// through the key's versions, from its first bookmark after `revision` or else from `current`.
+    /// The version of a key at a revision. `current` is its current version, if any. The search
+    /// walks back through the key's versions. It starts at the key's first index entry (bookmark)
+    /// after `revision`, or at `current` if there is none.
     pub fn get(&self, key: &[u8], current: Option<&Record>, revision: u64) -> Option<Record> {
         match self.bookmark(key, revision) {
-            Some((key, until)) => self.walk(key, *until, revision),
+            Some((key, until)) => self.walk_back(key, *until, revision),
             None => self.get_unless_bookmarked(current?, revision),
         }
     }
 
-    /// The version at `revision` of a key that exists now. Returns `None` if the key did not exist
-    /// then. Also returns `None` if the key has a bookmark after `revision`: [`Versions::at`]
-    /// yields those keys, and a range read that merges both results must not get a key twice.
+    /// The version at `revision` of a key that exists now, or `None` if the key did not exist then.
+    ///
+    /// Also returns `None` if the key has a bookmark after `revision`. A range read gets those keys
+    /// from [`Versions::bookmarked_at`], and must not get them twice.
     pub fn get_unless_bookmarked(&self, current: &Record, revision: u64) -> Option<Record> {
         if current.mod_revision() <= revision {
             return Some(current.clone());
@@ -396,7 +418,7 @@ impl Versions {
         if self.bookmark(current.key(), revision).is_some() {
             return None;
         }
-        self.walk(current.key(), current.mod_revision(), revision)
+        self.walk_back(current.key(), current.mod_revision(), revision)
     }
 
     /// The key's first bookmark after a revision: the key, and the revision at which the bookmarked
@@ -411,7 +433,7 @@ impl Versions {
 
     /// Finds a key's version at `revision`, by walking back from the version that ended at `until`.
     /// Returns `None` if the key was created after `revision`.
-    pub fn walk(&self, key: &Payload, until: u64, revision: u64) -> Option<Record> {
+    pub fn walk_back(&self, key: &Payload, until: u64, revision: u64) -> Option<Record> {
         let mut id = (until, key.clone());
         loop {
             let old = self.replaced.get(&id)?.record();
@@ -424,7 +446,7 @@ impl Versions {
     }
 
     /// The versions at `revision` of the keys that have a later bookmark, in key order.
-    pub fn at(&self, keys: &Keys, revision: u64) -> VersionsAt<'_> {
+    pub fn bookmarked_at(&self, keys: &Keys, revision: u64) -> VersionsAt<'_> {
         let begin = self.bookmarks.rank(|(key, _)| keys.begins_after(key));
         let end = self.bookmarks.rank(|(key, _)| !keys.ends_before(key));
         VersionsAt {
@@ -435,10 +457,13 @@ impl Versions {
     }
 }
 
-/// The iterator of [`Versions::at`]. Each step skips all bookmarks of one key.
+/// Yields the version that each key of an interval had at `revision`, for the keys that have an
+/// index entry (a bookmark) after that revision. A key may have several bookmarks, so each step
+/// moves past all bookmarks of one key.
 pub(crate) struct VersionsAt<'a> {
     versions: &'a Versions,
     revision: u64,
+    /// The indexes in `Versions::bookmarks` that are not visited yet.
     remaining: Range<usize>,
 }
 

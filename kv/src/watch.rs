@@ -23,8 +23,8 @@ use crate::store::{HistoryState, Store};
 /// The fixed overhead of an event, in bytes.
 pub const EVENT_BYTES: usize = 64;
 
-/// A watch that starts this far ahead of a restored store must have got its revision from the lost
-/// cluster.
+/// A watch may start at a future revision. But if it starts this far ahead of a store that was
+/// restored from a backup, its revision must come from the lost cluster.
 const MAX_REVISIONS_AHEAD: u64 = 1_000_000_000;
 
 /// A change filter and a read cursor.
@@ -40,9 +40,11 @@ pub struct Watch {
     pub previous: bool,
     /// Everything up to this revision was read.
     after: u64,
-    /// After a fragment: the position and key of the first unread change in the next revision.
+    /// If the last update ended in the middle of a revision: the index and key of that revision's
+    /// first unread change.
     unread: Option<(usize, Payload)>,
-    /// The unread changes that [`Watch::resume`] has rebuilt, last first. They precede `after`.
+    /// The unread changes of a compacted revision that [`Watch::resume`] has rebuilt. They are
+    /// delivered before anything else, from the end of this list.
     rebuilt: Vec<Change>,
 }
 
@@ -80,8 +82,9 @@ impl Watch {
         }
     }
 
-    /// The revision up to which everything was read. A new watch after it misses nothing.
-    /// After [`Watch::resume`], this holds once the rebuilt events are read.
+    /// The revision up to which everything was read, so a new watch that starts after it misses
+    /// nothing. After [`Watch::resume`], that is true only once the events that it rebuilt are
+    /// read.
     pub fn progress(&self) -> u64 {
         self.after
     }
@@ -98,20 +101,20 @@ impl Watch {
     ///
     /// # Errors
     ///
-    /// Some are compacted, or the store was restored to a revision so far below the watch that it
-    /// would silently skip every change.
+    /// Some unread changes are compacted. Also fails if the store was restored from a backup and
+    /// the watch is very far ahead of it. Such a watch stems from the lost cluster, and would
+    /// silently skip every change.
     pub fn check(&self, store: &Store) -> Result<(), Compacted> {
         if store.has_imported() && self.after.saturating_sub(store.revision()) > MAX_REVISIONS_AHEAD
         {
             let revision = store.compacted_revision();
             return Err(Compacted { revision });
         }
-        match store.compacted_revision_of(&self.keys) {
-            revision if store.position_after_skip(&self.keys, self.after) < revision => {
-                Err(Compacted { revision })
-            }
-            _ => Ok(()),
+        let revision = store.compacted_revision_of(&self.keys);
+        if store.progress_after_migration(&self.keys, self.after) < revision {
+            return Err(Compacted { revision });
         }
+        Ok(())
     }
 
     /// Reads the next revision that has events, or returns `None` when caught up. A revision is
@@ -125,7 +128,7 @@ impl Watch {
             return Ok(Some(update));
         }
         // A migration of other keys may have skipped revisions. They have no events for this watch.
-        self.skip_to(store.position_after_skip(&self.keys, self.after));
+        self.skip_to(store.progress_after_migration(&self.keys, self.after));
         let compacted = store.compacted_revision_of(&self.keys);
         if self.after < compacted {
             return Err(Compacted {
@@ -170,8 +173,10 @@ impl Watch {
         }))
     }
 
-    /// After a fragment: an upper bound on the remaining events of its revision.
+    /// After an update that ended in the middle of a revision (a fragment): an upper bound on the
+    /// remaining events of that revision.
     pub fn rest_of_revision(&self, store: &Store) -> usize {
+        // A resumed watch holds the events of its first revision itself.
         if !self.rebuilt.is_empty() {
             return self.rebuilt.len();
         }
@@ -197,13 +202,15 @@ impl Watch {
         {
             return *position;
         }
-        // A migration has removed some changes of this revision since, so find the unread key
-        // again.
+        // The index is out of date, because a migration has since removed the changes of other keys
+        // from this revision. Search for the unread key instead. If that key has migrated too, the
+        // watch is cancelled, so the index does not matter.
         let moved_to = changes.iter().position(|change| change.key == *key);
         moved_to.unwrap_or(0)
     }
 
-    /// The event for the change of a key, if this watch wants it.
+    /// The event for the change of `key` at `revision`, or `None` if this watch does not want it.
+    /// `position` is the index of that change within the revision.
     fn event(&self, store: &Store, key: &Payload, revision: u64, position: usize) -> Option<Event> {
         if !self.keys.contains(key) {
             return None;
@@ -218,9 +225,10 @@ impl Watch {
             Change::Put(_) => self.puts,
             Change::Deleted { .. } => self.deletes,
         };
+        // The previous version is the one that `revision` replaced. Only the MVCC history has it.
         let previous = match &store.history {
             HistoryState::Mvcc(versions) if self.previous => versions
-                .walk(key, revision, revision - 1)
+                .walk_back(key, revision, revision - 1)
                 .map(Record::into_item),
             _ => None,
         };
@@ -244,8 +252,8 @@ impl Event {
 type ChangedKeys<'a> = Box<dyn Iterator<Item = (u64, usize, &'a Payload)> + 'a>;
 
 impl Store {
-    /// The changes after a revision, without the first `offset` of the next one, and without those that
-    /// a migration has removed.
+    /// The keys that changed after revision `after`. The first `offset` changes of the next
+    /// revision are skipped, because a watch has already read them.
     fn changed_keys(&self, after: u64, mut offset: usize) -> Result<ChangedKeys<'_>, Compacted> {
         let revision = self.compacted_revision();
         if after < revision {
@@ -260,6 +268,7 @@ impl Store {
             HistoryState::Mvcc(versions) => {
                 Box::new(versions.after(after).flat_map(move |revision| {
                     let changes = revision.changes.iter().enumerate();
+                    // `take` leaves 0 behind, so only the first revision is shortened.
                     let unread = changes.skip(std::mem::take(&mut offset));
                     unread.map(|(position, change)| (revision.number, position, &change.key))
                 }))

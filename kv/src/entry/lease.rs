@@ -19,15 +19,18 @@ pub(crate) fn write_lease(out: &mut impl Sink, lease: &Lease) {
     copies.anchors.iter().for_each(|key| out.string(key));
 }
 
-/// Reads a lease, whose ID must be above `last`.
-pub(crate) fn read_lease(from: &mut Reader, last: Option<i64>) -> Result<Lease, DecodeError> {
+/// Reads a lease from a list in ascending ID order. `previous_id` is that of the lease before it.
+pub(crate) fn read_lease(
+    from: &mut Reader,
+    previous_id: Option<i64>,
+) -> Result<Lease, DecodeError> {
     let id = from.signed()?;
     let seconds = from.number()?;
-    // One bit of the TTL field tells whether the lease is shared with other stores, in which case
-    // its `Copies` follow.
+    // The top bit of the TTL field is set if a key migration has copied the lease to other stores.
+    // The fields of `Copies`, which identify and locate those copies, then follow.
     let mut lease = Lease::new(id, seconds & !HAS_COPIES);
     if seconds & HAS_COPIES != 0 {
-        from.beyond_format_5 = true;
+        from.needs_format_6 = true;
         let mark = from.number()?;
         let mut anchors = Vec::new();
         for _ in 0..from.number()? {
@@ -35,7 +38,7 @@ pub(crate) fn read_lease(from: &mut Reader, last: Option<i64>) -> Result<Lease, 
         }
         lease.copies = Some(Arc::new(Copies { mark, anchors }));
     }
-    if !lease.is_valid() || last >= Some(id) {
+    if !lease.is_valid() || previous_id >= Some(id) {
         return Err(DecodeError::Inconsistent("leases"));
     }
     Ok(lease)

@@ -62,6 +62,8 @@ pub(crate) fn read_lease_log(from: &mut Reader) -> Result<LeaseLog, DecodeError>
             has_ended: from.flag("lease end flag")?,
         });
     }
+    // `append` drops a record if its lease occurs again or if the log is full. Neither happens with
+    // a valid snapshot, so all `count` records must still be there.
     if log.after(0).len() as u64 != count || log.last_sequence() > MAX_SEQUENCE {
         return Err(DecodeError::Inconsistent("lease log"));
     }

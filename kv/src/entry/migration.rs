@@ -87,6 +87,7 @@ pub(crate) fn write_migrations(out: &mut impl Sink, state: &MigrationState) {
     }
 }
 
+/// Reads the migration state of a snapshot. The error texts call a key migration a hand-over.
 pub(crate) fn read_migrations(from: &mut Reader) -> Result<MigrationState, DecodeError> {
     let mut state = MigrationState {
         id: from.number()?,
@@ -99,6 +100,7 @@ pub(crate) fn read_migrations(from: &mut Reader) -> Result<MigrationState, Decod
         moved_away: read_parts(from)?,
         open: None,
     };
+    // ID 0 means that the store has seen no migration, and then this section is not written.
     if state.id == 0 {
         return Err(DecodeError::Inconsistent("id of a hand-over"));
     }
@@ -112,6 +114,7 @@ pub(crate) fn read_migrations(from: &mut Reader) -> Result<MigrationState, Decod
     Ok(state)
 }
 
+/// Writes a list of key intervals.
 fn write_parts(out: &mut impl Sink, parts: &[Keys]) {
     out.number(parts.len() as u64);
     parts.iter().for_each(|part| write_keys(out, part));

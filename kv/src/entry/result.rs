@@ -211,11 +211,12 @@ fn read_error(from: &mut Reader) -> Result<StoreError, DecodeError> {
     })
 }
 
-/// Reads a result. Tags from 9 on do not exist in the original format.
 pub(crate) fn read_result(
     from: &mut Reader,
     key_format: KeyFormat,
 ) -> Result<CommandResult, DecodeError> {
+    // The original format predates transactions and leases, and has only the tags up to 8.
+    let allows_newer_tags = key_format != KeyFormat::WithoutLeases;
     Ok(match from.byte()? {
         1 => CommandResult::Put {
             revision: from.number()?,
@@ -239,28 +240,28 @@ pub(crate) fn read_result(
             last: from.number()?,
         },
         8 => CommandResult::Malformed,
-        9 if key_format != KeyFormat::WithoutLeases => CommandResult::Transaction {
+        9 if allows_newer_tags => CommandResult::Transaction {
             succeeded: from.flag("comparison result")?,
             revision: from.number()?,
             results: read_operation_results(from, Limits::MAX.operations)?,
         },
-        10 if key_format != KeyFormat::WithoutLeases => CommandResult::Compacted {
+        10 if allows_newer_tags => CommandResult::Compacted {
             revision: from.number()?,
         },
-        11 if key_format != KeyFormat::WithoutLeases => CommandResult::LeaseGranted {
+        11 if allows_newer_tags => CommandResult::LeaseGranted {
             lease: from.signed()?,
             revision: from.number()?,
         },
-        12 if key_format != KeyFormat::WithoutLeases => CommandResult::LeasesRevoked {
+        12 if allows_newer_tags => CommandResult::LeasesRevoked {
             count: from.number()?,
             revision: from.number()?,
         },
-        13 if key_format != KeyFormat::WithoutLeases => CommandResult::Rejected(read_error(from)?),
-        14 if key_format != KeyFormat::WithoutLeases => CommandResult::Imported {
+        13 if allows_newer_tags => CommandResult::Rejected(read_error(from)?),
+        14 if allows_newer_tags => CommandResult::Imported {
             revision: from.number()?,
             replaced: from.flag("import result")?,
         },
-        15 if key_format != KeyFormat::WithoutLeases => CommandResult::Staged {
+        15 if allows_newer_tags => CommandResult::Staged {
             keys: from.number()?,
         },
         found => {

@@ -187,7 +187,7 @@ pub(crate) fn read_keys(from: &mut Reader) -> Result<Keys, DecodeError> {
         found => return invalid_tag("interval", found),
     };
     keys.validate()?;
-    from.beyond_format_5 |= keys.longest_key() > MAX_SHORT_KEY_BYTES;
+    from.needs_format_6 |= keys.longest_key() > MAX_SHORT_KEY_BYTES;
     Ok(keys)
 }
 
@@ -282,7 +282,8 @@ pub(super) fn read_operation_results(
     max_ops: usize,
 ) -> Result<Vec<OperationResult>, DecodeError> {
     let count = usize::try_from(from.number()?).unwrap_or(usize::MAX);
-    // A result has only one list, whereas a transaction has comparisons and two branches.
+    // `nested_limit` takes the three list lengths of a transaction: its comparisons and both
+    // branches. The results are only one list, so the other two lengths are 0.
     let max_ops = nested_limit(max_ops, [count, 0, 0])?;
     let mut results = Vec::new();
     for _ in 0..count {

@@ -28,19 +28,25 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// [`StoreError::Sealed`] if the lease is only staged, so the migration may still add it.
+    /// [`StoreError::Sealed`] if an unfinished migration is bringing the lease to this store. The
+    /// lease will exist here only if that migration completes.
     pub fn check_lease(&self, id: i64) -> Result<(), StoreError> {
-        match self.migrating().and_then(|staged| staged.leases.get(id)) {
+        match self
+            .staged_by_migration()
+            .and_then(|staged| staged.leases.get(id))
+        {
             Some(_) if self.leases.get(id).is_none() => Err(StoreError::Sealed),
             _ => Ok(()),
         }
     }
 
-    /// Rejects a command that touches sealed or moved data.
+    /// Rejects a command that touches keys or leases that are migrating (sealed) or have migrated
+    /// away (moved).
     pub(crate) fn check_command(&self, command: &Command) -> Result<(), StoreError> {
-        // The sender of a plain revocation believed that the lease exists only in this store, but a
-        // migration has copied it to another store since. The sender must retry through the lease
-        // log, or the other copy would survive.
+        // `RevokeLeases` ends a lease in this store only. If a migration has copied the lease since
+        // the command was proposed, the copy in the other store would survive. Reject the command,
+        // so that its sender retries with `SharedLeases`, which ends all copies. Stores without a
+        // lease log predate that command, and execute the revocation.
         let is_shared =
             |id: &i64| self.shared_lease(*id).is_some() || self.check_lease(*id).is_err();
         if let Command::RevokeLeases { leases } = command
@@ -67,9 +73,10 @@ impl Store {
         }
     }
 
-    /// The position of a watch that has read up to `after`, advanced over revisions that a
-    /// migration of other keys skipped.
-    pub(crate) fn position_after_skip(&self, keys: &Keys, after: u64) -> u64 {
+    /// Takes the revision up to which a watch of `keys` has read, and advances it over the
+    /// revisions that the last migration skipped. That is allowed only if the watch had read
+    /// everything before the skip, and none of its keys migrated.
+    pub(crate) fn progress_after_migration(&self, keys: &Keys, after: u64) -> u64 {
         match self.migrations().map(|state| &state.skip) {
             Some(skip) if after >= skip.from && !overlaps(&skip.parts, keys) => after.max(skip.to),
             _ => after,

@@ -15,7 +15,7 @@ pub struct MigrationChunk {
     pub leases: Vec<Lease>,
     /// The keys, in ascending order.
     pub items: Vec<KeyValue>,
-    /// How many keys are sealed in all.
+    /// The number of keys in all chunks of this migration.
     pub keys: u64,
     /// An upper bound of the revisions at which clients have seen these keys.
     pub revision: u64,
@@ -26,13 +26,14 @@ pub struct MigrationChunk {
 pub struct ChunkCursor {
     /// The number of keys already copied.
     pub keys: u64,
-    /// The last lease without keys that was copied.
+    /// Leases without keys are copied after all keys. This is the ID of the last one copied so far.
     pub lease: Option<i64>,
 }
 
 impl Store {
-    /// The chunk of sealed data that starts at `from`: at least one item, and as many as fit in
-    /// `max_bytes`. Returns `None` unless migration `id` is in progress on this replica.
+    /// The next chunk of the keys and leases that this store has set aside (staged) for migration
+    /// `id`. It starts at `from`, and has as many items as fit in `max_bytes`, but at least one
+    /// unless all are copied. Returns `None` unless that migration is in progress on this replica.
     pub fn migration_chunk(
         &self,
         id: u64,

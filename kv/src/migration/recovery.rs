@@ -25,8 +25,11 @@ impl ActiveMigration {
 
 impl Store {
     /// Clears the migration state, bypassing the log. This is for a copy of the store that becomes
-    /// a backup or a new cluster. Keys that an unfinished migration has set aside (staged) return
-    /// to the store if `owns` accepts the first of them.
+    /// a backup or a new cluster.
+    ///
+    /// An unfinished migration has set some keys aside (staged them). They all belong to the same
+    /// group, so `owns` is called with just one of them. If it returns true, the store serves the
+    /// staged keys and leases. Otherwise they are discarded.
     pub fn clear_migrations(&mut self, owns: impl FnOnce(&[u8]) -> bool) {
         let Some(imports) = &mut self.imports else {
             return;
@@ -39,9 +42,11 @@ impl Store {
         }
     }
 
-    /// Like [`Recover`](super::MigrationStep::Recover), but bypasses the log, for a store that seeds a new cluster.
-    /// If the store missed a migration, its stale copy of those keys is dropped.
+    /// Records that all migrations up to `id` are finished, and that the keys in `moved_away` now
+    /// belong to other stores. This store may have missed one of those migrations, so any such keys
+    /// that it still has are deleted. Bypasses the log, for a store that seeds a new cluster.
     pub fn recover_migrations(&mut self, id: u64, moved_away: Vec<Keys>) {
+        // ID 0 means that the cluster has never migrated any keys.
         if id > 0 {
             self.discard(&moved_away);
             let state = &mut self.imports.get_or_insert_default().migrations;
@@ -50,12 +55,12 @@ impl Store {
         }
     }
 
-    /// Applies a [`Seal`](super::MigrationStep::Seal) that this copy of the source has missed,
-    /// bypassing the log: sets aside (stages) the keys in `parts` and their leases for migration
-    /// `id`.
+    /// Starts migration `id` in a copy of its source that has missed the first step
+    /// ([`Seal`](super::MigrationStep::Seal)), bypassing the log. Sets aside the keys in `parts`
+    /// and their leases. `anchor` is a key that the source serves, which the copied leases store as
+    /// its address.
     pub fn seal_late(&mut self, id: u64, parts: Vec<Keys>, is_merge: bool, anchor: &Payload) {
-        // Keys leave without events, so skip just past the current revision to end all watches.
-        self.skip_to(0);
+        self.cancel_all_watches();
         let mut staged = self.stage(&parts);
         self.stage_leases(&mut staged, &parts, is_merge, anchor);
         let open = ActiveMigration {
@@ -70,8 +75,7 @@ impl Store {
 
     /// Deletes the keys in these intervals, bypassing the log.
     pub fn discard(&mut self, parts: &[Keys]) {
-        // Keys leave without events, so skip just past the current revision to end all watches.
-        self.skip_to(0);
+        self.cancel_all_watches();
         // Staging takes the keys out of the store, and dropping the result deletes them.
         self.stage(parts);
     }
@@ -80,6 +84,8 @@ impl Store {
     /// new cluster. The keys must not exist yet, their leases must exist or be in `leases`, and the
     /// store's revision must already be above theirs.
     pub fn adopt(&mut self, leases: Vec<Lease>, items: Vec<KeyValue>) {
+        // Collect the keys as a migration would, so that `unstage` can insert them and attach them
+        // to their leases.
         let mut staged = Staged::new();
         leases
             .into_iter()
@@ -88,5 +94,11 @@ impl Store {
             staged.insert(Record::from_item(&item, 0));
         }
         self.unstage(&staged);
+    }
+
+    /// Cancels all watches, which is needed before keys leave the store without delete events. This
+    /// skips just past the current revision, and discards the history.
+    fn cancel_all_watches(&mut self) {
+        self.skip_to(self.revision);
     }
 }

@@ -4,6 +4,7 @@ use super::RevisionSkip;
 use crate::command::Payload;
 use crate::deletions::Deletion;
 use crate::import::Staged;
+use crate::leases::NO_LEASE;
 use crate::range::Keys;
 use crate::store::Store;
 
@@ -16,37 +17,43 @@ impl Store {
             for _ in 0..self.items(interval).len() {
                 let item = self.keys.remove_at(first);
                 self.bytes -= item.bytes();
-                self.leases.reattach(item.key(), item.header().lease, 0);
+                self.leases
+                    .reattach(item.key(), item.header().lease, NO_LEASE);
                 staged.insert(item);
             }
         }
         staged
     }
 
-    /// Stages a copy of each lease that the target needs. Both copies get *anchors*: one key that
-    /// the source serves (`anchor`) and one that the target serves. Each copy finds the other by
-    /// routing to those keys.
+    /// Adds a copy of each lease that the target needs to `staged`, the data that migrates.
+    ///
+    /// The two copies of a lease must be able to find each other, so each lists *anchors*: keys
+    /// that serve as addresses of the stores. For example, if `m..t` migrates and the source keeps
+    /// `a`, both copies list `a` (the `source_anchor`) and `m`.
     pub(super) fn stage_leases(
         &mut self,
         staged: &mut Staged,
         intervals: &[Keys],
         is_merge: bool,
-        anchor: &Payload,
+        source_anchor: &Payload,
     ) {
         for mut lease in self.leases.clone().iter() {
-            let is_anchored = lease.is_anchored_in(intervals);
-            // A merge takes every lease. Otherwise a lease is copied if it has a staged key, or if
-            // one of its anchors (the keys by which its copies find each other) is leaving.
-            if !is_merge && !is_anchored && staged.leases.keys(lease.id).len() == 0 {
+            let has_migrating_anchor = lease.is_anchored_in(intervals);
+            let has_migrating_key = staged.leases.keys(lease.id).len() > 0;
+            // A merge takes every lease. Otherwise the target needs a lease if it gets one of the
+            // lease's keys, or an anchor at which other stores will look for a copy.
+            if !is_merge && !has_migrating_anchor && !has_migrating_key {
                 continue;
             }
             if let Some(interval) = intervals.first() {
-                // The first argument becomes the lease's mark, which tells its copies from
-                // unrelated leases with the same ID. The running digest serves as one, because it
-                // is unique to this store and entry.
-                lease.anchor(self.digest, anchor);
-                if !is_anchored {
-                    lease.anchor(self.digest, interval.first());
+                // All copies of a lease share a number, the mark, which tells them from unrelated
+                // leases with the same ID. The running digest is unique to this store and entry, so
+                // it becomes the mark of a lease that has none yet.
+                let mark = self.digest;
+                lease.add_anchor(mark, source_anchor);
+                if !has_migrating_anchor {
+                    let target_anchor = interval.first();
+                    lease.add_anchor(mark, target_anchor);
                 }
             }
             self.leases.insert(lease.clone());
@@ -58,18 +65,19 @@ impl Store {
     /// serves them.
     pub(super) fn unstage(&mut self, staged: &Staged) {
         for mut lease in staged.leases.iter() {
-            // This store may already have a copy of the lease. Keep that copy's anchors (the keys
-            // that lead to its other copies), because the staged copy may not know all of them.
+            // This store may already have a copy of the lease, which the staged copy replaces. The
+            // local copy may know of copies in further stores, so keep their addresses (anchors).
             if let Some(local) = self.leases.get(lease.id).and_then(|local| local.copies) {
                 local
                     .anchors
                     .iter()
-                    .for_each(|key| lease.anchor(local.mark, key));
+                    .for_each(|key| lease.add_anchor(local.mark, key));
             }
             self.leases.insert(lease);
         }
         for item in staged.keys.iter() {
-            self.leases.reattach(item.key(), 0, item.header().lease);
+            self.leases
+                .reattach(item.key(), NO_LEASE, item.header().lease);
             self.keys.insert(item.clone());
         }
         self.bytes += staged.bytes;
@@ -79,29 +87,32 @@ impl Store {
     /// `intervals`. A migration moves keys without events, so this is what cancels the watches of
     /// those keys.
     ///
-    /// A store of request format 8 keeps the history of all other keys. An older store discards its
-    /// whole history, and records the jump in `skip`, so that watches of other keys can continue.
+    /// From request format 8 on, all other keys keep their history. Before that format, the store
+    /// must discard the history of all keys. It then records the skipped revisions in `skip`, so
+    /// that watches of other keys can continue if they had read everything.
     pub(super) fn skip_past_history(
         &mut self,
         skip: &mut RevisionSkip,
         intervals: &[Keys],
         revision: u64,
     ) {
+        // `migrated` is set from request format 8 on.
         if self.migrated.is_some() {
-            return self.skip_migrated(intervals, revision);
+            return self.skip_and_discard_history_of(intervals, revision);
         }
         let from = self.revision;
+        // A watch can resume from a discarded revision only if the summary of deletions shows that
+        // none of its keys was deleted since. `skip_to` would discard that summary along with the
+        // history, so bring it up to date, take it out, and put it back afterwards.
         self.summarize_deletions(from);
         let summary = self
             .imports
             .as_mut()
             .and_then(|imports| imports.deletions.take());
         self.skip_to(revision);
-        // `skip_to` discards the summary of compacted deletions. Put it back, so that watches of
-        // other keys can still resume.
         if let Some(mut summary) = summary {
-            // Record the migrated keys as deleted somewhere in the skipped revisions. The new
-            // revision itself changes no key.
+            // Watches of the migrated keys must not resume, so record those keys as deleted in the
+            // skipped revisions. A watch that starts at the new revision has missed nothing.
             let moved = Deletion::at_most(self.revision - 1);
             intervals
                 .iter()

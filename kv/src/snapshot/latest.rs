@@ -9,7 +9,7 @@ use crate::store::{HistoryState, Store};
 use crate::table::Table;
 
 impl Store {
-    pub(super) fn write_latest(&self, history: &History, out: &mut impl Sink) {
+    pub(super) fn write_without_mvcc(&self, history: &History, out: &mut impl Sink) {
         out.number(self.keys.len() as u64);
         for item in self.keys.iter() {
             write_key_value(out, &item.item(), KeyFormat::WithoutLeases);
@@ -22,7 +22,7 @@ impl Store {
         }
     }
 
-    pub(super) fn read_latest(
+    pub(super) fn read_without_mvcc(
         &mut self,
         from: &mut Reader,
         revision: u64,
@@ -98,7 +98,8 @@ fn read_history(
         return Err(DecodeError::Inconsistent("revisions of the history"));
     }
     let mut history = History::new(compacted);
-    // Counts the puts that are still the current version of their key.
+    // Counts the puts that are still the current version of their key. Every key that was written
+    // after `base` must have such a put.
     let mut current_puts = 0;
     for before in base..revision {
         let mut change = read_change(from)?;
@@ -106,20 +107,21 @@ fn read_history(
             return Err(DecodeError::Inconsistent("revisions of the history"));
         }
         if let Change::Put(item) = &change {
-            let key = keys
+            let current = keys
                 .get(&item.key)
                 .map(Record::item)
-                .filter(|key| key.mod_revision == item.mod_revision);
-            if let Some(key) = key {
-                if key != *item {
+                .filter(|current| current.mod_revision == item.mod_revision);
+            if let Some(current) = current {
+                if current != *item {
                     return Err(DecodeError::Inconsistent("a key differs from its history"));
                 }
                 current_puts += 1;
-                // The bytes are shared with the table again, as before encoding.
-                change = Change::Put(key);
+                // Use the equal copy from the key table, so that the value is in memory only once.
+                change = Change::Put(current);
             }
         }
         history.push(change);
+        // `push` evicts a change only if the history exceeds its limits.
         if history.compacted() != compacted {
             return Err(DecodeError::Inconsistent("the history is too long"));
         }

@@ -13,6 +13,7 @@ use crate::command::Payload;
 use crate::entry::{
     KeyFormat, borrow_key, borrow_value, read_key, read_lease, write_key_value, write_lease,
 };
+use crate::leases::NO_LEASE;
 use crate::migrated::Migrated;
 use crate::record::{Header, Record};
 use crate::store::{Batch, HistoryState, Store};
@@ -21,9 +22,10 @@ use crate::versions::{Revision, Versions};
 use std::collections::BTreeSet;
 
 impl Store {
-    /// Writes sessions, leases, the base state in key order, and then the changes of each later
-    /// revision.
-    pub(super) fn write_versions(&self, versions: &Versions, out: &mut impl Sink) {
+    /// Writes the sessions, the leases, the base state, and then the changes of each later
+    /// revision. The base state is the oldest state that can still be read. A reader loads it and
+    /// replays the changes.
+    pub(super) fn write_with_mvcc(&self, versions: &Versions, out: &mut impl Sink) {
         write_sessions(out, &self.sessions, KeyFormat::WithLeases);
         out.number(self.leases.iter().count() as u64);
         for lease in self.leases.iter() {
@@ -31,15 +33,20 @@ impl Store {
         }
         let compacted = versions.oldest_revision();
         out.number(compacted);
-        if compacted > 0 || self.migrated.is_some() {
-            // The base state has the versions that were live at the compaction, and those that
-            // arrived in a later migration.
+        if self.has_base_state(compacted) {
+            // The base state has every version whose put the reader cannot replay: those written at
+            // or before the compaction revision, and those written before their key's last
+            // migration.
             let is_in_base_state = |record: &Record| {
                 let written = record.mod_revision();
-                written <= compacted || self.last_migration_of_key(record.key(), written) > written
+                let has_migrated = self.last_migration_of_key(record.key(), written) > written;
+                written <= compacted || has_migrated
             };
             let mut write = |record: &Record| {
+                // A true flag precedes each key, and a false flag ends the list.
                 out.flag(true);
+                // The snapshot version that added settings also added each put's index within its
+                // revision.
                 if self.settings.is_some() {
                     out.number(versions.position(record));
                 }
@@ -63,6 +70,7 @@ impl Store {
             changes.iter().for_each(|change| out.string(&change.key));
         }
         for Revision { number, changes } in versions.after(compacted) {
+            // Migrations leave gaps between revisions, so the reader needs their numbers.
             if self.migrated.is_some() {
                 out.number(*number);
             }
@@ -83,8 +91,15 @@ impl Store {
         }
     }
 
+    /// Whether the snapshot has a base state. Without one, the reader replays the changes from the
+    /// empty store. That works only if nothing is compacted, and no migration can have brought keys
+    /// without their history.
+    fn has_base_state(&self, compacted: u64) -> bool {
+        compacted > 0 || self.migrated.is_some()
+    }
+
     /// Rebuilds the store by loading the base state and replaying the changes up to `revision`.
-    pub(super) fn read_versions(
+    pub(super) fn read_with_mvcc(
         &mut self,
         from: &mut Reader,
         revision: u64,
@@ -93,27 +108,33 @@ impl Store {
         self.sessions = read_sessions(from, self, KeyFormat::WithLeases)?;
         self.read_leases(from)?;
         let compacted = from.number()?;
-        if compacted > revision || compacted < self.history_origin() {
+        // A restore compacts the whole history, so the compaction revision cannot precede it. The
+        // same holds for a migration whose keys the store does not track.
+        if compacted > revision || compacted < self.last_untracked_skip() {
             return Err(DecodeError::Inconsistent("compaction revision"));
         }
-        let changed_at_compaction = if compacted > 0 || self.migrated.is_some() {
-            self.read_compacted(from, compacted, older)?
+        let changed_at_compaction = if self.has_base_state(compacted) {
+            self.read_base_state(from, compacted, older)?
         } else {
             Vec::new()
         };
         let mut versions = Versions::new(compacted, self.changes_of(changed_at_compaction));
+        // Versions from before the last restore or migration (the origin) have lost their position,
+        // the index of the put within its revision.
         versions.positions_after = self.origin();
         self.history = HistoryState::Mvcc(versions);
         self.revision = compacted.max(1);
-        // A store that tracks migrated intervals numbers its revisions, because they have gaps. In
-        // any other snapshot the revisions are consecutive, and the loop below replays them.
+        // Replay the later revisions. In a store that tracks migrated intervals they have gaps, so
+        // each is stored with its number. Otherwise they are consecutive, and the `while` loop
+        // replays them.
         if self.migrated.is_some() {
             self.read_numbered_changes(from, revision)?;
         }
         while self.revision < revision {
             self.read_changes(from)?;
         }
-        // A store with fixed history limits compacts itself during the replay if they are exceeded.
+        // An older store compacts itself when its history exceeds fixed limits. A valid snapshot is
+        // within them, so the replay must not have compacted anything.
         if self.oldest_revision() != compacted {
             return Err(DecodeError::Inconsistent("the history is too long"));
         }
@@ -136,23 +157,23 @@ impl Store {
     /// Reads the base state: the keys as they were at revision `compacted`, on top of which the
     /// later changes are replayed. Returns the keys that revision `compacted` itself changed.
     /// Records that are identical in the `older` store share its memory.
-    fn read_compacted(
+    fn read_base_state(
         &mut self,
         from: &mut Reader,
         compacted: u64,
         older: &Store,
     ) -> Result<Vec<Payload>, DecodeError> {
         let mut records = Builder::new();
-        // The number of keys that were written at the compaction revision. Each of them must appear
-        // in the list of that revision's changes, which follows the keys.
-        let mut unlisted_puts = 0;
+        // Counts the keys that were put at exactly the compaction revision. The list of that
+        // revision's changes, which follows the keys, must name each of them.
+        let mut puts_at_compaction = 0;
         // The last key that was read. Valid keys are never empty, so the first key sorts after
         // this.
         let mut key = Vec::new();
         let mut older = older.keys.iter().peekable();
         while from.flag("key flag")? {
-            // Snapshots store each put's index within its revision only once the store has
-            // settings.
+            // The position is the put's index within its revision. The snapshot version that added
+            // settings also added this field.
             let position = if self.settings.is_some() {
                 from.number()?
             } else {
@@ -174,30 +195,32 @@ impl Store {
             if !header.has_valid_revisions() {
                 return Err(DecodeError::Inconsistent("revisions of a key"));
             }
-            // A key in the base state was written by the compaction revision at the latest. If the
-            // key has migrated since, it was written before that migration instead.
-            let history_start = self.last_migration_of_key(&key, compacted);
-            let has_migrated = history_start > compacted;
+            // A key in the base state was written at or before the compaction revision. The
+            // exception is a key that migrated here later, which was written before its migration.
+            let migrated_at = self.last_migration_of_key(&key, compacted);
+            let has_migrated = migrated_at > compacted;
             let newest_allowed = if has_migrated {
-                history_start - 1
+                migrated_at - 1
             } else {
-                history_start
+                compacted
             };
             if mod_revision > newest_allowed {
                 let reason = "a key is newer than the compaction";
                 return Err(DecodeError::Inconsistent(reason));
             }
-            // A position is a put's index within its revision. Keys from before the last restore or
-            // migration (the origin) have none.
+            // A restore or migration resets the positions of all older versions to 0. The origin is
+            // the revision at which that last happened.
             let has_position = mod_revision > self.origin();
             if position > 0 && !has_position {
                 return Err(DecodeError::Inconsistent("position of a key"));
             }
-            unlisted_puts += usize::from(mod_revision == compacted && !has_migrated);
+            puts_at_compaction += usize::from(mod_revision == compacted && !has_migrated);
             let record = Record::new(header, &key, value);
-            self.leases.reattach(record.key(), 0, header.lease);
+            self.leases.reattach(record.key(), NO_LEASE, header.lease);
             self.bytes += record.bytes();
-            // Reuse the old store's allocation if it has an identical record.
+            // To save memory, share the record with the `older` store if that has an identical one.
+            // Both lists are in key order. Comparing records ignores their positions, so compare
+            // those too.
             while older.next_if(|old| old.key() < record.key()).is_some() {}
             let shared = older.next_if(|old| {
                 **old == record && (!has_position || old.header().position == position)
@@ -205,8 +228,9 @@ impl Store {
             records.push(shared.cloned().unwrap_or(record));
         }
         self.keys = records.finish();
-        // Read the list of keys that the compaction revision changed. Each was either put at that
-        // revision, or deleted, in which case the base state lacks it.
+        // Watches can still read the changes of the compaction revision itself, so the snapshot
+        // lists the keys that it changed. If a listed key is in the base state, it must have been
+        // put at that revision. Otherwise it was deleted.
         let mut changed_keys = Vec::new();
         let mut seen = BTreeSet::new();
         for _ in 0..from.number()? {
@@ -216,19 +240,24 @@ impl Store {
             }
             self.check_not_migrated_after(&key, compacted)?;
             match self.keys.get(&key) {
-                Some(item) if item.mod_revision() == compacted => unlisted_puts -= 1,
+                Some(item) if item.mod_revision() == compacted => puts_at_compaction -= 1,
                 Some(_) => return Err(DecodeError::Inconsistent("the changes at the compaction")),
                 None => {}
             }
             changed_keys.push(key);
         }
-        // Every revision changes some key, except revision 1 and the revision to which a restore or
-        // migration skipped (the origin). In a store that tracks migrated intervals, a migration
-        // may also have removed all changes of any revision.
-        let has_no_write = compacted == self.origin().max(1);
-        let is_plausible = changed_keys.is_empty() == has_no_write
-            || (changed_keys.is_empty() && self.migrated.is_some());
-        if unlisted_puts > 0 || !is_plausible {
+        // The list must be empty if no write made this revision: it is revision 1 (the empty
+        // store), or the one to which a restore or migration skipped (the origin). Otherwise the
+        // list must have a key, unless a later migration has removed its keys from the history.
+        let must_be_empty = compacted == self.origin().max(1);
+        let may_be_empty = must_be_empty || self.migrated.is_some();
+        let is_plausible = if changed_keys.is_empty() {
+            may_be_empty
+        } else {
+            !must_be_empty
+        };
+        let has_unlisted_put = puts_at_compaction > 0;
+        if has_unlisted_put || !is_plausible {
             return Err(DecodeError::Inconsistent("the changes at the compaction"));
         }
         Ok(changed_keys)
@@ -256,10 +285,13 @@ impl Store {
             self.revision = revision - 1;
             self.read_changes(from)?;
         }
-        // The origin is the revision to which the store last skipped, so no migration can be later.
-        // The newest revision comes either from that skip or from the last replayed write.
+        // Every restore and migration skips to a later revision, so no migration can be after the
+        // last skip. The store reached its newest revision either by that skip or by the last write
+        // that was replayed.
+        let last_skip = self.origin();
+        let last_write = self.revision;
         let last_migration = self.migrated.as_ref().map_or(0, Migrated::newest);
-        if last_migration > self.origin() || self.revision.max(self.origin()) != newest {
+        if last_migration > last_skip || last_write.max(last_skip) != newest {
             return Err(invalid);
         }
         self.revision = newest;
@@ -277,11 +309,13 @@ impl Store {
         let mut seen = BTreeSet::new();
         for _ in 0..count {
             let key = read_key(from)?;
+            // Most revisions have one change, which needs no check for duplicates.
             if count > 1 && !seen.insert(key.clone()) {
                 return Err(DecodeError::Inconsistent("a key changed twice"));
             }
             self.check_not_migrated_after(&key, revision)?;
-            if from.flag("change")? {
+            let is_put = from.flag("change")?;
+            if is_put {
                 let (value, [lease]) = borrow_value(from)?;
                 self.put(&mut batch, &key, value, lease.cast_signed());
             } else if self.delete(&mut batch, &key).is_none() {

@@ -13,8 +13,9 @@ use crate::result::StoreError;
 pub const COMPACTION_STEP: usize = 2_048;
 
 impl Store {
-    /// Whether the history has fixed limits, as older members expect until the first request of
-    /// format 6. Afterwards only [`crate::Command::Compact`] shrinks it.
+    /// Whether the store compacts its history on its own when that exceeds fixed limits. It must do
+    /// so until the first request of format 6, to match older members. That request sets `imports`,
+    /// and afterwards only [`crate::Command::Compact`] shrinks the history.
     pub fn compacts_itself(&self) -> bool {
         self.imports.is_none()
     }
@@ -27,17 +28,20 @@ impl Store {
         }
     }
 
-    /// The next revision to compact at, within `revisions`. A step ends once it frees `bytes` of
-    /// [`Store::history_bytes`], and covers at most `max_changes` unless a single revision has
-    /// more. Returns `revisions.start` if there is nothing to do.
+    /// Splits a large compaction into steps: returns the revision at which the next step should
+    /// compact, after `revisions.start` and at most `revisions.end`. A step ends once it frees
+    /// `bytes` of [`Store::history_bytes`], and covers at most `max_changes` unless a single
+    /// revision has more. Returns `revisions.start` if there is nothing to do.
     pub fn compaction_step(&self, revisions: Range<u64>, bytes: u64, max_changes: usize) -> u64 {
         match &self.history {
             HistoryState::Recent(_) => revisions.start,
-            HistoryState::Mvcc(versions) => versions.step(revisions, bytes, max_changes),
+            HistoryState::Mvcc(versions) => versions.compaction_step(revisions, bytes, max_changes),
         }
     }
 
     pub(crate) fn compact(&mut self, revision: u64) -> Result<(), StoreError> {
+        // Note which keys were deleted in the revisions that are about to be discarded, so that
+        // watches of other keys can still resume from them.
         if revision <= self.revision {
             self.summarize_deletions(revision);
         }

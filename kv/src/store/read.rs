@@ -35,6 +35,7 @@ impl Store {
     /// Up to `limit` keys that begin with `prefix`, in ascending order, and only those after
     /// `after`.
     pub fn range(&self, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Page {
+        // An `after` below the prefix excludes nothing.
         let after = after.filter(|after| *after >= prefix);
         let first = self.keys.rank(|key| match after {
             Some(after) => **key <= *after,
@@ -77,10 +78,11 @@ impl Store {
         self.last_migration_of(keys, self.oldest_revision())
     }
 
-    /// The compaction revision: the oldest that can be read, unless the keys have migrated since. 0 if
-    /// nothing is compacted.
+    /// The oldest revision that can be read, which is that of the last compaction, or 0 if there
+    /// was none. For keys that have migrated since, see [`Store::oldest_revision_of`].
     pub fn oldest_revision(&self) -> u64 {
         match &self.history {
+            // Without MVCC, only the current state can be read.
             HistoryState::Recent(_) => self.revision,
             HistoryState::Mvcc(versions) => versions.oldest_revision(),
         }
@@ -139,7 +141,7 @@ impl Store {
             }
             HistoryState::Mvcc(versions) => {
                 for Revision { number, changes } in versions.after(0) {
-                    let deleted = changes.iter().filter(|change| change.key_count_delta < 0);
+                    let deleted = changes.iter().filter(|change| change.is_delete());
                     let deleted = deleted.filter(|change| keys.contains(&change.key));
                     found.extend(deleted.map(|change| (change.key.clone(), *number)));
                 }
@@ -152,12 +154,12 @@ impl Store {
     /// migrated since, because a key migration discards the earlier history of the keys that it
     /// moves.
     pub fn compacted_revision_of(&self, keys: &Keys) -> u64 {
-        // `last_migration_of` takes and returns the first revision whose changes are known, which
-        // is one above the last compacted one.
-        self.last_migration_of(keys, self.compacted_revision() + 1) - 1
+        // A migration at revision N discards the changes of its keys up to N - 1.
+        let first_known = self.last_migration_of(keys, self.compacted_revision() + 1);
+        first_known - 1
     }
 
-    /// Compaction has removed the changes up to this revision; 0 if it has removed none.
+    /// The last revision whose changes compaction has removed, or 0. A watch must start after it.
     pub fn compacted_revision(&self) -> u64 {
         match &self.history {
             HistoryState::Recent(history) => history.compacted(),
@@ -207,12 +209,12 @@ impl Store {
             return in_direction(current.cloned(), descending);
         }
         // Each key that existed at `revision` comes from exactly one of two sources. The history
-        // adds a bookmark for a key when it is deleted, and at every 16th version. Keys with a
-        // bookmark after `revision` are found through it. All other keys still exist, and are found
-        // by walking back from their current version.
+        // has an index entry (a bookmark) for each deletion of a key, and for every 16th version. A
+        // key with a bookmark after `revision` is found through that index. Any other key has not
+        // been deleted since, so it is found by walking back from its current version.
         let unbookmarked =
             current.filter_map(move |item| versions.get_unless_bookmarked(item, revision));
-        let bookmarked = versions.at(keys, revision);
+        let bookmarked = versions.bookmarked_at(keys, revision);
         Box::new(Merged {
             left: in_direction(unbookmarked, descending).peekable(),
             right: in_direction(bookmarked, descending).peekable(),
@@ -226,6 +228,7 @@ impl Store {
             let found = self.get_at(key, revision);
             return select(range, found.is_some().into(), found.into_iter());
         }
+        // For any other order, `select` sorts the keys, and needs them ascending to break ties.
         let descending = range.order == Order::Key && range.descending;
         let all = self.items_at(&range.keys, revision, descending);
         select(range, self.count(&range.keys, revision), all)
@@ -237,7 +240,7 @@ impl Store {
         let (HistoryState::Mvcc(versions), true) = (&self.history, revision < self.revision) else {
             return current as u64;
         };
-        if self.is_interval_shorter(versions, keys, revision) {
+        if self.is_interval_scan_cheaper(versions, keys, revision) {
             return self.items_at(keys, revision, false).count() as u64;
         }
         // Undo the creations and deletions since `revision`.
@@ -255,15 +258,17 @@ impl Store {
         (current + removed - created) as u64
     }
 
-    /// Whether scanning the interval is cheaper than scanning all changes since the revision. Both
-    /// give the same count.
-    fn is_interval_shorter(&self, versions: &Versions, keys: &Keys, revision: u64) -> bool {
-        let steps = self.items(keys).len() + versions.at(keys, revision).max_steps();
-        let limit = CHANGES_PER_KEY * steps;
+    /// There are two ways to count the keys that an interval had at `revision`: look up each key's
+    /// version at that revision, or undo all changes since. Returns whether the first is cheaper.
+    fn is_interval_scan_cheaper(&self, versions: &Versions, keys: &Keys, revision: u64) -> bool {
+        let max_keys = self.items(keys).len() + versions.bookmarked_at(keys, revision).max_steps();
+        // The cost of scanning the interval, as a number of changes that take as long to scan.
+        let interval_cost = CHANGES_PER_KEY * max_keys;
         let since = versions.after(revision);
         // Every revision has at least one change. Checking the number of revisions first therefore
         // avoids summing a long history.
-        since.len() > limit || since.map(|later| later.changes.len()).sum::<usize>() > limit
+        since.len() > interval_cost
+            || since.map(|later| later.changes.len()).sum::<usize>() > interval_cost
     }
 }
 
@@ -385,7 +390,10 @@ mod tests {
         let HistoryState::Mvcc(versions) = &store.history else {
             panic!("MVCC is enabled");
         };
-        let scans_interval = |keys, revision| store.is_interval_shorter(versions, keys, revision);
+        let scans_interval =
+            |keys, revision| store.is_interval_scan_cheaper(versions, keys, revision);
+        // Only for the few `a` keys at an old revision is the interval cheaper to scan than the
+        // changes since.
         assert!(scans_interval(&intervals[0], 2));
         assert!(!scans_interval(&intervals[0], store.revision() - 1));
         assert!(!scans_interval(&intervals[1], 2));

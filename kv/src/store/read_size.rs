@@ -12,7 +12,7 @@ impl Store {
         let keys = match (&range.keys, &self.history) {
             (Keys::One(_), _) => 1,
             (keys, HistoryState::Mvcc(versions)) if range.revision > 0 => {
-                self.items(keys).len() + versions.at(keys, range.revision).max_steps()
+                self.items(keys).len() + versions.bookmarked_at(keys, range.revision).max_steps()
             }
             (keys, _) => self.items(keys).len(),
         };
@@ -23,21 +23,25 @@ impl Store {
         }
     }
 
-    /// Lengths whose sum is an upper bound on the keys and values that a read returns.
+    /// Byte counts whose sum is an upper bound on the size of the keys and values that a read
+    /// returns. They are not summed here, so that the caller can stop early.
     pub fn lengths_read(&self, range: &Range) -> impl Iterator<Item = usize> {
-        let first_keys = Range {
+        let plain_read = Range {
             limit: range.limit,
             keys_only: range.keys_only,
             ..Range::of(range.keys.clone())
         };
-        // The limit bounds the result's size only if the read returns the first keys of its
-        // interval, which is true for an unfiltered read in key order. Otherwise count every key.
-        let is_known = range.count_only || *range == first_keys;
-        let max_keys = if is_known {
+        // An unfiltered read of the current revision in ascending key order returns the first keys
+        // of its interval, so only those count. A `count_only` read returns no keys. Any other read
+        // may return any keys of the interval, so all of them count.
+        let is_bounded_by_limit = range.count_only || *range == plain_read;
+        let max_keys = if is_bounded_by_limit {
             self.keys_read(range)
         } else {
             usize::MAX
         };
+        // A read at a past revision may also return superseded versions. Look up a single key
+        // exactly. For an interval, assume that it returns all superseded versions.
         let historical_bytes = match (&range.keys, &self.history) {
             _ if range.revision == 0 => None,
             (Keys::One(key), _) => self.get_at(key, range.revision).map(|item| item.bytes()),
@@ -82,6 +86,7 @@ mod tests {
             let bytes: u64 = items.iter().map(|item| item.bytes()).sum();
             assert!(store.lengths_read(&range).sum::<usize>() as u64 >= bytes);
         }
+        // Key 20 is deleted now. At revision 41 it had one key byte and 20 value bytes.
         let single_key = Range {
             revision: 41,
             ..Range::of(Keys::One([20].into()))

@@ -10,16 +10,17 @@ const KEY_RECORD_BYTES: u64 = 49;
 impl Store {
     /// The approximate snapshot size that compaction cannot free: current and staged keys.
     pub fn live_bytes(&self) -> u64 {
-        let staged = self.staged().or(self.migrating());
+        let staged = self.staged_by_import().or(self.staged_by_migration());
         let keys = self.keys.len() + staged.map_or(0, |staged| staged.keys.len());
         self.bytes + staged.map_or(0, |staged| staged.bytes) + KEY_RECORD_BYTES * keys as u64
     }
 
-    /// The size of all keys and values, including the history and staged data.
+    /// The size of all keys and values, including superseded versions and those that an unfinished
+    /// import or migration has set aside (staged).
     pub fn bytes(&self) -> u64 {
         let staged = self
-            .staged()
-            .or(self.migrating())
+            .staged_by_import()
+            .or(self.staged_by_migration())
             .map_or(0, |staged| staged.bytes);
         match &self.history {
             HistoryState::Recent(_) => self.bytes,
@@ -27,8 +28,10 @@ impl Store {
         }
     }
 
-    /// The changes that etcd's `HashKV` covers at a readable revision, oldest first, each with its
-    /// sub-revision: the compacted puts that are still live, then all later changes.
+    /// The input of etcd's `HashKV` checksum at a readable revision, oldest first. It starts with
+    /// the puts up to the compaction revision that are still current at `revision`, and continues
+    /// with all later changes. Each comes with its position: its index among the changes of its
+    /// revision.
     pub fn records(&self, revision: u64) -> impl Iterator<Item = (u64, Change)> {
         let versions = match &self.history {
             HistoryState::Recent(_) => None,
@@ -36,19 +39,23 @@ impl Store {
         };
         let all = Keys::all();
         let oldest = self.oldest_revision_of(&all);
-        // An etcd quirk: if no key exists at the revision, the hash covers all compacted puts.
-        let any_key = self.items_at(&all, revision, false).next().is_some();
+        let descending = false;
+        // etcd skips superseded puts only if some key exists at `revision`. If none does, it hashes
+        // every put that survived the compaction. Do the same, so that the checksums match.
+        let has_keys = self.items_at(&all, revision, descending).next().is_some();
+        let current_at = if has_keys { revision } else { oldest };
         let mut compacted_puts: Vec<_> = self
-            .items_at(&all, if any_key { revision } else { oldest }, false)
+            .items_at(&all, current_at, descending)
             .filter(|item| item.mod_revision() <= oldest)
             .map(|item| {
                 let position = versions.map_or(0, |versions| versions.position(&item));
                 (item.mod_revision(), position, item)
             })
             .collect();
-        // A restore or migration resets all positions to 0, so the puts of one transaction then
-        // have equal sort keys. Their order affects the hash, and depends on the sort algorithm,
-        // which the standard library picks by element size. Change neither the sort nor the tuple.
+        // Change neither this sort nor the tuple type, or members of different versions would
+        // compute different checksums. A restore or migration resets all positions to 0, so the
+        // puts of one transaction tie. The order of ties depends on the sort algorithm, which the
+        // standard library picks by element size.
         compacted_puts.sort_unstable_by_key(|(revision, position, _)| (*revision, *position));
         let compacted_puts = compacted_puts
             .into_iter()
@@ -69,13 +76,14 @@ impl Store {
 mod tests {
     use crate::{Command, Operation, Put, Request, Store, Transaction};
 
-    /// Members of different versions must compute the same hash.
-    /// After a revision skip, the puts of one transaction have equal sort keys. The weighted sum
-    /// pins their order.
+    /// A restore skips revisions, after which the puts of one transaction have equal sort keys.
+    /// Their order must never change, or members of different versions would compute different
+    /// hashes. The test pins that order as a sum of the keys, each weighted by its place.
     #[test]
     fn tied_records_keep_their_released_order() {
         let mut store = Store::new();
         for index in 1..=25_u8 {
+            // Each of the 25 transactions puts ten keys, interleaved with those of the others.
             let put = |key: u8| Operation::Put(Put::new([key * 25 + index - 1], ""));
             let success = (0..10).map(put).collect();
             let command = Command::Transaction(Transaction {

@@ -50,9 +50,12 @@ impl Store {
     pub fn execute_read_only(&self, transaction: Transaction) -> Result<CommandResult, StoreError> {
         assert!(transaction.is_read_only(), "writes must go through the log");
         let mut batch = Batch::after(self.revision);
+        // `transact` needs a mutable store. A clone shares all data, so it is cheap.
         self.clone().transact(&mut batch, transaction)
     }
 
+    /// Chooses the branch of a transaction and of its nested ones, and checks everything that could
+    /// fail. It changes nothing, so a rejected transaction has no effect.
     fn plan(&self, transaction: Transaction) -> Result<Plan, StoreError> {
         let succeeded = transaction
             .compares
@@ -84,6 +87,7 @@ impl Store {
     }
 
     fn check_put(&self, put: &Put) -> Result<(), StoreError> {
+        // A put without a value or without a lease keeps the current one, so the key must exist.
         let reuses_existing = put.value.is_none() || put.lease.is_none();
         if reuses_existing && self.keys.get(&put.key).is_none() {
             return Err(StoreError::NoSuchKey);
@@ -96,7 +100,8 @@ impl Store {
         }
     }
 
-    /// Whether a comparison is true for every key in its interval.
+    /// Whether a comparison is true for every key in its interval. An empty interval is compared as
+    /// one missing key.
     fn holds(&self, compare: &Compare) -> bool {
         let mut found = self.items(&compare.keys).peekable();
         if found.peek().is_none() {
@@ -153,6 +158,7 @@ impl Store {
         let count = bounds.len();
         let mut removed = Vec::new();
         for _ in 0..count {
+            // Each removal moves the next key of the interval to index `first`.
             let item = self.keys.remove_at(first);
             self.record_deletion(batch, &item);
             removed.extend(previous.then(|| item.into_item()));

@@ -35,8 +35,8 @@ impl<'a> DecodedEntry<'a> {
 }
 
 impl Store {
-    /// An upper bound on the keys or historical changes that an entry touches. Counting is much
-    /// cheaper than applying, and may stop above `limit`.
+    /// An upper bound on the keys, leases and historical changes that applying an entry touches.
+    /// Counting is much cheaper than applying. Once the count exceeds `limit`, it may stop early.
     pub fn keys_touched(&self, entry: &DecodedEntry, limit: u64) -> u64 {
         let Ok((request, _)) = &entry.request else {
             return 0;
@@ -47,6 +47,7 @@ impl Store {
                 let keys = |lease: &i64| self.leases.keys(*lease).len() as u64;
                 leases.iter().map(keys).sum()
             }
+            // Releasing this store's copy of a shared lease deletes the attached keys.
             Command::SharedLeases {
                 step: crate::LeaseStep::Release,
                 leases,
@@ -64,12 +65,18 @@ impl Store {
             Command::Import {
                 step: ImportStep::Begin | ImportStep::Abort,
                 ..
-            } => self.staged().map_or(0, |staged| staged.keys.len() as u64),
+            } => self
+                .staged_by_import()
+                .map_or(0, |staged| staged.keys.len() as u64),
             Command::Migration { step, .. } => {
-                // Sealing and activating move keys and leases, and may discard the whole history.
+                // `Seal` moves keys and leases to a staging area, and `Activate` moves them from
+                // there into the store. Both may also discard the whole history. `Drop` frees the
+                // staging area.
                 let count_rows =
                     |staged: &Staged| (staged.keys.len() + staged.leases.rows()) as u64;
-                match (step, self.migrating().map(count_rows)) {
+                // `None` if no migration is in progress.
+                let staged_rows = self.staged_by_migration().map(count_rows);
+                match (step, staged_rows) {
                     (MigrationStep::Seal { parts, .. }, None) => {
                         (self.count_keys(parts) + self.leases.rows()) as u64 + self.past_changes()
                     }
@@ -114,7 +121,7 @@ impl Store {
     fn max_past_keys_in(&self, keys: &Keys) -> u64 {
         match &self.history {
             HistoryState::Recent(_) => 0,
-            HistoryState::Mvcc(versions) => versions.at(keys, 0).max_steps() as u64,
+            HistoryState::Mvcc(versions) => versions.bookmarked_at(keys, 0).max_steps() as u64,
         }
     }
 
@@ -126,7 +133,8 @@ impl Store {
         }
     }
 
-    /// The changes that are kept up to a revision. It stops counting above `limit`.
+    /// How many changes the history holds up to `revision`. Stops counting once that exceeds
+    /// `limit`.
     fn changes_up_to(&self, revision: u64, limit: u64) -> u64 {
         let HistoryState::Mvcc(versions) = &self.history else {
             return 0;

@@ -13,7 +13,8 @@ use std::ops::{Deref, DerefMut, Range};
 /// The maximum number of rows or children in a node.
 pub(super) const WIDTH: usize = 32;
 
-/// How much of the shared prefix a node stores inline. With this, a node fills a 224-byte allocation.
+/// A node stores this many bytes of the prefix that all its keys share. With this size, a node
+/// exactly fills a 224-byte allocation.
 const INLINE_PREFIX_BYTES: usize = 40;
 
 /// A table key.
@@ -23,7 +24,8 @@ pub(crate) trait Key: Ord {
         None
     }
 
-    /// A copy for an inner node, which can outlive the row and must not keep its value alive.
+    /// A copy of the key for an inner node. A row's key may share its allocation with the value,
+    /// which an inner node must not keep alive after the row is gone.
     fn separator(&self) -> Self
     where
         Self: Clone,
@@ -88,8 +90,8 @@ impl<T: Row> Slots<T> {
     where
         T::Key: Borrow<Q>,
     {
-        // Fast path for appending. Tables whose keys are not byte strings, such as the history,
-        // have no hints and mostly grow at the end.
+        // Fast path for appending. It helps tables whose keys are not byte strings, such as the
+        // history, because they mostly grow at the end.
         let is_last = |last: &T| key.bytes().is_none() && last.key().borrow() < key;
         if self.last().is_some_and(is_last) {
             return Err(self.len());
@@ -100,7 +102,8 @@ impl<T: Row> Slots<T> {
         found.map(|at| start + at).map_err(|at| start + at)
     }
 
-    /// The indexes whose hint matches the key, or `None` if the key lacks the shared prefix.
+    /// The slots that may hold `key`: those with the same hint, which is the four bytes after the
+    /// prefix that all keys of this node share. Returns `None` if `key` lacks that prefix.
     fn candidates(&self, key: &[u8]) -> Option<Range<usize>> {
         let hints = &self.hints[..self.len()];
         let key_hint = hint(key, self.prefix_len);
@@ -118,13 +121,14 @@ impl<T: Row> Slots<T> {
         (!self.is_empty() && key.starts_with(prefix)).then_some(start..end)
     }
 
-    /// Inserts a slot. If the node is full, splits it and returns the upper half. Ascending inserts
-    /// fill each node completely.
-    pub fn add(&mut self, index: usize, slot: T) -> Option<Self> {
+    /// Inserts a slot. If the node is full, splits it and returns the upper part.
+    pub fn insert_or_split(&mut self, index: usize, slot: T) -> Option<Self> {
         if self.len() < WIDTH {
             self.insert(index, slot);
             return None;
         }
+        // When appending, leave this node full and start an empty one. Otherwise ascending inserts
+        // would leave every node half empty.
         let middle = if index == WIDTH { WIDTH } else { WIDTH / 2 };
         let slots = self.slots.split_off(middle);
         let mut upper = Self { slots, ..*self };
@@ -142,13 +146,15 @@ impl<T: Row> Slots<T> {
     /// Inserts a slot into a node that is not full.
     pub fn insert(&mut self, index: usize, slot: T) {
         let length = self.len();
-        // Grow by four slots at a time. The default doubling of a `Vec` would leave a third of a
-        // large table unused.
+        // For an insert in the middle, grow by four slots at a time. The default doubling of a
+        // `Vec` would leave a third of a large table unused. An append may double, because
+        // ascending inserts go on to fill the node.
         if length == self.slots.capacity() && index < length {
             self.slots.reserve_exact(4);
         }
         let key = slot.key().bytes();
-        // A key outside the shared prefix has no hint, so all hints have to be rebuilt.
+        // A hint is the four bytes that follow the prefix that all keys of this node share. If the
+        // new key lacks that prefix, the prefix gets shorter, and all hints have to be rebuilt.
         let prefixed_key = key.filter(|key| self.candidates(key).is_some());
         let key_hint = prefixed_key.map(|key| hint(key, self.prefix_len));
         self.slots.insert(index, slot);
@@ -170,8 +176,8 @@ impl<T: Row> Slots<T> {
         self.rebuild_hints();
     }
 
-    /// Rebuilding the hints reads every key, so a split does it only if the shared prefix may have
-    /// grown.
+    /// After a split, the keys of each part may share a longer prefix. Rebuilding the hints reads
+    /// every key, so this does it only if the prefix may have grown.
     fn extend_prefix(&mut self) {
         // The prefix can grow only if all hints have the same first byte, which is the top byte of
         // the `u32`. Hints are sorted, so comparing the first and the last is enough.

@@ -25,7 +25,9 @@ impl Row for (u16, u16) {
 
 impl<R: Row> Table<R> {
     fn check(&self) {
-        assert_eq!(check(&self.root, true).0, self.rows);
+        let is_root = true;
+        let (rows, _height) = check(&self.root, is_root);
+        assert_eq!(rows, self.rows);
         let keys: Vec<_> = self.iter().map(Row::key).collect();
         assert!(keys.is_sorted_by(|a, b| a < b));
         for key in keys {
@@ -35,21 +37,22 @@ impl<R: Row> Table<R> {
 }
 
 /// Checks a subtree's invariants. Returns its row count and height.
-fn check<R: Row>(node: &Node<R>, root: bool) -> (usize, usize) {
-    let min_width = if root { 0 } else { 1 };
+fn check<R: Row>(node: &Node<R>, is_root: bool) -> (usize, usize) {
+    let min_width = if is_root { 0 } else { 1 };
     assert!((min_width..=WIDTH).contains(&node.width()));
     match node {
         Node::Leaf(rows) => (rows.len(), 0),
         Node::Inner(children) => {
             let check_child = |child: &Child<R>| {
-                let (rows, height) = check(&child.node, false);
+                let is_root = false;
+                let (rows, height) = check(&child.node, is_root);
                 assert_eq!(rows, child.rows);
-                assert!(child.from <= Child::new(child.node.clone()).from);
+                assert!(child.lower_bound <= Child::new(child.node.clone()).lower_bound);
                 height
             };
             let heights: Vec<usize> = children.iter().map(check_child).collect();
             assert!(heights.iter().all(|height| *height == heights[0]));
-            (count(children), heights[0] + 1)
+            (total_rows(children), heights[0] + 1)
         }
     }
 }
@@ -75,8 +78,9 @@ fn steps() -> impl Strategy<Value = Vec<(bool, u16, u16)>> {
     prop::collection::vec((prop::bool::weighted(0.7), 0..2000u16, 0..9u16), 0..3000)
 }
 
-/// Keys that stress the hints: long shared prefixes, keys that are prefixes of others, and zero
-/// bytes that look like padding.
+/// A node compares four cached bytes of each key (a hint) before the key itself. These keys stress
+/// that: long shared prefixes, keys that are prefixes of others, and zero bytes that look like
+/// padding.
 fn similar_key() -> impl Strategy<Value = Payload> {
     let segment = prop::sample::select(vec![
         &b"\0"[..],
@@ -111,7 +115,8 @@ proptest! {
     #[test]
     fn hints_never_hide_a_key(
         steps in prop::collection::vec((prop::bool::weighted(0.8), similar_key()), 0..4000),
-        // On both sides of the inline prefix's limit.
+        // All inserted keys start with this many `a`s. A node stores up to 40 bytes of its keys'
+        // shared prefix inline, so try lengths on both sides of that.
         prefix in prop_oneof![Just(0), 30..45_usize],
     ) {
         let mut table = Table::<Payload>::new();
@@ -175,6 +180,7 @@ proptest! {
             } else {
                 table.remove(&key);
             }
+            // Also update a neighboring row in place.
             table.update(&(key ^ 1), |row| row.1 = 200);
         }
         table.check();
@@ -196,17 +202,21 @@ fn ascending_rows_fill_nodes_and_removal_leaves_few() {
         table.insert((key, 0));
     }
     assert_eq!(leaves(&table.root), 3200 / WIDTH);
+    // Keep one row of each leaf.
     for key in (0..3200).filter(|key| key % 32 != 5) {
         table.remove(&key);
     }
     assert_eq!(table.len(), 100);
     let left = leaves(&table.root);
+    // Two neighboring leaves are merged if they fit in half a node, so each remaining pair has more
+    // rows than that.
     assert!(left <= 2 * 100 / (WIDTH / 2) + 1, "{left}");
     table.check();
 }
 
 #[test]
 fn bulk_loaded_table_accepts_inserts() {
+    // A leaf holds 32 rows, and a tree of two levels 1,024.
     for rows in [0, 1, 32, 33, 1_024, 1_025, 1_100] {
         let key = |number: u32| Payload::from(format!("key-{number:05}").as_bytes());
         let mut builder = Builder::new();

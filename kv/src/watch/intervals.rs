@@ -17,6 +17,7 @@ pub(super) struct Intervals<K>(Option<Box<Node<K>>>);
 struct Node<K> {
     id: u64,
     interval: Range<K>,
+    /// A hash of the ID. Higher priorities are nearer the root, which keeps the tree balanced.
     priority: u64,
     /// The greatest end of this node and those below it.
     max_end: K,
@@ -66,8 +67,8 @@ impl<K: Ord + Clone> Intervals<K> {
         };
         let count_before = ids.len();
         node.lower.take_into(point, ids);
-        // Intervals are ordered by start, so the upper subtree can match only if this one has
-        // begun.
+        // The intervals in the upper subtree start no earlier than this node's, so they can contain
+        // the point only if this node's interval starts at or before it.
         if node.interval.start <= *point {
             node.upper.take_into(point, ids);
         }
@@ -157,6 +158,7 @@ mod tests {
     /// disjoint, overlapping, unbounded or identical.
     #[test]
     fn lookup_compares_few_intervals() {
+        // Each shape maps an ID to its interval.
         let shapes: [fn(u64) -> Range<u64>; 4] = [
             |id| 2 * id..2 * id + 1,
             |id| id..id + id % 7,
@@ -175,6 +177,8 @@ mod tests {
             for point in (0..20_000).step_by(97) {
                 COMPARISONS.set(0);
                 let mut found = intervals.take(&Point(point));
+                // A search may cost a few paths through the tree, plus a little per result. A scan
+                // would take thousands of comparisons.
                 assert!(COMPARISONS.get() < 300 + 10 * found.len(), "{point}");
                 found.sort_unstable();
                 let expected = remaining.extract_if(.., |id| shape(*id).contains(&point));

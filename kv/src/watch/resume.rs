@@ -6,30 +6,34 @@ use crate::range::Keys;
 use crate::store::Store;
 
 impl Watch {
-    /// Moves the watch past the compacted revisions, up to its next event. Returns `None` if that could
-    /// skip an event. Takes time linear in the watched keys and the history.
+    /// Continues a watch whose start is compacted: moves it past the compacted revisions, up to its
+    /// next event. Returns `None` if that could skip an event. Takes time linear in the watched
+    /// keys and the history.
     ///
-    /// etcd's Go client resumes *at* the revision at which its watch was created. The events of the first
-    /// revision are therefore rebuilt, and read in key order. As at etcd's compaction revision, they lack
-    /// the previous versions. Read them promptly, because the watch keeps them in memory.
+    /// etcd's Go client resumes *at* the revision at which its watch was created, so that first
+    /// revision may have events. They are rebuilt, and read in key order. As at etcd's compaction
+    /// revision, they lack the previous versions. Read them promptly, because the watch keeps them
+    /// in memory.
     pub fn resume(mut self, store: &Store) -> Option<Watch> {
         let first_revision = self.after.checked_add(1)?;
         let compacted = store.oldest_revision();
-        if store.last_migration_of(&self.keys, first_revision) > first_revision {
+        if store.has_migrated_after(&self.keys, first_revision) {
             return None;
         }
-        // A key that was written after the watch's first revision has an event that is compacted,
-        // so the watch cannot resume. A key that was written exactly at that revision can be
-        // reported.
+        // Look for compacted puts, in the keys as they were at the compaction. Suppose the watch
+        // starts at revision 5, and the store is compacted at 9. A key that was last put at 7 means
+        // that events are lost, so the watch cannot resume. A key that was last put at exactly 5 is
+        // allowed, and its event is rebuilt.
         let mut changes = Vec::new();
         let mut was_never_deleted = false;
-        for record in store.items_at(&self.keys, compacted, false) {
+        let descending = false;
+        for record in store.items_at(&self.keys, compacted, descending) {
             let item = record.into_item();
-            // A single key that has existed since the watch's first revision was not deleted since.
-            // That proves nothing across a restore or migration, which may have replaced its
-            // history.
+            // If the watch has only this key, and the key was created at or before the watch's
+            // first revision, it cannot have been deleted in between. That proof fails after a
+            // later restore or migration, which may have replaced the key.
             was_never_deleted = matches!(self.keys, Keys::One(_))
-                && first_revision >= store.history_origin().max(item.create_revision);
+                && first_revision >= store.last_untracked_skip().max(item.create_revision);
             if self.puts && item.mod_revision > first_revision {
                 return None;
             }
@@ -37,8 +41,9 @@ impl Watch {
                 changes.push(Change::Put(item));
             }
         }
-        // Deletions leave no trace in the keys, so consult the summary. Only an exact deletion at
-        // the first revision can be rebuilt.
+        // A deleted key leaves no trace, so look for compacted deletions in the store's summary of
+        // them. As with puts, only one at exactly the first revision is allowed. The summary must
+        // also know the exact key, or the event cannot be rebuilt.
         if !was_never_deleted {
             let summary = store.imports.as_ref()?.deletions.as_ref()?;
             for (key, deletion) in summary
@@ -78,6 +83,7 @@ impl Watch {
             events.push(event);
         }
         let fragment = !self.rebuilt.is_empty();
+        // Free the list, because the watch may stay open for a long time.
         if !fragment {
             self.rebuilt.shrink_to_fit();
         }

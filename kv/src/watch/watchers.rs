@@ -19,11 +19,13 @@ enum Bound {
     AboveAll,
 }
 
+/// The state of a waiting watch.
 #[derive(Clone, Debug)]
 enum State {
-    /// None of its keys has changed. Holds the start of its interval.
+    /// None of its keys has changed. Holds the start of its interval, to find it in
+    /// `Watchers::idle`.
     Idle(Bound),
-    /// It may have something to read after this revision.
+    /// The watch is due: it may have events after this revision, so its reader must be woken.
     DueAfter(u64),
 }
 
@@ -33,6 +35,7 @@ pub struct Watchers {
     /// The latest observed revision.
     revision: u64,
     states: BTreeMap<u64, State>,
+    /// The key intervals of the idle watches.
     idle: Intervals<Bound>,
     idle_len: usize,
     /// The due watches that the host has not taken yet.
@@ -48,6 +51,7 @@ impl Watchers {
             return self.make_due(id, watch.progress());
         }
         let (first, end) = match &watch.keys {
+            // Appending a zero byte gives the smallest key after `key`.
             Keys::One(key) => (key, Bound::Key([key, &[0][..]].concat().into())),
             Keys::Between(first, end) => (first, Bound::Key(end.clone())),
             Keys::From(first) => (first, Bound::AboveAll),
@@ -81,7 +85,7 @@ impl Watchers {
         if self.idle_len == 0 || before == self.revision {
             return;
         }
-        let has_migrated = store.last_migration_of(&Keys::all(), before) > before;
+        let has_migrated = store.has_migrated_after(&Keys::all(), before);
         let (Ok(changes), false) = (store.changed_keys(before, 0), has_migrated) else {
             // The new changes are already compacted, or a migration moved keys without events, so
             // any key may have changed. Wake every watch, and let each one check its own keys when
@@ -109,7 +113,7 @@ impl Watchers {
         std::mem::take(&mut self.due)
     }
 
-    /// The number of idle watches, which need no history.
+    /// The number of watches whose keys have not changed. A compaction cannot cancel them.
     pub fn idle_count(&self) -> usize {
         self.idle_len
     }

@@ -6,9 +6,9 @@ use raftwerk_kv::{
     REQUEST_VERSION, Request, SessionTag, Store,
 };
 
-use crate::Log;
 use crate::generators::{command, detail, program, steps};
 use crate::model::{run, run_steps};
+use crate::{Log, NO_LIMIT};
 
 fn request() -> impl Strategy<Value = Request> {
     let tag = prop::option::of((any::<u64>(), any::<u64>()));
@@ -20,14 +20,15 @@ fn request() -> impl Strategy<Value = Request> {
     })
 }
 
-/// Whatever can be decoded must be encoded to the same bytes.
-fn check_store(bytes: &[u8]) {
+/// If these bytes decode as a snapshot, the store must encode to the same bytes.
+fn assert_snapshot_is_canonical(bytes: &[u8]) {
     if let Ok(store) = Store::decode(bytes) {
         assert_eq!(store.encode(), bytes);
     }
 }
 
-fn check_request(bytes: &[u8]) {
+/// If these bytes decode as a request, it must be valid and encode to the same bytes.
+fn assert_request_is_canonical(bytes: &[u8]) {
     if let Ok((request, detail)) = Request::decode_with_detail(bytes) {
         assert_eq!(request.command.validate_within(Limits::MAX), Ok(()));
         let encoded = request.encode_with(detail);
@@ -67,16 +68,18 @@ proptest! {
     fn corrupt_requests_are_detected(request in request(), detail in detail()) {
         let bytes = request.encode_with(detail);
         for_each_corruption(&bytes, |bytes| {
-            check_request(bytes);
+            assert_request_is_canonical(bytes);
             assert_corruption_detected(bytes);
         });
         // Corrupt the content again, now under a valid checksum, so that the decoder itself is
         // tested.
-        let content = &bytes[..bytes.len() - 4];
+        let checksum_bytes = 4;
+        let content = &bytes[..bytes.len() - checksum_bytes];
         for_each_corruption(content, |content| {
             let checksummed = Request::with_checksum(content.to_vec());
-            check_request(&checksummed);
-            // Some versions are one bit apart, and a request may be raised from one to the other.
+            assert_request_is_canonical(&checksummed);
+            // A flipped bit must change the request, with one exception. Flipping a bit of the
+            // format byte may give a newer format, in which the same request is valid too.
             let is_upgraded = (5..=REQUEST_VERSION).any(|to| Request::upgrade_format(&bytes, to).as_ref() == Some(&checksummed));
             let is_same = Request::decode_with_detail(&checksummed) == Ok((request.clone(), detail));
             assert_eq!(is_same, is_upgraded);
@@ -91,14 +94,14 @@ proptest! {
 
     #[test]
     fn random_bytes_never_panic(mut bytes: Vec<u8>) {
-        check_request(&bytes);
-        check_store(&bytes);
-        // Prepend a valid version byte, to get past the first check.
+        assert_request_is_canonical(&bytes);
+        assert_snapshot_is_canonical(&bytes);
+        // Prepend each valid version byte in turn, to get past the first check.
         bytes.insert(0, 1);
         for version in 1..=REQUEST_VERSION {
             bytes[0] = version;
-            check_store(&bytes);
-            check_request(&Request::with_checksum(bytes.clone()));
+            assert_snapshot_is_canonical(&bytes);
+            assert_request_is_canonical(&Request::with_checksum(bytes.clone()));
         }
     }
 }
@@ -111,7 +114,7 @@ proptest! {
         let store = if without_mvcc { run_steps(&steps).0.store } else { run(&program).0.store };
         let bytes = store.encode();
         for_each_corruption(&bytes, |bytes| {
-            check_store(bytes);
+            assert_snapshot_is_canonical(bytes);
             assert_ne!(Store::decode(bytes).as_ref(), Ok(&store));
         });
         (0..bytes.len()).for_each(|end| assert!(Store::decode(&bytes[..end]).is_err()));
@@ -127,11 +130,11 @@ proptest! {
             let Ok(mut store) = Store::decode(bytes) else { return };
             if let Some(next) = store.applied().checked_add(1) {
                 store.apply(next, u64::MAX, &Request::from(Command::put("a", "9")).encode());
-                check_store(&store.encode());
+                assert_snapshot_is_canonical(&store.encode());
                 if let Some(next) = next.checked_add(1) {
                     let compact = Command::Compact { revision: store.revision() };
                     store.apply(next, u64::MAX, &Request::from(compact).encode());
-                    check_store(&store.encode());
+                    assert_snapshot_is_canonical(&store.encode());
                 }
                 store.sessions().for_each(drop);
             }
@@ -150,7 +153,7 @@ fn snapshot_round_trips_for_any_insert_order() {
     }
     let keys = |log: &Log| {
         log.store
-            .range(b"", None, 999)
+            .range(b"", None, NO_LIMIT)
             .items
             .into_iter()
             .map(|item| item.key)
@@ -218,69 +221,114 @@ fn decode_fields(numbers: &[u64]) -> Result<Store, DecodeError> {
 /// Forged counts and revisions in a snapshot are rejected without overflow or a large allocation.
 #[test]
 fn invalid_counts_are_rejected() {
-    // applied, time, revision, digest, keys, sessions, compacted, changes.
-    assert!(decode_fields(&[0, 0, 1, 0, 0, 0, 0, 0]).is_ok());
-    assert_eq!(
-        decode_fields(&[9, 0, 1, 0, u64::MAX]),
-        Err(DecodeError::Truncated)
-    );
+    let [time, digest] = [0, 0];
+    let decode_without_keys = |applied, revision, compacted, changes| {
+        let [keys, sessions] = [0, 0];
+        decode_fields(&[
+            applied, time, revision, digest, keys, sessions, compacted, changes,
+        ])
+    };
+    // A new store is at revision 1, and all other fields are 0.
+    assert!(decode_without_keys(0, 1, 0, 0).is_ok());
+
+    // These snapshots end after a huge count of keys or sessions.
+    let applied = 9;
+    let decode_counts = |counts: &[u64]| {
+        let revision = 1;
+        decode_fields(&[&[applied, time, revision, digest][..], counts].concat())
+    };
+    let keys = u64::MAX;
+    assert_eq!(decode_counts(&[keys]), Err(DecodeError::Truncated));
+    let keys = 0;
     let sessions = MAX_SESSIONS as u64 + 1;
     let too_many = Err(DecodeError::Inconsistent("too many sessions"));
-    assert_eq!(decode_fields(&[9, 0, 1, 0, 0, sessions]), too_many);
-    // The revision (third field) is 0, too high for nine applied entries, or out of range.
-    let revision = Err(DecodeError::Inconsistent("revision of the store"));
-    assert_eq!(decode_fields(&[9, 0, 0, 0, 0, 0, 0, 0]), revision);
-    assert_eq!(decode_fields(&[9, 0, 11, 0, 0, 0, 11, 0]), revision);
+    assert_eq!(decode_counts(&[keys, sessions]), too_many);
+
+    // The revision is 0, too high for nine applied entries, or beyond the range of revisions.
+    for (applied, revision) in [(9, 0), (9, 11), (u64::MAX, u64::MAX)] {
+        let compacted = revision;
+        let changes = 0;
+        assert_eq!(
+            decode_without_keys(applied, revision, compacted, changes),
+            Err(DecodeError::Inconsistent("revision of the store"))
+        );
+    }
+
+    // The changes must lead from the compacted revision to the current one, and the latest change
+    // is never compacted.
+    for (revision, compacted, changes) in [(1, 1, 0), (5, 5, 0), (5, 0, 3), (5, u64::MAX, 6)] {
+        assert_eq!(
+            decode_without_keys(applied, revision, compacted, changes),
+            Err(DecodeError::Inconsistent("revisions of the history"))
+        );
+    }
+    // Four changes do lead to revision 5, but they are missing.
+    let [revision, compacted, changes] = [5, 0, 4];
     assert_eq!(
-        decode_fields(&[u64::MAX, 0, u64::MAX, 0, 0, 0, u64::MAX, 0]),
-        revision
-    );
-    // The compacted revision and the change count (last two fields) must lead up to the revision.
-    let history = Err(DecodeError::Inconsistent("revisions of the history"));
-    assert_eq!(decode_fields(&[9, 0, 1, 0, 0, 0, 1, 0]), history);
-    assert_eq!(decode_fields(&[9, 0, 5, 0, 0, 0, 5, 0]), history);
-    assert_eq!(decode_fields(&[9, 0, 5, 0, 0, 0, 0, 3]), history);
-    assert_eq!(decode_fields(&[9, 0, 5, 0, 0, 0, u64::MAX, 6]), history);
-    assert_eq!(
-        decode_fields(&[9, 0, 5, 0, 0, 0, 0, 4]),
+        decode_without_keys(applied, revision, compacted, changes),
         Err(DecodeError::Truncated)
     );
 }
 
+// A request starts with its format version, a session flag and a command tag.
+const NO_SESSION: u8 = 0;
+const OPEN_SESSION: u8 = 4;
+const TRANSACTION: u8 = 6;
+const COMPACT: u8 = 7;
+const REVOKE_LEASES: u8 = 9;
+
 #[test]
 fn unknown_versions_and_tags_are_reported() {
-    // A request starts with its format version, a session flag and a command tag.
+    let [format_2, format_3, unknown_format] = [2, 3, 9];
     assert_eq!(Request::decode(&[]), Err(DecodeError::Truncated));
     assert_eq!(
-        Request::decode(&[9, 0, 4]),
+        Request::decode(&[unknown_format, NO_SESSION, OPEN_SESSION]),
         Err(DecodeError::Version { found: 9 })
     );
-    assert_eq!(
-        Request::decode(&[2, 0, 4, 0, 0, 0, 0]),
-        Err(DecodeError::BadChecksum)
-    );
+    let wrong_checksum = [0; 4];
+    let entry = [
+        &[format_2, NO_SESSION, OPEN_SESSION][..],
+        &wrong_checksum[..],
+    ]
+    .concat();
+    assert_eq!(Request::decode(&entry), Err(DecodeError::BadChecksum));
     let decode = |content: &[u8]| Request::decode(&Request::with_checksum(content.to_vec()));
     let of = "session flag";
     assert_eq!(
-        decode(&[2, 7, 4]),
+        decode(&[format_2, 7, OPEN_SESSION]),
         Err(DecodeError::InvalidTag { of, found: 7 })
     );
+    // Revocations and compactions came with format 4, so older formats reject their tags.
     let of = "command";
     assert_eq!(
-        decode(&[2, 0, 9]),
-        Err(DecodeError::InvalidTag { of, found: 9 })
+        decode(&[format_2, NO_SESSION, REVOKE_LEASES]),
+        Err(DecodeError::InvalidTag {
+            of,
+            found: REVOKE_LEASES
+        })
     );
-    // Earlier versions do not have the commands of later ones.
+    let revision = 0_u64.to_le_bytes();
+    let [unbounded_detail, value_detail] = [0, 1];
+    let compact = [
+        &[format_3, NO_SESSION, COMPACT][..],
+        &revision[..],
+        &[value_detail][..],
+    ]
+    .concat();
     assert_eq!(
-        decode(&[3, 0, 7, 0, 0, 0, 0, 0, 0, 0, 0, 1]),
-        Err(DecodeError::InvalidTag { of, found: 7 })
+        decode(&compact),
+        Err(DecodeError::InvalidTag { of, found: COMPACT })
     );
+    // Format 3 does not allow unbounded detail, because format 2 already expresses it.
     let of = "detail";
     assert_eq!(
-        decode(&[3, 0, 4, 0]),
+        decode(&[format_3, NO_SESSION, OPEN_SESSION, unbounded_detail]),
         Err(DecodeError::InvalidTag { of, found: 0 })
     );
-    assert_eq!(Store::decode(&[9]), Err(DecodeError::Version { found: 9 }));
+    assert_eq!(
+        Store::decode(&[unknown_format]),
+        Err(DecodeError::Version { found: 9 })
+    );
     assert_eq!(
         DecodeError::InvalidTag { of, found: 9 }.to_string(),
         "invalid detail: 9"
@@ -290,10 +338,9 @@ fn unknown_versions_and_tags_are_reported() {
 #[test]
 fn newer_entry_is_not_mistaken_for_corruption() {
     let checksummed = |content: &[u8]| Request::with_checksum(content.to_vec());
-    // The bytes are the format version, the session flag and the command tag. No command has tag
-    // 99.
-    let newer_version = checksummed(&[REQUEST_VERSION + 1, 0, 6]);
-    let unknown_command = checksummed(&[REQUEST_VERSION, 0, 99, 1]);
+    let newer_version = checksummed(&[REQUEST_VERSION + 1, NO_SESSION, TRANSACTION]);
+    let unknown_tag = 99;
+    let unknown_command = checksummed(&[REQUEST_VERSION, NO_SESSION, unknown_tag, 1]);
     for newer in [newer_version, unknown_command] {
         assert!(Request::is_newer(&newer) && Request::is_intact(&newer));
         for_each_corruption(&newer, |bytes| assert!(!Request::is_newer(bytes)));

@@ -2,8 +2,13 @@
 
 use raftwerk_kv::{DecodeError, MAX_HISTORY_CHANGES, Store};
 
-/// A key with an empty value: create revision, mod revision, version.
-type RawKey = (&'static [u8], [u64; 3]);
+/// A key with an empty value.
+#[derive(Clone, Copy)]
+struct RawKey {
+    name: &'static [u8],
+    /// [create revision, mod revision, version].
+    revisions: [u64; 3],
+}
 
 /// The parts of a snapshot, to be written without any check.
 #[derive(Clone)]
@@ -17,11 +22,12 @@ struct RawSnapshot {
     changes: Vec<RawKey>,
 }
 
-fn write_key(out: &mut Vec<u8>, (key, numbers): &RawKey) {
-    out.extend((key.len() as u32).to_le_bytes());
-    out.extend(*key);
-    out.extend(0u32.to_le_bytes());
-    write_numbers(out, numbers);
+fn write_key(out: &mut Vec<u8>, key: &RawKey) {
+    out.extend((key.name.len() as u32).to_le_bytes());
+    out.extend(key.name);
+    let value_length = 0_u32;
+    out.extend(value_length.to_le_bytes());
+    write_numbers(out, &key.revisions);
 }
 
 fn write_numbers(out: &mut Vec<u8>, numbers: &[u64]) {
@@ -31,10 +37,18 @@ fn write_numbers(out: &mut Vec<u8>, numbers: &[u64]) {
 }
 
 impl RawSnapshot {
-    /// Two keys at revision 5, with the last two changes kept.
+    /// A store at revision 5. `a` was created at revision 2 and written for the third time at 4,
+    /// and `b` was created at 5. The history has those last two changes. Sessions 6 and 7 were last
+    /// used at log indexes 8 and 7.
     fn valid() -> Self {
-        let a: RawKey = (b"a", [2, 4, 3]);
-        let b: RawKey = (b"b", [5, 5, 1]);
+        let a = RawKey {
+            name: b"a",
+            revisions: [2, 4, 3],
+        };
+        let b = RawKey {
+            name: b"b",
+            revisions: [5, 5, 1],
+        };
         Self {
             applied: 9,
             revision: 5,
@@ -46,11 +60,18 @@ impl RawSnapshot {
     }
 
     fn decode(&self) -> Result<Store, DecodeError> {
-        // Snapshot version 1 begins with the applied index, time, revision, digest and key count.
-        let mut out = vec![1];
+        let version = 1;
+        let mut out: Vec<u8> = vec![version];
+        let [time, digest] = [0, 0];
         write_numbers(
             &mut out,
-            &[self.applied, 0, self.revision, 0, self.keys.len() as u64],
+            &[
+                self.applied,
+                time,
+                self.revision,
+                digest,
+                self.keys.len() as u64,
+            ],
         );
         self.keys.iter().for_each(|key| write_key(&mut out, key));
         write_numbers(&mut out, &[self.sessions.len() as u64]);
@@ -64,6 +85,7 @@ impl RawSnapshot {
             write_key(&mut out, change);
         }
         let store = Store::decode(&out);
+        // If the snapshot is accepted, it must encode to the same bytes again.
         assert!(store.as_ref().map_or(true, |store| store.encode() == out));
         store
     }
@@ -93,12 +115,13 @@ fn valid_snapshot_decodes() {
 fn impossible_key_revisions_are_rejected() {
     let decode_with = |numbers| {
         decode_modified(|snapshot| {
-            snapshot.keys[0].1 = numbers;
-            snapshot.changes[0].1 = numbers;
+            snapshot.keys[0].revisions = numbers;
+            snapshot.changes[0].revisions = numbers;
         })
     };
     // The fields are [create revision, mod revision, version]. A key created at 2 and modified at 4
-    // must have version 2 or 3.
+    // must have version 2 or 3, and a key created at 4 must have version 1. No key can be modified
+    // before it is created, or be created at revision 1, which is the empty store.
     assert!(decode_with([2, 4, 2]).is_ok());
     assert!(decode_with([4, 4, 1]).is_ok());
     for invalid in [
@@ -125,10 +148,10 @@ fn unsorted_or_future_keys_are_rejected() {
         inconsistent("order of keys")
     );
     assert_eq!(
-        decode_modified(|snapshot| snapshot.keys[1].0 = b"a"),
+        decode_modified(|snapshot| snapshot.keys[1].name = b"a"),
         inconsistent("order of keys")
     );
-    let newer = decode_modified(|snapshot| snapshot.keys[1].1 = [6, 6, 1]);
+    let newer = decode_modified(|snapshot| snapshot.keys[1].revisions = [6, 6, 1]);
     assert_eq!(newer, inconsistent("a key is newer than the store"));
     assert_eq!(
         decode_modified(|snapshot| snapshot.revision = 11),
@@ -168,17 +191,22 @@ fn incomplete_history_is_rejected() {
         decode_modified(|snapshot| snapshot.changes.truncate(1)),
         gap
     );
-    let other = decode_modified(|snapshot| snapshot.changes[0].1 = [2, 4, 2]);
+    // The history gives `a` version 2 at revision 4, but the key itself has version 3.
+    let other = decode_modified(|snapshot| snapshot.changes[0].revisions = [2, 4, 2]);
     assert_eq!(other, inconsistent("a key differs from its history"));
     // The change at 4 was of another key, so `a` cannot have been changed there.
-    let missing = decode_modified(|snapshot| snapshot.changes[0].0 = b"c");
+    let missing = decode_modified(|snapshot| snapshot.changes[0].name = b"c");
     assert_eq!(missing, inconsistent("a key is missing in the history"));
 }
 
 #[test]
 fn oversized_history_is_rejected() {
     let decode_with = |count: u64| {
-        let key = |revision| -> RawKey { (b"a", [2, revision, revision - 1]) };
+        // `a` is created at revision 2, and overwritten at every later revision.
+        let key = |revision: u64| RawKey {
+            name: b"a",
+            revisions: [2, revision, revision - 1],
+        };
         let newest = count + 1;
         let changes = (2..=newest).map(key).collect();
         let keys = vec![key(newest)];

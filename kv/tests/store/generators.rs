@@ -9,6 +9,7 @@ use raftwerk_kv::{
 /// A request whose session is chosen when it runs.
 #[derive(Clone, Debug)]
 pub struct GeneratedRequest {
+    /// An index into the sessions opened so far, and a sequence number.
     session: Option<(usize, u64)>,
     pub command: Command,
     pub detail: Detail,
@@ -165,6 +166,7 @@ fn operation() -> impl Strategy<Value = Operation> {
         2 => delete.prop_map(|(keys, previous)| Operation::Delete { keys, previous }),
         2 => range().prop_map(Operation::Range),
     ];
+    // Nest up to two levels deep, aiming at 12 operations in all and three per transaction.
     leaf.prop_recursive(2, 12, 3, |inner| {
         transaction_of(inner).prop_map(Operation::Transaction)
     })
@@ -183,7 +185,7 @@ fn transaction_of(
     )
 }
 
-/// Any command that respects the limits.
+/// A valid command of request format 4 or older.
 pub fn command() -> impl Strategy<Value = Command> {
     let any = prop_oneof![
         8 => transaction_of(operation().boxed()).prop_map(Command::Transaction),
@@ -198,7 +200,7 @@ pub fn command() -> impl Strategy<Value = Command> {
     })
 }
 
-/// Fewer than `max_len` commands of any kind.
+/// Fewer than `max_len` commands from [`command`].
 pub fn program(max_len: usize) -> impl Strategy<Value = Vec<Command>> {
     prop::collection::vec(command(), 0..max_len)
 }

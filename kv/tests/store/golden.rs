@@ -10,7 +10,7 @@ use crate::{Log, bytes};
 fn history() -> Log {
     let mut log = Log::default();
     log.put("x", "1");
-    let session = log.open();
+    let session = log.open_session();
     log.submit(Request::tagged(session, 1, Command::put("x", "2")));
     log.submit(Request::tagged(session, 1, Command::put("x", "2")));
     log.submit(Request::tagged(session, 3, Command::delete("nothing")));
@@ -20,7 +20,7 @@ fn history() -> Log {
     log.cas("y", Expect::Value(bytes("4")), None);
     log.cas("z", Expect::Absent, Some("5"));
     log.delete("x");
-    let short = log.open();
+    let short = log.open_session();
     log.submit(Command::CloseSession { session: short });
     assert_eq!(log.append(b"noise".to_vec()), CommandResult::Malformed);
     log
@@ -28,34 +28,50 @@ fn history() -> Log {
 
 #[test]
 fn request_bytes_are_pinned() {
-    // An entry has a format version, a session flag, an optional session and sequence number, a
-    // command tag, the command's fields, and a checksum. Numbers are little-endian.
+    // Numbers are little-endian, and a byte string follows its 32-bit length.
     let put = Request::tagged(7, 1, Command::put("x", "hi")).encode();
-    assert_eq!(
-        put,
-        b"\x02\x01\x07\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x01\x01\0\0\0x\x02\0\0\0hi\x0c\x92\x6c\x6f"
-    );
-    let delete = Request::from(Command::delete("x")).encode();
-    let checksummed = |content: &[u8]| Request::with_checksum(content.to_vec());
-    assert_eq!(delete, checksummed(b"\x02\0\x02\x01\0\0\0x"));
-    let key = bytes("x");
-    let expect = Expect::Revision(258);
+    let put_fields: [&[u8]; 8] = [
+        b"\x02",               // format 2
+        b"\x01",               // has a session
+        b"\x07\0\0\0\0\0\0\0", // session 7
+        b"\x01\0\0\0\0\0\0\0", // sequence number 1
+        b"\x01",               // put
+        b"\x01\0\0\0x",        // key
+        b"\x02\0\0\0hi",       // value
+        b"\x0c\x92\x6c\x6f",   // checksum
+    ];
+    assert_eq!(put, put_fields.concat());
+
     let cas = Command::CompareAndSet {
-        key,
-        expect,
+        key: bytes("x"),
+        expect: Expect::Revision(258),
         value: Some(bytes("")),
     };
+    let cas_fields: [&[u8]; 6] = [
+        b"\x02\0",               // format 2, no session
+        b"\x03",                 // compare-and-set
+        b"\x01\0\0\0x",          // key
+        b"\x02",                 // expects a revision
+        b"\x02\x01\0\0\0\0\0\0", // revision 258
+        b"\x01\0\0\0\0",         // has a value, which is empty
+    ];
+    let checksummed = |content: &[u8]| Request::with_checksum(content.to_vec());
     assert_eq!(
         Request::from(cas).encode(),
-        checksummed(b"\x02\0\x03\x01\0\0\0x\x02\x02\x01\0\0\0\0\0\0\x01\0\0\0\0")
+        checksummed(&cas_fields.concat())
     );
+
+    // The third byte is the command: 2 deletes a key, 4 opens a session, and 5 closes a session.
+    let delete = Request::from(Command::delete("x")).encode();
+    assert_eq!(delete, checksummed(b"\x02\0\x02\x01\0\0\0x"));
     let open = Request::from(Command::OpenSession).encode();
     assert_eq!(open, checksummed(b"\x02\0\x04"));
     let close = Request::from(Command::CloseSession { session: 5 }).encode();
     assert_eq!(close, checksummed(b"\x02\0\x05\x05\0\0\0\0\0\0\0"));
-    for (detail, content) in [(Detail::Value, 1), (Detail::Revisions, 2)] {
+    // Format 3 appends a byte for the result detail.
+    for (detail, detail_byte) in [(Detail::Value, 1), (Detail::Revisions, 2)] {
         let open = Request::from(Command::OpenSession).encode_with(detail);
-        assert_eq!(open, checksummed(&[3, 0, 4, content]));
+        assert_eq!(open, checksummed(&[3, 0, 4, detail_byte]));
     }
 }
 

@@ -5,10 +5,10 @@ use raftwerk_kv::{
     Request, Store, Transaction,
 };
 
-use crate::{Log, bytes};
+use crate::{Log, NO_LIMIT, bytes};
 
 /// An empty store with MVCC history, which the first compaction request enables.
-fn log() -> Log {
+fn empty_store() -> Log {
     let mut log = Log::default();
     log.submit(Command::Compact { revision: 0 });
     log
@@ -16,7 +16,7 @@ fn log() -> Log {
 
 #[test]
 fn the_store_compacts_itself_after_many_changes() {
-    let mut log = log();
+    let mut log = empty_store();
     for count in 0..MAX_KEPT_CHANGES {
         log.put("x", &count.to_string());
     }
@@ -31,15 +31,17 @@ fn the_store_compacts_itself_after_many_changes() {
         ..Range::of(Keys::One(bytes("x")))
     };
     let value = log.store.read(&at(oldest)).unwrap().items[0].value.clone();
+    // The first put wrote "0" at revision 2.
     assert_eq!(*value, *(oldest - 2).to_string().as_bytes());
     assert!(log.store.read(&at(oldest - 1)).is_err());
     assert_eq!(Store::decode(&log.store.encode()), Ok(log.store));
 }
 
-/// Overwritten values may fill the history's byte limit. One more compacts the oldest revision.
+/// Overwritten values may fill the history's byte limit. One more overwrite makes the store compact
+/// at revision 3, which frees the first value.
 #[test]
 fn replaced_values_are_bounded_and_current_ones_do_not_count() {
-    let mut log = log();
+    let mut log = empty_store();
     let value = vec![b'v'; MAX_VALUE_BYTES];
     let max_values = MAX_KEPT_BYTES / (MAX_VALUE_BYTES as u64 + 1);
     for _ in 0..=max_values {
@@ -55,7 +57,7 @@ fn replaced_values_are_bounded_and_current_ones_do_not_count() {
 /// The changes of the latest entry can always be watched, even if they exceed the limit.
 #[test]
 fn only_the_newest_revision_may_be_larger() {
-    let mut log = log();
+    let mut log = empty_store();
     let many = MAX_KEPT_CHANGES + 10;
     for part in 0..many.div_ceil(100) {
         let put = |key: usize| Operation::Put(Put::new(format!("{:06}", 100 * part + key), ""));
@@ -109,16 +111,22 @@ fn format_6_lifts_the_fixed_limits_also_after_a_snapshot() {
 #[test]
 fn compaction_step_stops_at_first_limit() {
     let mut log = without_fixed_limits();
-    // `step` takes a revision range, the bytes to free and the maximum number of changes, and
-    // returns the revision to compact at. Each revision is one change, and each overwrite frees
-    // 1,200 bytes: 1,000 for the old key and value, and 200 of overhead.
-    let step = |revisions, bytes, changes| log.store.compaction_step(revisions, bytes, changes);
-    assert_eq!(step(0..99, u64::MAX, 99), 11);
-    assert_eq!(step(0..7, u64::MAX, 99), 7);
-    assert_eq!(step(3..11, u64::MAX, 2), 5);
-    assert_eq!(step(3..11, u64::MAX, 0), 4, "a revision is never divided");
-    assert_eq!((step(3..11, 1_200, 99), step(3..11, 1_201, 99)), (4, 5));
-    assert_eq!((step(0..1, 1, 99), step(11..11, 1, 99)), (0, 11));
+    // Each revision is one change. Each overwrite frees 1,200 bytes: 1,000 for the old key and
+    // value, and 200 of overhead. A step is the revision at which to compact next.
+    let store = &log.store;
+    let unlimited_step = |revisions| store.compaction_step(revisions, u64::MAX, NO_LIMIT);
+    assert_eq!(unlimited_step(0..99), 11);
+    assert_eq!(unlimited_step(0..7), 7);
+    let step_of_changes = |changes| store.compaction_step(3..11, u64::MAX, changes);
+    assert_eq!(step_of_changes(2), 5);
+    assert_eq!(step_of_changes(0), 4, "a revision is never divided");
+    let step_freeing = |bytes, revisions| store.compaction_step(revisions, bytes, NO_LIMIT);
+    assert_eq!(step_freeing(1_200, 3..11), 4);
+    assert_eq!(step_freeing(1_201, 3..11), 5);
+    // With no change in the range, the step stays at its start.
+    assert_eq!(step_freeing(1, 0..1), 0);
+    assert_eq!(step_freeing(1, 11..11), 11);
+    // The first put overwrote nothing, so it has only the overhead.
     assert_eq!(log.store.history_bytes(), 200 + 9 * 1_200);
     for (revision, remaining) in [(5, 6 * 1_200), (11, 0)] {
         log.submit(Command::Compact { revision });

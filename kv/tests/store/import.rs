@@ -1,6 +1,6 @@
 //! Request format 6: imports and long keys.
 
-use crate::{Log, bytes, item};
+use crate::{ExpectedItem, Log, NO_LIMIT, bytes, item, relabel_as_format, snapshot_version};
 use raftwerk_kv::{
     Command, CommandResult, ImportStep, KeyValue, Keys, Lease, MAX_KEY_BYTES, MAX_SHORT_KEY_BYTES,
     Operation, Request, Store, StoreError, Transaction, Watch,
@@ -8,26 +8,32 @@ use raftwerk_kv::{
 
 const LEASE: Lease = Lease::new(7, 9);
 
-fn items() -> Vec<KeyValue> {
+fn backed_up_items() -> Vec<KeyValue> {
     let lock = KeyValue {
         lease: LEASE.id,
-        ..item("lock", "held", [40, 40, 1])
+        ..item("lock", "held").created_at(40)
     };
-    vec![item("a", "1", [2, 30, 5]), lock]
+    vec![
+        item("a", "1").created_at(2).modified_at(30).with_version(5),
+        lock,
+    ]
 }
 
-/// The four steps that import [`items`] and their lease, and then skip to at least `revision`.
-fn steps(revision: u64) -> [ImportStep; 4] {
+/// The four steps that import [`backed_up_items`] and their lease, and then skip to at least
+/// `revision`.
+fn import_steps(revision: u64) -> [ImportStep; 4] {
     let add = |leases: &[Lease], at: usize| ImportStep::Add {
         leases: leases.to_vec(),
-        items: vec![items()[at].clone()],
+        items: vec![backed_up_items()[at].clone()],
     };
+    let add_a_and_lease = add(&[LEASE], 0);
+    let add_lock = add(&[], 1);
     let finish = ImportStep::Finish { keys: 2, revision };
-    [ImportStep::Begin, add(&[LEASE], 0), add(&[], 1), finish]
+    [ImportStep::Begin, add_a_and_lease, add_lock, finish]
 }
 
 impl Log {
-    /// Also checks that the store survives a snapshot afterwards.
+    /// Applies a step of import `id`. Checks that the result and the store both survive encoding.
     fn import(&mut self, id: u64, step: ImportStep) -> Result<(), StoreError> {
         let result = self.submit(Command::Import { id, step });
         assert_eq!(
@@ -51,8 +57,8 @@ impl Log {
 #[test]
 fn import_is_isolated_and_idempotent() {
     let mut log = Log::default();
-    let write = Request::tagged(log.open(), 1, Command::put("a", "2"));
-    for step in steps(1_000) {
+    let write = Request::tagged(log.open_session(), 1, Command::put("a", "2"));
+    for step in import_steps(1_000) {
         assert_eq!((log.store.keys(), log.store.leases().count()), (0, 0));
         if step != ImportStep::Begin {
             let rejected = CommandResult::Rejected(StoreError::Importing);
@@ -61,16 +67,28 @@ fn import_is_isolated_and_idempotent() {
         assert_eq!(log.import(5, step.clone()), Ok(()));
         assert_eq!(log.import(5, step), Ok(()));
     }
-    for late in steps(2_000) {
+    // Once the import has finished, its steps have no effect, even with another revision.
+    for late in import_steps(2_000) {
         assert_eq!(log.import(5, late), Ok(()));
     }
-    assert_eq!(log.store.range(b"", None, 9).items, items());
+    assert_eq!(
+        log.store.range(b"", None, NO_LIMIT).items,
+        backed_up_items()
+    );
     assert_eq!(Vec::from_iter(log.store.leases()), [LEASE]);
     assert_eq!((log.store.revision(), log.store.bytes()), (1_000, 10));
 
     // The session did not cache the rejection, so the retry executes.
     log.submit(write);
-    assert_eq!(log.store.get(b"a"), Some(item("a", "2", [2, 1_001, 6])));
+    assert_eq!(
+        log.store.get(b"a"),
+        Some(
+            item("a", "2")
+                .created_at(2)
+                .modified_at(1_001)
+                .with_version(6)
+        )
+    );
     log.submit(Command::RevokeLeases { leases: vec![7] });
     assert_eq!(log.store.get(b"lock"), None);
     assert_eq!(Store::decode(&log.store.encode()).unwrap(), log.store);
@@ -80,8 +98,9 @@ fn import_is_isolated_and_idempotent() {
 #[test]
 fn an_interrupted_import_is_replaced_or_aborted() {
     let mut log = Log::default();
-    let [begin, first, second, finish] = steps(0);
-    // Import 2 replaces import 1 and is then aborted. `second` needs the lease from `first`.
+    let [begin, first, second, finish] = import_steps(0);
+    // Import 2 replaces import 1. An abort ends it, whatever ID the abort has. `second` adds a key
+    // that needs the lease from `first`.
     for (id, step, expected) in [
         (1, &begin, Ok(())),
         (1, &first, Ok(())),
@@ -104,16 +123,19 @@ fn only_a_watch_that_has_missed_nothing_continues_after_an_import() {
     // The store skips to the requested revision, but at least past the newest imported key (40).
     for (requested, revision) in [(0, 41), (51, 51), (1_000, 1_000)] {
         let mut log = Log::default();
-        for step in steps(requested) {
+        for step in import_steps(requested) {
             log.import(1, step).unwrap();
         }
         assert_eq!(log.store.revision(), revision);
         log.put("b", "1");
-        // A watch that starts before the import's revision is cancelled. One that starts at it sees
-        // the put.
-        let next = |after| Watch::new(Keys::all(), after).read(&log.store, 99);
-        assert!(next(1).is_err() && next(revision - 2).is_err());
-        assert_eq!(next(revision - 1).unwrap().unwrap().revision, revision + 1);
+        // A watch that starts before the import's revision is cancelled. A watch that starts at
+        // that revision sees the put of `b`.
+        let watch_from = |first: u64| Watch::new(Keys::all(), first - 1).read(&log.store, NO_LIMIT);
+        assert!(watch_from(2).is_err() && watch_from(revision - 1).is_err());
+        assert_eq!(
+            watch_from(revision).unwrap().unwrap().revision,
+            revision + 1
+        );
     }
 }
 
@@ -125,6 +147,7 @@ fn new_leases_do_not_get_the_ids_of_lost_ones() {
     log.put("a", "1");
     log.store.skip_to(1_000);
     assert_eq!(Store::decode(&log.store.encode()).unwrap(), log.store);
+    // ID 0 asks the store to choose one.
     let lease = 0;
     let seconds = 5;
     log.submit(Command::GrantLease { lease, seconds });
@@ -134,16 +157,17 @@ fn new_leases_do_not_get_the_ids_of_lost_ones() {
 
 #[test]
 fn new_sessions_do_not_get_the_ids_of_lost_ones() {
-    let sessions = |log: &mut Log| Vec::from_iter((0..20).map(|_| log.open()));
+    let sessions = |log: &mut Log| Vec::from_iter((0..20).map(|_| log.open_session()));
     let mut lost = sessions(&mut Log::default());
-    // Restore the same backup twice at the same revision, then recover from a replica that lacks
-    // the last entries.
-    for (import, skips) in [(1, false), (2, false), (2, true)] {
+    // Three new clusters follow each other. The first two restore the same backup at the same
+    // revision. The third has the same log as the second, but then skips revisions, as a recovery
+    // does. No cluster may accept a session of an earlier one.
+    for (import_id, is_recovery) in [(1, false), (2, false), (2, true)] {
         let mut log = Log::default();
-        for step in steps(0) {
-            log.import(import, step).unwrap();
+        for step in import_steps(0) {
+            log.import(import_id, step).unwrap();
         }
-        if skips {
+        if is_recovery {
             log.store.skip_to(1_000);
         }
         let new = sessions(&mut log);
@@ -152,6 +176,7 @@ fn new_sessions_do_not_get_the_ids_of_lost_ones() {
             assert_eq!(log.submit(write(*session)), CommandResult::UnknownSession);
         }
         assert_ne!(log.submit(write(new[0])), CommandResult::UnknownSession);
+        // The IDs must be exact as JavaScript numbers.
         assert!(new.iter().all(|session| *session < 1 << 52));
         assert_eq!(Store::decode(&log.store.encode()).unwrap(), log.store);
         lost.extend(new);
@@ -162,17 +187,18 @@ fn new_sessions_do_not_get_the_ids_of_lost_ones() {
 fn only_a_long_key_needs_the_new_formats() {
     let mut log = Log::default();
     let short = MAX_SHORT_KEY_BYTES;
-    // Each case has a key length, and the request and snapshot formats that it needs. Both formats
-    // are in the first byte of the encoding.
-    for (length, request, snapshot) in [(short, 2, 1), (short + 1, 6, 4), (MAX_KEY_BYTES, 6, 4)] {
+    for (length, request_format, snapshot_format) in
+        [(short, 2, 1), (short + 1, 6, 4), (MAX_KEY_BYTES, 6, 4)]
+    {
         let key = "k".repeat(length);
         log.put(&key, "v");
         assert!(log.store.get(key.as_bytes()).is_some());
-        let state = log.store.encode();
-        let versions = (log.entries.last().unwrap()[0], state[0]);
-        assert_eq!(versions, (request, snapshot));
-        assert_eq!(Store::decode(&state).unwrap(), log.store);
+        let entry = log.entries.last().unwrap();
+        assert_eq!(Request::version_of(entry), request_format);
+        assert_eq!(snapshot_version(&log.store), snapshot_format);
+        assert_eq!(Store::decode(&log.store.encode()).unwrap(), log.store);
     }
+    // A long interval bound counts too, even in a nested transaction.
     let within = |operation| Transaction {
         failure: vec![operation],
         ..Transaction::default()
@@ -181,13 +207,11 @@ fn only_a_long_key_needs_the_new_formats() {
     let previous = false;
     let inner = within(Operation::Delete { keys, previous });
     log.submit(Command::Transaction(within(Operation::Transaction(inner))));
-    // Relabel the entries with long keys as format 5, with a new checksum. They must be rejected.
-    for mut older in log.entries.split_off(2) {
-        assert!(Request::decode(&older).is_ok());
-        older.truncate(older.len() - 4);
-        older[0] = 5;
+    // Format 5 must reject the last two entries: the put of the longest key, and the transaction.
+    for entry in log.entries.split_off(2) {
+        assert!(Request::decode(&entry).is_ok());
         assert_eq!(
-            log.append(Request::with_checksum(older)),
+            log.append(relabel_as_format(&entry, 5)),
             CommandResult::Malformed
         );
     }

@@ -32,8 +32,8 @@ fn an_ended_lease_is_never_renewed() {
     }
 }
 
-/// Two renewals make records 1 and 2. `seen` is the last record that the expiry's proposer had
-/// read.
+/// Lease 7 is renewed twice, which appends records 1 and 2 to the lease log. `seen` is the last
+/// record that the proposer of the expiry had read.
 #[test]
 fn an_expiry_that_has_missed_a_renewal_fails() {
     let mut log = Log::default();
@@ -42,7 +42,8 @@ fn an_expiry_that_has_missed_a_renewal_fails() {
     assert!(log.update(Expire { seen: 2 }, [7]));
 }
 
-/// The log overflows and drops lease 1's renewal, which the expiry's proposer has not seen.
+/// The lease log overflows, and drops its oldest record: the renewal of lease 1. The proposer of
+/// the expiry has read no record, so the expiry must still fail.
 #[test]
 fn a_truncated_renewal_still_prevents_an_expiry() {
     let mut log = Log::default();
@@ -54,6 +55,7 @@ fn a_truncated_renewal_still_prevents_an_expiry() {
     assert!(!log.update(Expire { seen: 0 }, [1]));
 }
 
+/// A backup may hold a lease that has ended since, and a restore brings it back to life.
 #[test]
 fn a_restore_forgets_which_leases_have_ended() {
     let mut log = Log::default();

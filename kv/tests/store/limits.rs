@@ -4,7 +4,7 @@ use raftwerk_kv::{
     Command, CommandError, CommandResult, Limits, Operation, Put, Request, Store, Transaction,
 };
 
-use crate::Log;
+use crate::{Log, relabel_as_format};
 
 fn transaction(success: Vec<Operation>) -> Transaction {
     Transaction {
@@ -22,22 +22,22 @@ fn puts(count: usize, value_bytes: usize) -> Command {
 fn a_larger_command_needs_format_6_and_survives_a_snapshot() {
     let large_value = Command::put("x", vec![0; Limits::DEFAULT.value_bytes + 1]);
     let max_operations = puts(Limits::MAX.operations, 0);
-    // `puts` takes a count and a value size. Each command exceeds one default limit.
-    for command in [large_value, puts(129, 0), puts(3, 700_000), max_operations] {
+    let many_operations = puts(Limits::DEFAULT.operations + 1, 0);
+    let large_total = puts(3, 700_000);
+    for command in [large_value, many_operations, large_total, max_operations] {
         assert!(command.validate().is_err());
         assert_eq!(command.validate_within(Limits::MAX), Ok(()));
         let mut log = Log::default();
-        let session = log.open();
+        let session = log.open_session();
         log.submit(Request::tagged(session, 1, command));
-        // The entry's first byte is its request format, and revision 2 shows that it was executed.
-        assert_eq!((log.entries[1][0], log.store.revision()), (6, 2));
+        // The first entry opened the session. Revision 2 shows that the command was executed.
+        let entry = log.entries[1].clone();
+        assert_eq!(Request::version_of(&entry), 6);
+        assert_eq!(log.store.revision(), 2);
         assert_eq!(Store::decode(&log.store.encode()).as_ref(), Ok(&log.store));
-        // Relabel the entry as format 5, with a new checksum.
-        let mut older = log.entries[1].clone();
-        older.truncate(older.len() - 4);
-        older[0] = 5;
+        // Format 5 must reject the same command.
         assert_eq!(
-            log.append(Request::with_checksum(older)),
+            log.append(relabel_as_format(&entry, 5)),
             CommandResult::Malformed
         );
     }
@@ -46,6 +46,7 @@ fn a_larger_command_needs_format_6_and_survives_a_snapshot() {
 #[test]
 fn format_6_limits_operations_and_nesting() {
     let mut deep = transaction(Vec::new());
+    // The higher operation limit of format 6 does not raise the depth limit of about 128.
     for _ in 0..130 {
         deep = transaction(vec![Operation::Transaction(deep)]);
     }

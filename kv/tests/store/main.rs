@@ -23,6 +23,12 @@ mod watch;
 
 use raftwerk_kv::{Command, CommandResult, Detail, Expect, KeyValue, Payload, Request, Store};
 
+/// A limit on keys, changes or bytes that no read reaches.
+const NO_LIMIT: usize = usize::MAX;
+
+/// A byte limit for `Watch::read` at which every update has exactly one event.
+const ONE_EVENT: usize = 0;
+
 /// A store that assigns the next log index to each entry, and records the entries.
 #[derive(Default)]
 struct Log {
@@ -41,7 +47,8 @@ impl Log {
 
     fn append(&mut self, entry: Vec<u8>) -> CommandResult {
         let index = self.store.applied() + 1;
-        let result = self.store.apply(index, 10 * index, &entry);
+        let timestamp = 10 * index;
+        let result = self.store.apply(index, timestamp, &entry);
         self.entries.push(entry);
         result
     }
@@ -63,7 +70,7 @@ impl Log {
         })
     }
 
-    fn open(&mut self) -> u64 {
+    fn open_session(&mut self) -> u64 {
         match self.submit(Command::OpenSession) {
             CommandResult::SessionOpened { session } => session,
             other => panic!("expected an open session, got {other:?}"),
@@ -75,14 +82,52 @@ fn bytes(text: &str) -> Payload {
     text.as_bytes().into()
 }
 
-/// A key record: create revision, mod revision, version.
-fn item(key: &str, value: &str, [create_revision, mod_revision, version]: [u64; 3]) -> KeyValue {
+/// An expected key without a lease. [`ExpectedItem`] adds its revisions.
+fn item(key: &str, value: &str) -> KeyValue {
     KeyValue {
         key: bytes(key),
         value: bytes(value),
-        create_revision,
-        mod_revision,
-        version,
+        create_revision: 0,
+        mod_revision: 0,
+        version: 0,
         lease: 0,
     }
+}
+
+/// Sets the revisions of an expected key, as in `item("x", "1").created_at(2)`.
+trait ExpectedItem {
+    /// The first version of the key, written at `revision`.
+    fn created_at(self, revision: u64) -> Self;
+    fn modified_at(self, revision: u64) -> Self;
+    fn with_version(self, version: u64) -> Self;
+}
+
+impl ExpectedItem for KeyValue {
+    fn created_at(mut self, revision: u64) -> Self {
+        self.create_revision = revision;
+        self.modified_at(revision).with_version(1)
+    }
+
+    fn modified_at(mut self, revision: u64) -> Self {
+        self.mod_revision = revision;
+        self
+    }
+
+    fn with_version(mut self, version: u64) -> Self {
+        self.version = version;
+        self
+    }
+}
+
+/// The entry with another request format in its first byte, and a new checksum.
+fn relabel_as_format(entry: &[u8], format: u8) -> Vec<u8> {
+    let checksum_bytes = 4;
+    let mut content = entry[..entry.len() - checksum_bytes].to_vec();
+    content[0] = format;
+    Request::with_checksum(content)
+}
+
+/// The version in which a store writes its snapshot.
+fn snapshot_version(store: &Store) -> u8 {
+    store.encode()[0]
 }

@@ -1,6 +1,6 @@
 //! From request format 8 on, a migration compacts only the keys that it moves.
 
-use crate::{Log, bytes, item};
+use crate::{ExpectedItem, Log, NO_LIMIT, ONE_EVENT, bytes, item, snapshot_version};
 use proptest::prelude::*;
 use raftwerk_kv::{
     Change, Command, CommandResult, Compacted, KeyValue, Keys, LEASE_LOG_VERSION,
@@ -11,6 +11,9 @@ use std::collections::BTreeMap;
 
 /// The keys are single letters.
 const LETTERS: std::ops::Range<u8> = b'a'..b'g';
+
+/// A read at this revision sees the current state.
+const CURRENT: u64 = 0;
 
 fn between(first: u8, end: u8) -> Keys {
     Keys::Between([first].into(), [end].into())
@@ -24,6 +27,7 @@ fn transaction(success: Vec<Operation>) -> Command {
 }
 
 impl Log {
+    /// Applies a command in a newer request format than it needs.
     fn submit_as(&mut self, version: u8, command: Command) -> CommandResult {
         let entry = Request::from(command).encode();
         self.append(Request::upgrade_format(&entry, version).expect("its format is older"))
@@ -37,6 +41,8 @@ impl Log {
         }
     }
 
+    /// Migrates keys to another store, using this request format. This store keeps accepting writes
+    /// to them afterwards.
     fn migrate_out(&mut self, version: u8, keys: Keys) {
         self.migrate(version, [seal(keys), MigrationStep::Drop { fence: false }]);
     }
@@ -60,9 +66,9 @@ fn seal(keys: Keys) -> MigrationStep {
     }
 }
 
-fn changes(mut watch: Watch, store: &Store) -> Result<Vec<Change>, Compacted> {
+fn watched_changes(mut watch: Watch, store: &Store) -> Result<Vec<Change>, Compacted> {
     let mut changes = Vec::new();
-    while let Some(update) = watch.read(store, 0)? {
+    while let Some(update) = watch.read(store, ONE_EVENT)? {
         changes.extend(update.events.into_iter().map(|event| event.change));
     }
     Ok(changes)
@@ -70,11 +76,12 @@ fn changes(mut watch: Watch, store: &Store) -> Result<Vec<Change>, Compacted> {
 
 #[derive(Clone, Debug)]
 enum Action {
-    /// One transaction that puts or deletes each of these keys.
+    /// One transaction that puts (true) or deletes (false) each of these one-letter keys.
     Write(BTreeMap<u8, bool>),
     /// Compact this far below the current revision.
     Compact(u64),
     MigrateOut(Keys),
+    /// Start to migrate the interval away, and then take it back.
     Abort(Keys),
     /// Receive the interval, with one key that was written at this revision.
     Receive(Keys, u64),
@@ -102,10 +109,10 @@ struct Model {
 }
 
 impl Model {
-    /// Applies a step to the store, and records the resulting changes, migration and state.
-    fn apply(&mut self, log: &mut Log, step: Action) {
+    /// Applies an action to the store, and records the resulting changes, migration and state.
+    fn apply(&mut self, log: &mut Log, action: Action) {
         let before = log.store.revision();
-        let moved = match step {
+        let migrated_keys = match action {
             Action::Write(keys) => {
                 let operations = keys.into_iter().map(|(key, is_put)| match is_put {
                     true => Operation::Put(Put::new([key], before.to_string())),
@@ -117,7 +124,7 @@ impl Model {
                 log.submit(transaction(operations.collect()));
                 let new_changes = log
                     .store
-                    .changes_after(before, usize::MAX)
+                    .changes_after(before, NO_LIMIT)
                     .expect("new changes are not compacted");
                 self.changes.extend(new_changes.items);
                 None
@@ -133,11 +140,15 @@ impl Model {
                 Some(keys)
             }
             Action::Abort(keys) => {
+                // On the source, `Activate` aborts the migration, and serves the keys again.
                 let steps = [seal(keys.clone()), MigrationStep::Activate { revision: 0 }];
                 log.migrate(MIGRATED_VERSION, steps);
                 Some(keys)
             }
-            Action::Receive(keys, _) if log.read_at(keys.clone(), 0) != Ok(Vec::new()) => None,
+            // A store can receive only an interval in which it has no keys.
+            Action::Receive(keys, _) if log.read_at(keys.clone(), CURRENT) != Ok(Vec::new()) => {
+                None
+            }
             Action::Receive(keys, revision) => {
                 let key = str::from_utf8(keys.first()).expect("a letter");
                 let steps = [
@@ -146,7 +157,7 @@ impl Model {
                     },
                     MigrationStep::Add {
                         leases: Vec::new(),
-                        items: vec![item(key, "moved", [revision, revision, 1])],
+                        items: vec![item(key, "moved").created_at(revision)],
                     },
                     MigrationStep::Activate { revision },
                 ];
@@ -155,32 +166,40 @@ impl Model {
             }
         };
         let revision = log.store.revision();
-        self.migrations.extend(moved.map(|keys| (revision, keys)));
-        let state = log.read_at(Keys::all(), 0).expect("the current revision");
+        self.migrations
+            .extend(migrated_keys.map(|keys| (revision, keys)));
+        let state = log
+            .read_at(Keys::all(), CURRENT)
+            .expect("the current revision");
         self.states.insert(revision, state);
     }
 
     /// Checks a read and a watch of `keys` at `revision`. Both must fail if and only if the
     /// revision precedes a compaction or a migration of those keys.
     fn check(&self, log: &Log, keys: &Keys, revision: u64) {
-        let moved = self.migrations.iter();
-        let moved = moved.filter(|(_, moved)| moved.overlap(keys).is_some());
-        let migration = moved.map(|(revision, _)| *revision).max().unwrap_or(0);
-        let oldest = migration.max(self.compacted);
+        let migrations = self.migrations.iter();
+        let of_these_keys = migrations.filter(|(_, moved)| moved.overlap(keys).is_some());
+        let last_migration = of_these_keys
+            .map(|(revision, _)| *revision)
+            .max()
+            .unwrap_or(0);
+        let oldest = last_migration.max(self.compacted);
         let watch = Watch::new(keys.clone(), revision - 1);
         let mut expected = self.changes.clone();
         expected.retain(|change| change.revision() >= revision && keys.contains(change.key()));
         let read = log.read_at(keys.clone(), revision);
         if revision < oldest {
             assert_eq!(read, Err(StoreError::Compacted { revision: oldest }));
+            // A read reports the oldest readable revision, and a watch the last lost one.
             let error = Compacted {
                 revision: oldest - 1,
             };
             assert_eq!(watch.check(&log.store), Err(error));
-            assert_eq!(changes(watch.clone(), &log.store), Err(error));
+            assert_eq!(watched_changes(watch.clone(), &log.store), Err(error));
+            // The watch may be able to resume across a compaction, but never across a migration.
             if let Some(resumed) = watch.resume(&log.store) {
-                assert!(revision >= migration);
-                assert_eq!(changes(resumed, &log.store), Ok(expected));
+                assert!(revision >= last_migration);
+                assert_eq!(watched_changes(resumed, &log.store), Ok(expected));
             }
             return;
         }
@@ -188,7 +207,7 @@ impl Model {
         let mut state = state.map_or(Vec::new(), |(_, state)| state.clone());
         state.retain(|item| keys.contains(&item.key));
         assert_eq!(read, Ok(state), "{keys:?} at {revision}");
-        assert_eq!(changes(watch, &log.store), Ok(expected));
+        assert_eq!(watched_changes(watch, &log.store), Ok(expected));
     }
 }
 
@@ -197,6 +216,7 @@ proptest! {
     fn only_migrated_keys_lose_their_history(steps in steps()) {
         let mut log = Log::default();
         let mut model = Model::default();
+        // This changes no key, and only switches the store to request format 8.
         log.submit_as(MIGRATED_VERSION, Command::delete("none"));
         for step in steps {
             model.apply(&mut log, step);
@@ -222,21 +242,23 @@ proptest! {
     }
 }
 
-/// A migration in request format 7 compacts every key, and one in format 8 only those that it
-/// moves.
+/// A migration in request format 7 compacts the history of every key. In format 8 it compacts only
+/// the history of the keys that it moves.
 #[test]
 fn older_entries_still_compact_the_whole_store() {
     let mut log = Log::default();
     log.put("a", "1");
     log.migrate_out(LEASE_LOG_VERSION, between(b'm', b't'));
-    // The first migration skips to revision 4 and compacts everything before it. The second
-    // compacts nothing more. The second number is the snapshot's format version, its first byte.
-    assert_eq!((log.store.oldest_revision(), log.store.encode()[0]), (4, 5));
+    // The store skips to revision 4, and compacts everything before it.
+    assert_eq!(log.store.oldest_revision(), 4);
+    assert_eq!(snapshot_version(&log.store), 5);
     log.put("a", "2");
     log.migrate_out(MIGRATED_VERSION, between(b'x', b'y'));
-    assert_eq!((log.store.oldest_revision(), log.store.encode()[0]), (4, 6));
+    // This migration leaves the history of `a` alone.
+    assert_eq!(log.store.oldest_revision(), 4);
+    assert_eq!(snapshot_version(&log.store), 6);
     let found = log.read_at(Keys::One(bytes("a")), 4);
-    assert_eq!(found, Ok(vec![item("a", "1", [2, 2, 1])]));
+    assert_eq!(found, Ok(vec![item("a", "1").created_at(2)]));
     assert_eq!(Store::decode(&log.store.encode()), Ok(log.store));
 }
 
@@ -259,10 +281,11 @@ fn fragmented_watch_survives_migration_of_other_keys() {
     let puts = ["a1", "a2", "m1", "m2", "m3"].map(|key| Operation::Put(Put::new(key, "")));
     log.submit(transaction(puts.into()));
     let mut watch = Watch::new(Keys::prefix(b"m"), 1);
-    assert!(watch.read(&log.store, 0).unwrap().unwrap().fragment);
+    // Read only the event for `m1`.
+    assert!(watch.read(&log.store, ONE_EVENT).unwrap().unwrap().fragment);
     log.migrate_out(MIGRATED_VERSION, Keys::prefix(b"a"));
     assert_eq!(watch.rest_of_revision(&log.store), 2);
-    let rest = changes(watch, &log.store).unwrap();
+    let rest = watched_changes(watch, &log.store).unwrap();
     assert!(rest.iter().map(Change::key).eq(&["m2", "m3"].map(bytes)));
 }
 
@@ -272,25 +295,28 @@ fn idle_watch_of_migrated_keys_is_cancelled() {
     let mut watchers = Watchers::default();
     let mut watch = Watch::new(Keys::prefix(b"m"), 1);
     watchers.observe(&log.store);
-    watchers.wait(1, &watch);
+    let watch_id = 1;
+    watchers.wait(watch_id, &watch);
     log.migrate_out(MIGRATED_VERSION, between(b'm', b't'));
     watchers.observe(&log.store);
-    assert!(watchers.take_due().contains(&1));
-    watchers.resume(1, &mut watch);
-    assert!(watch.read(&log.store, 0).is_err());
+    assert!(watchers.take_due().contains(&watch_id));
+    watchers.resume(watch_id, &mut watch);
+    assert!(watch.read(&log.store, ONE_EVENT).is_err());
 }
 
-/// The store remembers a limited number of migrated intervals, and repeating one (number 7) takes
-/// no extra slot. One more interval compacts all keys up to the oldest migration.
+/// A store remembers a limited number of migrated intervals. Beyond the limit, it forgets the
+/// oldest, and compacts all keys up to that migration.
 #[test]
 fn too_many_migrated_intervals_compact_the_oldest_history() {
     let mut log = Log::default();
     let interval = |number: usize| Keys::prefix(format!("m{number:04}").as_bytes());
+    // Interval 7 migrates twice, but is remembered only once.
     for number in (0..MAX_MIGRATED_INTERVALS).chain([7]) {
         log.migrate_out(MIGRATED_VERSION, interval(number));
     }
     assert_eq!(log.store.oldest_revision(), 0);
     log.migrate_out(MIGRATED_VERSION, Keys::prefix(b"z"));
+    // The first migration had skipped from revision 1 to 3.
     assert_eq!(log.store.oldest_revision(), 3);
     assert_eq!(Watch::new(interval(0), 1).resume(&log.store), None);
     assert_eq!(Store::decode(&log.store.encode()), Ok(log.store));

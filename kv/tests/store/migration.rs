@@ -1,40 +1,48 @@
 //! Key migrations between two stores.
 
-use crate::{Log, bytes};
+use crate::{Log, NO_LIMIT, bytes};
 use raftwerk_kv::{
     ChunkCursor, Command, CommandResult, ImportStep, KeyValue, Keys, LEASE_LOG_VERSION, LeaseStep,
     MigrationStep, Operation, Put, Request, SharedLease, Store, StoreError, Transaction, Watch,
 };
 
+/// The source discards the migrated keys, and rejects later requests for them as moved.
+const FINISH_ON_SOURCE: MigrationStep = MigrationStep::Drop { fence: true };
+/// The source serves the keys again.
+const ABORT_ON_SOURCE: MigrationStep = MigrationStep::Activate { revision: 0 };
+/// The target discards the keys that it has received.
+const ABORT_ON_TARGET: MigrationStep = MigrationStep::Drop { fence: false };
+
 /// The interval that migrates: `m..t`.
-fn parts() -> Vec<Keys> {
+fn m_to_t() -> Vec<Keys> {
     vec![Keys::Between(bytes("m"), bytes("t"))]
 }
 
 /// The source's first step: it stops serving `m..t`, and stages those keys for copying.
-fn seal() -> MigrationStep {
+fn seal_m_to_t() -> MigrationStep {
     MigrationStep::Seal {
-        parts: parts(),
+        parts: m_to_t(),
         retires_source: false,
         source_anchor: bytes("a"),
     }
 }
 
-/// The seal step of a merge, which retires the source.
-fn seal_whole_store() -> MigrationStep {
+/// The source's first step in a merge, where `m..t` must be all of its keys, and all leases move
+/// too.
+fn seal_for_merge() -> MigrationStep {
     MigrationStep::Seal {
-        parts: parts(),
+        parts: m_to_t(),
         retires_source: true,
         source_anchor: bytes("m"),
     }
 }
 
-fn receive() -> MigrationStep {
-    MigrationStep::Receive { parts: parts() }
+fn receive_m_to_t() -> MigrationStep {
+    MigrationStep::Receive { parts: m_to_t() }
 }
 
 /// Keys `a` and `m1` under lease 7, and `m2`, `m3` and `z` without one.
-fn source() -> Log {
+fn populated_store() -> Log {
     let mut log = Log::default();
     log.grant(7);
     for key in ["a", "m1"] {
@@ -59,14 +67,15 @@ impl Log {
         self.submit(Command::GrantLease { lease, seconds: 9 })
     }
 
-    fn all(&self) -> Vec<KeyValue> {
-        self.store.range(b"", None, 99).items
+    fn all_items(&self) -> Vec<KeyValue> {
+        self.store.range(b"", None, NO_LIMIT).items
     }
 
-    /// Applies a step twice to check idempotence, reloading from a snapshot each time. Returns the
-    /// number of staged keys.
-    fn step(&mut self, id: u64, step: &MigrationStep) -> Result<u64, StoreError> {
-        let [first, second] = [(); 2].map(|()| {
+    /// Applies a step of migration `id` twice to check that it is idempotent, and reloads the store
+    /// from a snapshot each time. Returns the number of keys that the migration has set aside in
+    /// this store, or 0 once it has ended.
+    fn apply_step(&mut self, id: u64, step: &MigrationStep) -> Result<u64, StoreError> {
+        let [result, repeated_result] = [(); 2].map(|()| {
             let step = step.clone();
             let result = self.submit(Command::Migration { id, step });
             assert_eq!(
@@ -78,8 +87,8 @@ impl Log {
             self.store = loaded;
             result
         });
-        assert_eq!(first, second);
-        match first {
+        assert_eq!(result, repeated_result);
+        match result {
             CommandResult::Staged { keys } => Ok(keys),
             CommandResult::Imported { .. } => Ok(0),
             CommandResult::Rejected(error) => Err(error),
@@ -88,83 +97,86 @@ impl Log {
     }
 }
 
-/// Seals the keys, and copies one key or lease at a time. Returns the target's minimum revision.
+/// Starts migration `id` in both stores, and copies one key or lease at a time. Returns the
+/// revision from which the target must continue once it serves the keys.
 fn seal_and_copy(
     id: u64,
     from: &mut Log,
     to: &mut Log,
     seal: &MigrationStep,
 ) -> Result<u64, StoreError> {
-    let keys = to.step(id, &receive())?;
-    let lease = None;
-    let mut copied = ChunkCursor { keys, lease };
-    from.step(id, seal)?;
+    let mut copied = ChunkCursor {
+        keys: to.apply_step(id, &receive_m_to_t())?,
+        lease: None,
+    };
+    from.apply_step(id, seal)?;
+    let max_bytes = 1;
     loop {
         let chunk = from
             .store
-            .migration_chunk(id, copied, 1)
+            .migration_chunk(id, copied, max_bytes)
             .expect("they are sealed");
         let leases = chunk.leases;
         let items = chunk.items;
         assert!(leases.len() <= 1 && items.len() <= 1);
         if leases.is_empty() && items.is_empty() {
-            assert_eq!(to.step(id, &receive()), Ok(chunk.keys));
+            // An empty chunk is the end. Repeating the first step reports how many keys arrived.
+            assert_eq!(to.apply_step(id, &receive_m_to_t()), Ok(chunk.keys));
             return Ok(chunk.revision);
         }
+        // Leases without keys follow after all keys, and have their own cursor.
         if items.is_empty() {
             copied.lease = Some(leases[0].id);
         }
-        copied.keys = to.step(id, &MigrationStep::Add { leases, items })?;
+        copied.keys = to.apply_step(id, &MigrationStep::Add { leases, items })?;
     }
 }
 
-/// Runs a complete migration of `m..t` between two stores.
+/// Runs the complete migration `id` of `m..t` between two stores.
 fn migrate(id: u64, from: &mut Log, to: &mut Log, seal: &MigrationStep) -> Result<u64, StoreError> {
     let revision = seal_and_copy(id, from, to, seal)?;
-    to.step(id, &MigrationStep::Activate { revision })?;
-    from.step(id, &MigrationStep::Drop { fence: true })
+    to.apply_step(id, &MigrationStep::Activate { revision })?;
+    from.apply_step(id, &FINISH_ON_SOURCE)
 }
 
 /// `m..t` migrates to a second store and is merged back. Lease 7 has a key on each side meanwhile.
 #[test]
 fn round_trip_preserves_revisions_and_leases() {
-    let mut first_store = source();
-    let mut second_store = Log::default();
-    let before = first_store.all();
-    let revision = first_store.store.revision();
-    migrate(1, &mut first_store, &mut second_store, &seal()).unwrap();
-    assert_eq!(second_store.all(), before[1..4]);
-    assert!(second_store.store.revision() > revision && first_store.store.keys() == 2);
-    assert!(first_store.store.keys_of_lease(7).eq([&bytes("a")]));
-    assert!(second_store.store.keys_of_lease(7).eq([&bytes("m1")]));
+    let mut first = populated_store();
+    let mut second = Log::default();
+    let before = first.all_items();
+    let revision = first.store.revision();
+    migrate(1, &mut first, &mut second, &seal_m_to_t()).unwrap();
+    // `m1`, `m2` and `m3` have moved, while `a` and `z` remain.
+    assert_eq!(second.all_items(), before[1..4]);
+    assert!(second.store.revision() > revision && first.store.keys() == 2);
+    assert!(first.store.keys_of_lease(7).eq([&bytes("a")]));
+    assert!(second.store.keys_of_lease(7).eq([&bytes("m1")]));
     assert_eq!(
-        first_store.put("m2", "late"),
+        first.put("m2", "late"),
         CommandResult::Rejected(StoreError::Moved)
     );
-    assert!(
-        // The target's generated lease IDs must not collide with the source's.
-        matches!(second_store.grant(0), CommandResult::LeaseGranted { lease, .. } if lease > 1 << 32)
-    );
+    // A grant with ID 0 lets the store choose. To avoid the source's IDs, the target puts the
+    // migration's ID into the upper 32 bits.
+    let granted = second.grant(0);
+    assert!(matches!(granted, CommandResult::LeaseGranted { lease, .. } if lease > 1 << 32));
 
-    migrate(2, &mut second_store, &mut first_store, &seal_whole_store()).unwrap();
-    assert_eq!(first_store.all(), before);
-    assert!(matches!(
-        first_store.put("m2", "back"),
-        CommandResult::Put { .. }
-    ));
-    first_store.submit(Command::RevokeLeases { leases: vec![7] });
-    assert_eq!(first_store.store.keys(), 3);
+    migrate(2, &mut second, &mut first, &seal_for_merge()).unwrap();
+    assert_eq!(first.all_items(), before);
+    assert!(matches!(first.put("m2", "back"), CommandResult::Put { .. }));
+    first.submit(Command::RevokeLeases { leases: vec![7] });
+    assert_eq!(first.store.keys(), 3);
 }
 
-/// While keys are staged, both stores reject writes to them. An abort, which activates the source's
-/// copy and drops the target's, restores the original state.
+/// While keys are being copied, both stores reject writes to them, a new lease with a migrating ID,
+/// and a restore. An abort brings back the original state.
 #[test]
 fn abort_keeps_keys_and_rejects_late_steps() {
-    let mut first_store = source();
-    let mut second_store = Log::default();
-    let before = first_store.all();
-    seal_and_copy(1, &mut first_store, &mut second_store, &seal()).unwrap();
-    for log in [&mut first_store, &mut second_store] {
+    let mut first = populated_store();
+    let mut second = Log::default();
+    let before = first.all_items();
+    seal_and_copy(1, &mut first, &mut second, &seal_m_to_t()).unwrap();
+    for log in [&mut first, &mut second] {
         assert_eq!(
             log.put("m2", ""),
             CommandResult::Rejected(StoreError::Sealed)
@@ -178,32 +190,28 @@ fn abort_keeps_keys_and_rejects_late_steps() {
         let restore = log.submit(Command::Import { id, step });
         assert_eq!(restore, CommandResult::Rejected(StoreError::NotEmpty));
     }
-    let mut saved = first_store.store.clone();
-    saved.clear_migrations(|_| true);
-    assert_eq!(saved.range(b"", None, 99).items, before);
+    // A backup that is taken now can include the migrating keys.
+    let mut saved = first.store.clone();
+    let owns_every_key = |_: &[u8]| true;
+    saved.clear_migrations(owns_every_key);
+    assert_eq!(saved.range(b"", None, NO_LIMIT).items, before);
 
-    // Migration 2 is aborted before its first step arrives.
+    // Abort migration 1, and also migration 2, whose first step has not arrived yet. A late first
+    // step of either must be rejected.
     for id in [1, 2] {
-        first_store
-            .step(id, &MigrationStep::Activate { revision: 0 })
-            .unwrap();
-        second_store
-            .step(id, &MigrationStep::Drop { fence: false })
-            .unwrap();
+        first.apply_step(id, &ABORT_ON_SOURCE).unwrap();
+        second.apply_step(id, &ABORT_ON_TARGET).unwrap();
         assert_eq!(
-            first_store.step(id, &seal()),
+            first.apply_step(id, &seal_m_to_t()),
             Err(StoreError::NoSuchMigration)
         );
         assert_eq!(
-            second_store.step(id, &receive()),
+            second.apply_step(id, &receive_m_to_t()),
             Err(StoreError::NoSuchMigration)
         );
     }
-    assert_eq!((first_store.all(), second_store.store.bytes()), (before, 0));
-    assert!(matches!(
-        first_store.put("m2", ""),
-        CommandResult::Put { .. }
-    ));
+    assert_eq!((first.all_items(), second.store.bytes()), (before, 0));
+    assert!(matches!(first.put("m2", ""), CommandResult::Put { .. }));
 }
 
 /// A merge must not leave keys behind, and a target must have neither keys in the interval nor an
@@ -211,13 +219,16 @@ fn abort_keeps_keys_and_rejects_late_steps() {
 #[test]
 fn key_loss_and_lease_collision_are_rejected() {
     assert_eq!(
-        source().step(1, &seal_whole_store()),
+        populated_store().apply_step(1, &seal_for_merge()),
         Err(StoreError::NotEmpty)
     );
-    assert_eq!(source().step(1, &receive()), Err(StoreError::NotEmpty));
-    let mut second_store = Log::default();
-    second_store.grant(7);
-    let result = seal_and_copy(1, &mut source(), &mut second_store, &seal());
+    assert_eq!(
+        populated_store().apply_step(1, &receive_m_to_t()),
+        Err(StoreError::NotEmpty)
+    );
+    let mut second = Log::default();
+    second.grant(7);
+    let result = seal_and_copy(1, &mut populated_store(), &mut second, &seal_m_to_t());
     assert_eq!(result, Err(StoreError::LeaseExists));
 }
 
@@ -225,124 +236,115 @@ fn key_loss_and_lease_collision_are_rejected() {
 /// which the copies find each other. Lease 8 has no keys and stays unshared.
 #[test]
 fn only_attached_leases_are_copied() {
-    let mut first_store = source();
-    let mut second_store = Log::default();
-    first_store.grant(8);
-    migrate(1, &mut first_store, &mut second_store, &seal()).unwrap();
-    let lease = first_store.store.lease(7).unwrap();
+    let mut first = populated_store();
+    let mut second = Log::default();
+    first.grant(8);
+    migrate(1, &mut first, &mut second, &seal_m_to_t()).unwrap();
+    let lease = first.store.lease(7).unwrap();
     assert_eq!(lease.anchors(), [bytes("a"), bytes("m")]);
-    assert!(second_store.store.leases().eq([lease]));
-    assert_eq!(first_store.store.lease(8).unwrap().copies, None);
+    assert!(second.store.leases().eq([lease]));
+    assert_eq!(first.store.lease(8).unwrap().copies, None);
 }
 
-/// An anchor is a key through which the copies of a lease find each other. The store that serves an
-/// anchor must have a copy, even if no key is attached there.
+/// The copies of a lease find each other through anchors: keys that serve as addresses, here `a`
+/// and `m`. When `m..t` migrates on to a third store, the lease must follow its anchor `m`,
+/// although none of the migrating keys is attached to it any more.
 #[test]
 fn a_lease_follows_its_anchor_when_its_keys_are_gone() {
-    let mut first_store = source();
-    let mut second_store = Log::default();
-    let mut third_store = Log::default();
-    migrate(1, &mut first_store, &mut second_store, &seal()).unwrap();
-    second_store.put("m1", "without a lease");
-    migrate(2, &mut second_store, &mut third_store, &seal()).unwrap();
-    assert_eq!(third_store.store.lease(7), first_store.store.lease(7));
+    let mut first = populated_store();
+    let mut second = Log::default();
+    let mut third = Log::default();
+    migrate(1, &mut first, &mut second, &seal_m_to_t()).unwrap();
+    second.put("m1", "without a lease");
+    migrate(2, &mut second, &mut third, &seal_m_to_t()).unwrap();
+    assert_eq!(third.store.lease(7), first.store.lease(7));
 }
 
-/// A merge also moves leases without keys. Meanwhile the source grants none, and the target cannot
-/// tell yet whether they exist.
+/// A merge also moves the leases that have no keys. During the merge, the source grants no new
+/// lease, and the target cannot yet say whether the moving leases exist.
 #[test]
 fn retiring_store_migrates_all_leases() {
-    let mut first_store = Log::default();
-    let mut second_store = Log::default();
-    first_store.put("m1", "plain");
+    let mut first = Log::default();
+    let mut second = Log::default();
+    first.put("m1", "plain");
     for lease in [3, 4, 5] {
-        first_store.grant(lease);
+        first.grant(lease);
     }
-    let revision =
-        seal_and_copy(1, &mut first_store, &mut second_store, &seal_whole_store()).unwrap();
-    assert_eq!(
-        first_store.grant(6),
-        CommandResult::Rejected(StoreError::Sealed)
-    );
-    assert_eq!(first_store.store.check_lease(3), Ok(()));
-    assert_eq!(second_store.store.check_lease(3), Err(StoreError::Sealed));
-    second_store
-        .step(1, &MigrationStep::Activate { revision })
+    let revision = seal_and_copy(1, &mut first, &mut second, &seal_for_merge()).unwrap();
+    assert_eq!(first.grant(6), CommandResult::Rejected(StoreError::Sealed));
+    assert_eq!(first.store.check_lease(3), Ok(()));
+    assert_eq!(second.store.check_lease(3), Err(StoreError::Sealed));
+    second
+        .apply_step(1, &MigrationStep::Activate { revision })
         .unwrap();
-    assert!(
-        second_store
-            .store
-            .leases()
-            .map(|lease| lease.id)
-            .eq([3, 4, 5])
-    );
+    assert!(second.store.leases().map(|lease| lease.id).eq([3, 4, 5]));
 }
 
-/// The migration of `m..t` has copied one lease and no keys. A recovery that assigns that interval
-/// to the target must keep the lease.
+/// The migration of `m..t` has copied one lease and no keys when the cluster is lost. The recovery
+/// assigns that interval to the target, which must then keep the lease.
 #[test]
 fn a_target_that_has_staged_only_leases_keeps_them_in_a_recovery() {
-    let mut first_store = Log::default();
-    let mut second_store = Log::default();
-    first_store.grant(3);
-    seal_and_copy(1, &mut first_store, &mut second_store, &seal_whole_store()).unwrap();
-    second_store.store.clear_migrations(|key| key == b"m");
-    assert!(second_store.store.lease(3).is_some());
+    let mut first = Log::default();
+    let mut second = Log::default();
+    first.grant(3);
+    seal_and_copy(1, &mut first, &mut second, &seal_for_merge()).unwrap();
+    let is_owned_by_target = |key: &[u8]| key == b"m";
+    second.store.clear_migrations(is_owned_by_target);
+    assert!(second.store.lease(3).is_some());
 }
 
 /// The first store revokes its copy of lease 7 and grants a new lease 7. The second store's copy of
 /// the old lease must not be merged into it.
 #[test]
 fn reused_lease_id_is_not_a_copy() {
-    let mut first_store = source();
-    let mut second_store = Log::default();
-    migrate(1, &mut first_store, &mut second_store, &seal()).unwrap();
-    first_store.submit(Command::RevokeLeases { leases: vec![7] });
-    first_store.grant(7);
-    let result = seal_and_copy(2, &mut second_store, &mut first_store, &seal_whole_store());
+    let mut first = populated_store();
+    let mut second = Log::default();
+    migrate(1, &mut first, &mut second, &seal_m_to_t()).unwrap();
+    first.submit(Command::RevokeLeases { leases: vec![7] });
+    first.grant(7);
+    let result = seal_and_copy(2, &mut second, &mut first, &seal_for_merge());
     assert_eq!(result, Err(StoreError::LeaseExists));
 }
 
-/// An anchor is a key through which the copies of a lease find each other. When two copies are
-/// merged, the result must have the anchors of both.
+/// Each copy of a lease lists anchors: keys whose stores have the other copies. When a merge brings
+/// two copies together, the result must have the anchors of both.
 #[test]
 fn merged_copies_keep_all_anchors() {
-    let mut first_store = source();
-    let mut second_store = Log::default();
-    migrate(1, &mut first_store, &mut second_store, &seal()).unwrap();
-    // A second migration adds the anchor `z`, which only the first store's copy knows.
+    let mut first = populated_store();
+    let mut second = Log::default();
+    migrate(1, &mut first, &mut second, &seal_m_to_t()).unwrap();
+    // The first migration gave both copies the anchors `a` and `m`. A second one adds `z`, but only
+    // to the first store's copy.
     let seal_prefix = MigrationStep::Seal {
         parts: vec![Keys::prefix(b"a")],
         retires_source: false,
         source_anchor: bytes("z"),
     };
-    first_store.step(2, &seal_prefix).unwrap();
-    first_store
-        .step(2, &MigrationStep::Drop { fence: true })
-        .unwrap();
-    migrate(3, &mut second_store, &mut first_store, &seal_whole_store()).unwrap();
+    first.apply_step(2, &seal_prefix).unwrap();
+    first.apply_step(2, &FINISH_ON_SOURCE).unwrap();
+    migrate(3, &mut second, &mut first, &seal_for_merge()).unwrap();
     assert_eq!(
-        first_store.store.lease(7).unwrap().anchors(),
+        first.store.lease(7).unwrap().anchors(),
         ["a", "m", "z"].map(bytes)
     );
 }
 
-/// A retry gets its cached result even while the key is sealed for a migration. A `Sealed`
-/// rejection is not cached, so that write succeeds after the abort.
+/// A retry gets its cached result even while its key is migrating. A new write is rejected as
+/// `Sealed` meanwhile. That rejection is not cached, so the same write succeeds after the migration
+/// is aborted.
 #[test]
 fn session_caches_results_but_not_sealed_errors() {
-    let mut log = source();
-    let session = log.open();
+    let mut log = populated_store();
+    let session = log.open_session();
     let write = |sequence| Request::tagged(session, sequence, Command::put("m2", "once"));
     let result = log.submit(write(1));
-    log.step(1, &seal()).unwrap();
+    log.apply_step(1, &seal_m_to_t()).unwrap();
     assert_eq!(log.submit(write(1)), result);
     assert_eq!(
         log.submit(write(2)),
         CommandResult::Rejected(StoreError::Sealed)
     );
-    log.step(1, &MigrationStep::Activate { revision: 0 })
-        .unwrap();
+    log.apply_step(1, &ABORT_ON_SOURCE).unwrap();
     assert!(matches!(log.submit(write(2)), CommandResult::Put { .. }));
 }
 
@@ -350,57 +352,49 @@ fn session_caches_results_but_not_sealed_errors() {
 /// again once the key has migrated back.
 #[test]
 fn moved_write_stays_rejected_after_key_returns() {
-    let mut first_store = source();
-    let mut second_store = Log::default();
-    let session = first_store.open();
+    let mut first = populated_store();
+    let mut second = Log::default();
+    let session = first.open_session();
     let write = |sequence| Request::tagged(session, sequence, Command::put("m2", "once"));
     let moved = CommandResult::Rejected(StoreError::Moved);
-    migrate(1, &mut first_store, &mut second_store, &seal()).unwrap();
-    assert_eq!(first_store.submit(write(1)), moved);
-    second_store.put("m2", "once");
-    migrate(2, &mut second_store, &mut first_store, &seal_whole_store()).unwrap();
-    let before = first_store.all();
-    assert_eq!(
-        (first_store.submit(write(1)), first_store.all()),
-        (moved, before)
-    );
-    assert!(matches!(
-        first_store.submit(write(2)),
-        CommandResult::Put { .. }
-    ));
+    migrate(1, &mut first, &mut second, &seal_m_to_t()).unwrap();
+    assert_eq!(first.submit(write(1)), moved);
+    second.put("m2", "once");
+    migrate(2, &mut second, &mut first, &seal_for_merge()).unwrap();
+    let before = first.all_items();
+    assert_eq!((first.submit(write(1)), first.all_items()), (moved, before));
+    assert!(matches!(first.submit(write(2)), CommandResult::Put { .. }));
 }
 
 #[test]
 fn only_watches_of_migrated_keys_end() {
-    let mut first_store = source();
-    let mut second_store = Log::default();
-    let revisions = [first_store.store.revision(), second_store.store.revision()];
-    migrate(1, &mut first_store, &mut second_store, &seal()).unwrap();
-    for (log, after) in [first_store, second_store].iter_mut().zip(revisions) {
+    let mut first = populated_store();
+    let mut second = Log::default();
+    let revisions = [first.store.revision(), second.store.revision()];
+    migrate(1, &mut first, &mut second, &seal_m_to_t()).unwrap();
+    for (log, after) in [first, second].iter_mut().zip(revisions) {
         log.put("b", "next");
-        let read = |prefix: &[u8]| Watch::new(Keys::prefix(prefix), after).read(&log.store, 99);
+        let read =
+            |prefix: &[u8]| Watch::new(Keys::prefix(prefix), after).read(&log.store, NO_LIMIT);
         assert!(read(b"m").is_err() && read(b"").is_err());
         assert_eq!(read(b"b").unwrap().unwrap().revision, log.store.revision());
     }
 }
 
-/// A recovered range must still reject the keys that had migrated away from it (its fence).
+/// A group that lost its data is restored from a backup. `Recover` tells its new store that `m..t`
+/// had migrated away, so the store must reject those keys, both in the backup and in later writes.
 #[test]
-fn recovery_restores_the_fence() {
+fn restored_store_rejects_keys_that_had_moved() {
     let import = |log: &mut Log, step| log.submit(Command::Import { id: 1, step });
     let add = |key: &[u8]| ImportStep::Add {
         leases: Vec::new(),
-        items: source().store.range(key, None, 1).items,
+        items: populated_store().store.range(key, None, 1).items,
     };
     let mut log = Log::default();
     import(&mut log, ImportStep::Begin);
-    log.step(
-        3,
-        &MigrationStep::Recover {
-            moved_away: parts(),
-        },
-    )
-    .unwrap();
+    let moved_away = m_to_t();
+    log.apply_step(3, &MigrationStep::Recover { moved_away })
+        .unwrap();
     let moved = CommandResult::Rejected(StoreError::Moved);
     assert_eq!(import(&mut log, add(b"m2")), moved);
     import(&mut log, add(b"z"));
@@ -409,49 +403,48 @@ fn recovery_restores_the_fence() {
     import(&mut log, ImportStep::Finish { keys, revision });
 
     // Once the import has finished, `Recover` has no effect.
-    let gone = Vec::new();
-    log.step(4, &MigrationStep::Recover { moved_away: gone })
+    let moved_away = Vec::new();
+    log.apply_step(4, &MigrationStep::Recover { moved_away })
         .unwrap();
     assert_eq!((log.put("m2", ""), log.store.keys()), (moved, 1));
-    assert_eq!(log.step(3, &seal()), Err(StoreError::NoSuchMigration));
+    assert_eq!(
+        log.apply_step(3, &seal_m_to_t()),
+        Err(StoreError::NoSuchMigration)
+    );
     assert_eq!(log.store.last_finished_migration_id(), 3);
 }
 
 /// Migration 4 is aborted before the `Recover` step for migration 3 arrives. The store must still
 /// reject the keys that had migrated away, and must keep the higher ID.
 #[test]
-fn recovery_restores_the_fence_after_a_later_abort() {
+fn restored_store_rejects_moved_keys_after_a_later_abort() {
     let mut log = Log::default();
     let step = ImportStep::Begin;
     log.submit(Command::Import { id: 1, step });
-    log.step(4, &MigrationStep::Drop { fence: false }).unwrap();
-    log.step(
-        3,
-        &MigrationStep::Recover {
-            moved_away: parts(),
-        },
-    )
-    .unwrap();
-    assert_eq!(log.store.check_keys(&parts()[0]), Err(StoreError::Moved));
+    log.apply_step(4, &ABORT_ON_TARGET).unwrap();
+    let moved_away = m_to_t();
+    log.apply_step(3, &MigrationStep::Recover { moved_away })
+        .unwrap();
+    assert_eq!(log.store.check_keys(&m_to_t()[0]), Err(StoreError::Moved));
     assert_eq!(log.store.last_finished_migration_id(), 4);
 }
 
-/// Before request format 7, a plain revocation ends one copy of a shared lease. From then on it is
-/// rejected, and only a `Release` that names the exact lease deletes the copy.
+/// A migration copies lease 7 to another store. Before request format 7, `RevokeLeases` then ends
+/// only the local copy. From format 7 on it is rejected, and only a `Release` deletes the copy.
 #[test]
 fn from_format_7_on_a_shared_lease_is_only_released_by_its_mark() {
     let revoke = Command::RevokeLeases { leases: vec![7] };
-    let mut old = source();
-    old.step(1, &seal()).unwrap();
+    let mut old = populated_store();
+    old.apply_step(1, &seal_m_to_t()).unwrap();
     assert!(matches!(
         old.submit(revoke.clone()),
         CommandResult::LeasesRevoked { count: 1, .. }
     ));
 
-    let mut log = source();
+    let mut log = populated_store();
     let entry = Request::from(Command::Migration {
         id: 1,
-        step: seal(),
+        step: seal_m_to_t(),
     })
     .encode();
     log.append(Request::upgrade_format(&entry, LEASE_LOG_VERSION).unwrap());
@@ -460,8 +453,10 @@ fn from_format_7_on_a_shared_lease_is_only_released_by_its_mark() {
         CommandResult::Rejected(StoreError::Sealed)
     );
     let lease = log.store.shared_lease(7).unwrap();
-    // The mark tells a copy from an unrelated lease with the same ID.
-    for (mark, remains) in [(!lease.mark, true), (lease.mark, false)] {
+    // A `Release` names the lease by its ID and its mark, the number that all its copies share.
+    // With another mark it means an unrelated lease, so the attached key `a` remains.
+    let other_mark = !lease.mark;
+    for (mark, remains) in [(other_mark, true), (lease.mark, false)] {
         let step = LeaseStep::Release;
         let leases = vec![SharedLease { mark, ..lease }];
         log.submit(Command::SharedLeases { step, leases });
@@ -473,11 +468,11 @@ fn from_format_7_on_a_shared_lease_is_only_released_by_its_mark() {
 /// rejection, and changes nothing.
 #[test]
 fn a_voided_sequence_is_never_executed() {
-    let mut log = source();
-    let session = log.open();
+    let mut log = populated_store();
+    let session = log.open_session();
     for command in [Command::void(), Command::put("late", "")] {
         let result = log.submit(Request::tagged(session, 1, command));
         assert_eq!(result, CommandResult::Rejected(StoreError::NoSuchMigration));
     }
-    assert_eq!(log.all(), source().all());
+    assert_eq!(log.all_items(), populated_store().all_items());
 }

@@ -13,9 +13,11 @@ use crate::generators::GeneratedRequest;
 
 #[derive(Clone, Default)]
 pub struct Model {
-    /// The changes of each revision, starting with revision 2.
+    /// The changes of each revision, starting with revision 2: a key with its new version, or with
+    /// `None` if it was deleted.
     pub changes: Vec<Vec<(Payload, Option<KeyValue>)>>,
     pub compacted: u64,
+    /// The TTL of each lease.
     pub leases: BTreeMap<i64, u64>,
     /// The responses of each open session, by sequence number.
     pub sessions: BTreeMap<u64, BTreeMap<u64, CommandResult>>,
@@ -43,7 +45,8 @@ impl Model {
         self.at(self.revision())
     }
 
-    /// Puts (`Some`) or deletes (`None`) a key at `revision`. Returns the previous version.
+    /// At `revision`, sets a key `to` a (value, lease), or deletes it if that is `None`. Returns
+    /// the previous version.
     fn change(
         &mut self,
         revision: u64,
@@ -128,21 +131,20 @@ impl Model {
             item.as_ref()
                 .is_some_and(|item| compare.keys.contains(&item.key))
         });
+        // An empty interval is compared as one missing key.
         if items.is_empty() {
             items.push(None);
         }
         items.into_iter().all(|item| {
             let number = |of: fn(&KeyValue) -> i64| item.as_ref().map_or(0, of);
-            // A value comparison is reduced to two numbers that are in the same order as the
-            // values.
+            // For a value, `cmp` gives -1, 0 or 1, which is then compared with 0.
             let (left, right) = match &compare.target {
                 Target::Version(n) => (number(|item| item.version as i64), *n),
                 Target::CreateRevision(n) => (number(|item| item.create_revision as i64), *n),
                 Target::ModRevision(n) => (number(|item| item.mod_revision as i64), *n),
                 Target::Lease(n) => (number(|item| item.lease), *n),
                 Target::Value(value) => match &item {
-                    Some(item) if item.value < *value => (0, 1),
-                    Some(item) => (i64::from(item.value > *value), 0),
+                    Some(item) => (item.value.cmp(value) as i64, 0),
                     None => return false,
                 },
             };
@@ -236,6 +238,7 @@ impl Model {
         };
         let last = results.keys().last().copied().unwrap_or(0);
         if tag.sequence <= last || tag.sequence == 0 {
+            // Only the result of the latest request is cached.
             let kept = results
                 .get(&tag.sequence)
                 .filter(|_| tag.sequence == last)
@@ -251,6 +254,7 @@ impl Model {
 
     fn execute(&mut self, index: u64, command: &Command, detail: Detail) -> CommandResult {
         let mut result = self.command(index, command);
+        // With `Detail::Revisions`, the returned key has an empty value.
         if let (
             Detail::Revisions,
             CommandResult::Put {
@@ -325,9 +329,10 @@ impl Model {
             Command::Compact { revision } => {
                 let newest = self.revision();
                 let compacted = self.compacted;
+                // Like etcd, accept even revision 0 until the first compaction.
                 if *revision > newest {
                     CommandResult::Rejected(StoreError::Future { revision: newest })
-                } else if *revision <= compacted && (*revision, compacted) != (0, 0) {
+                } else if compacted > 0 && *revision <= compacted {
                     let revision = compacted;
                     CommandResult::Rejected(StoreError::Compacted { revision })
                 } else {
@@ -336,6 +341,7 @@ impl Model {
                 }
             }
             Command::GrantLease { lease, seconds } => {
+                // For ID 0, the store chooses the first free ID from the log index on.
                 let chosen = (index as i64..).find(|id| !self.leases.contains_key(id));
                 let lease = if *lease == 0 {
                     chosen.expect("an ID is free")
@@ -376,6 +382,7 @@ impl Model {
 pub fn run(program: &[Command]) -> (Log, Model) {
     let mut log = Log::default();
     let mut model = Model::default();
+    // This compacts nothing, but its request format enables MVCC.
     log.submit(Command::Compact { revision: 0 });
     assert!(log.store.keeps_versions());
     for command in program {

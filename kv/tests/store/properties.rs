@@ -3,9 +3,9 @@
 use proptest::prelude::*;
 use raftwerk_kv::{Change, Command, KeyValue, Keys, Payload, Range, Request, Store, StoreError};
 
-use crate::Log;
 use crate::generators::{basic_command, detail, program, range, steps};
 use crate::model::{run, run_steps};
+use crate::{Log, NO_LIMIT};
 
 /// Replays a log on a replica that restarts from a snapshot after `snapshot_at` entries.
 fn assert_snapshot_changes_nothing(log: &Log, snapshot_at: usize) {
@@ -44,7 +44,7 @@ proptest! {
                 prop_assert_eq!(page.more, expected.len() > limit);
             }
         }
-        let changes = store.changes_after(0, usize::MAX).unwrap().items;
+        let changes = store.changes_after(0, NO_LIMIT).unwrap().items;
         let reported = changes.iter().map(|change| match change {
             Change::Put(item) => (item.key.clone(), Some(item.clone())),
             Change::Deleted { key, .. } => (key.clone(), None),
@@ -74,15 +74,15 @@ proptest! {
     #[test]
     fn retry_returns_cached_result(steps in steps(), command in basic_command()) {
         let mut log = run_steps(&steps).0;
-        let session = log.open();
+        let session = log.open_session();
         let request = Request::tagged(session, 1, command);
         let result = log.submit(request.clone());
         prop_assume!(request.command != Command::CloseSession { session });
-        let before = (log.store.revision(), log.store.range(b"", None, 99));
+        let before = (log.store.revision(), log.store.range(b"", None, NO_LIMIT));
         for _ in 0..3 {
             prop_assert_eq!(log.submit(request.clone()), result.clone());
         }
-        prop_assert_eq!((log.store.revision(), log.store.range(b"", None, 99)), before);
+        prop_assert_eq!((log.store.revision(), log.store.range(b"", None, NO_LIMIT)), before);
     }
 
     /// Replacing any one log entry with a different one changes the running digest.
@@ -132,6 +132,7 @@ proptest! {
                 };
                 (change.revision(), change.key().clone(), item)
             }).collect();
+            // The first write is revision 2.
             let expected = (2..).zip(&model.changes).filter(|(revision, _)| *revision > after);
             let expected: Vec<(u64, Payload, Option<KeyValue>)> = expected
                 .flat_map(|(revision, all)| {
@@ -139,11 +140,14 @@ proptest! {
                 })
                 .collect();
             prop_assert!(expected.starts_with(&reported));
-            let next = expected.get(reported.len()).map(|next| next.0);
+            let next = expected.get(reported.len()).map(|(revision, ..)| *revision);
             prop_assert_eq!(found.more, next.is_some());
             // The next page must not continue this page's last revision.
-            prop_assert_ne!(next, reported.last().map(|last| last.0).or(Some(0)));
-            prop_assert!(reported.len() <= limit || reported[0].0 == reported[reported.len() - 1].0);
+            let first_revision = reported.first().map_or(0, |(revision, ..)| *revision);
+            let last_revision = reported.last().map_or(0, |(revision, ..)| *revision);
+            prop_assert_ne!(next, Some(last_revision));
+            // Only a single revision may exceed the limit.
+            prop_assert!(reported.len() <= limit || first_revision == last_revision);
         }
         let leases: Vec<(i64, u64)> = store.leases().map(|lease| (lease.id, lease.seconds)).collect();
         prop_assert!(leases.iter().copied().eq(model.leases.clone()));
@@ -172,13 +176,15 @@ proptest! {
         if revision > 1 {
             prop_assert_eq!(new.store.read(&past), Err(StoreError::Compacted { revision }));
         }
+        // Apply the same command to both stores. Only `new` gets it in format 4, which enables
+        // MVCC.
         let entry = Request::from(command).encode_with(detail);
         let upgraded = Request::upgrade_format(&entry, 4).unwrap();
         prop_assert_eq!(Request::upgrade_format(&upgraded, 4), None);
         let mut old = old;
         prop_assert_eq!(new.append(upgraded), old.append(entry));
         prop_assert!(new.store.keeps_versions() && !old.store.keeps_versions());
-        prop_assert_eq!(new.store.range(b"", None, 99), old.store.range(b"", None, 99));
+        prop_assert_eq!(new.store.range(b"", None, NO_LIMIT), old.store.range(b"", None, NO_LIMIT));
         prop_assert!(new.store.sessions().eq(old.store.sessions()));
         let range_at_upgrade = Range { revision, ..Range::of(Keys::all()) };
         prop_assert!(new.store.read(&range_at_upgrade).is_ok());

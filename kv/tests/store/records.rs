@@ -3,8 +3,8 @@
 use crate::{Log, bytes};
 use raftwerk_kv::{Command, Keys, Operation, Put, Range, Request, Store, Transaction};
 
-/// Each row has a command, the store size afterwards, and the records as
-/// `{key}{revision}.{position}`.
+/// A record is a change that etcd's `HashKV` covers. Its position is its index among the changes of
+/// its revision.
 #[test]
 fn size_and_positions_survive_compactions_and_snapshots() {
     let put = |key| {
@@ -20,10 +20,14 @@ fn size_and_positions_survive_compactions_and_snapshots() {
         ..Transaction::default()
     };
     let mut log = Log::default();
+    // Settings switch the store to a snapshot version that holds positions.
     log.submit(Request::from(Command::SetSettings {
         expect: 0,
         value: bytes(""),
     }));
+    // Each row has a command, and the size and records of the store afterwards. The size counts
+    // current and superseded keys and values. The record `a2.1` is the change of `a` at revision 2,
+    // in position 1.
     for (command, size, records) in [
         (Command::Transaction(three_puts), 9, "c2.0 a2.1 b2.2"),
         (
@@ -57,6 +61,7 @@ fn size_and_positions_survive_compactions_and_snapshots() {
     }
 }
 
+/// A key that is the same in the snapshot and in the store that it replaces is not allocated again.
 #[test]
 fn a_snapshot_shares_what_the_older_store_has() {
     let mut log = Log::default();
@@ -96,13 +101,15 @@ fn every_revision_of_a_long_history_is_read_as_it_was() {
     };
     let mut states = Vec::new();
     for step in 0..600_u64 {
-        // Overwrite a few keys many times, with an occasional burst of deletes.
+        // Overwrite a few keys many times, with an occasional burst of deletes. Squares modulo 7
+        // give the keys 0, 1, 2 and 4.
         let key = (step * step % 7).to_string();
         log.submit(Request::from(match step % 151 {
             100..110 | 115 => Command::delete(key),
             _ => Command::put(key, step.to_string()),
         }));
-        states.push((log.store.revision(), read(&log.store, 0)));
+        let current = 0;
+        states.push((log.store.revision(), read(&log.store, current)));
     }
     for oldest in [2, 333] {
         log.submit(Request::from(Command::Compact { revision: oldest }));

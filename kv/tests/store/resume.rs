@@ -1,6 +1,6 @@
 //! Watches that resume from a compacted revision.
 
-use crate::{Log, bytes};
+use crate::{Log, NO_LIMIT, bytes};
 use proptest::prelude::*;
 use raftwerk_kv::{
     Command, Event, ImportStep, Keys, LEASE_LOG_VERSION, MigrationStep, Operation, Put, Request,
@@ -24,13 +24,14 @@ impl Log {
     }
 
     /// Whether a watch of `prefix` that has read up to the compacted revision `after` can continue.
-    fn resumes(&self, prefix: &str, after: u64) -> bool {
+    fn can_resume_after(&self, prefix: &str, after: u64) -> bool {
         let watch = Watch::new(Keys::prefix(prefix.as_bytes()), after);
         assert!(watch.check(&self.store).is_err());
         watch.resume(&self.store).is_some()
     }
 
-    /// Compacts the current revision away, and returns it.
+    /// Writes an unrelated key and compacts at that write, which discards the changes of the
+    /// current revision. Returns that discarded revision.
     fn compact_past_current(&mut self) -> u64 {
         let revision = self.store.revision();
         self.put("other", "v");
@@ -53,14 +54,16 @@ impl Log {
     }
 }
 
-fn new_log() -> Log {
+/// An empty store in request format 7, from which on a store keeps a summary of the deletions that
+/// compaction has removed. A watch needs that summary to resume.
+fn empty_store() -> Log {
     let mut log = Log::default();
     log.compact_and_reload(0);
     log
 }
 
 fn events(mut watch: Watch, store: &Store) -> Vec<Event> {
-    let updates = std::iter::from_fn(|| watch.read(store, usize::MAX).expect("not compacted"));
+    let updates = std::iter::from_fn(|| watch.read(store, NO_LIMIT).expect("not compacted"));
     updates.flat_map(|update| update.events).collect()
 }
 
@@ -74,7 +77,8 @@ proptest! {
         [is_prefix, puts, deletes, previous] in any::<[bool; 4]>(),
         padding in prop::sample::select(vec![0, 200]),
     ) {
-        let mut log = new_log();
+        let mut log = empty_store();
+        // Long keys are tried too, because the summary of deletions accounts for their size.
         let padded = |key: &str| "x".repeat(padding) + key;
         for (key, is_put) in writes {
             match is_put {
@@ -111,10 +115,11 @@ proptest! {
     }
 }
 
-/// Enough deletions to overflow the summary, which then merges intervals.
+/// A store keeps a bounded summary of the deletions that compaction has removed. 10,000 deletions
+/// overflow it, so it merges neighboring keys into intervals.
 #[test]
 fn a_full_summary_keeps_every_deletion_and_spares_other_prefixes() {
-    let mut log = new_log();
+    let mut log = empty_store();
     log.put("config/a", "v");
     // Distinct keys under two prefixes. Multiplying modulo a prime scatters their order.
     let key = |n: u64| {
@@ -131,32 +136,37 @@ fn a_full_summary_keeps_every_deletion_and_spares_other_prefixes() {
     log.put("z", "v");
     log.compact_and_reload(log.store.revision());
     assert!(log.store.encode().len() < 100_000);
-    assert!(log.resumes("config/", 1) && log.resumes("absent", 1));
-    // Key `n` was put at revision `2n + 3` and deleted at `2n + 4`.
-    assert!((0..10_000).all(|n| !log.resumes(&key(n), 2 * n + 2)));
-    // A merged interval cannot tell which of its keys were deleted. It must neither skip nor invent an event.
+    assert!(log.can_resume_after("config/", 1) && log.can_resume_after("absent", 1));
+    // A watch that starts at the put of a key has missed its deletion, so it must not resume.
+    let put_revision = |n: u64| 2 * n + 3;
+    assert!((0..10_000).all(|n| !log.can_resume_after(&key(n), put_revision(n) - 1)));
+    // Now start each watch at the deletion, once for the deleted key and once for a neighbor that
+    // never existed. A merged interval cannot tell the two apart, and then the watch is cancelled.
+    // A watch that does resume must neither miss the deletion nor invent one.
     let mut cancelled = 0;
     for n in 0..10_000 {
-        for (key, expected) in [(key(n), 1), (key(n) + "/absent", 0)] {
-            match Watch::new(Keys::One(bytes(&key)), 2 * n + 3).resume(&log.store) {
-                Some(watch) => assert_eq!(events(watch, &log.store).len(), expected),
+        for (key, event_count) in [(key(n), 1), (key(n) + "/absent", 0)] {
+            match Watch::new(Keys::One(bytes(&key)), put_revision(n)).resume(&log.store) {
+                Some(watch) => assert_eq!(events(watch, &log.store).len(), event_count),
                 None => cancelled += 1,
             }
         }
     }
+    // Some of the 20,000 watches are cancelled, but not all.
     assert!((1..20_000).contains(&cancelled));
 }
 
-/// `resumes(prefix, after)` tells whether a watch that has read up to the compacted revision
-/// `after` can continue. It can only if its keys provably have not changed since.
+/// A watch can resume from a compacted revision only if its keys provably have not changed since. A
+/// migration or a restore changes keys without events.
 #[test]
 fn no_watch_resumes_across_a_restore_or_a_migration_of_its_keys() {
-    let mut log = new_log();
+    let mut log = empty_store();
     for key in ["deleted", "idle", "moved"] {
         log.put(key, "v");
     }
     log.put("other", "v");
     log.delete("deleted");
+    // Start migrating the key `moved` to another store.
     let step = MigrationStep::Seal {
         parts: vec![Keys::prefix(b"m")],
         retires_source: false,
@@ -166,25 +176,29 @@ fn no_watch_resumes_across_a_restore_or_a_migration_of_its_keys() {
     // The three keys were written by revision 4. Only `idle` was neither deleted nor migrated
     // since.
     assert_eq!(
-        ["deleted", "idle", "moved"].map(|key| log.resumes(key, 4)),
+        ["deleted", "idle", "moved"].map(|key| log.can_resume_after(key, 4)),
         [false, true, false]
     );
     let migrated = log.compact_past_current();
-    assert!(log.resumes("moved", migrated - 1) && !log.resumes("moved", migrated - 2));
+    // A watch may start at the revision to which the migration skipped, but no earlier.
+    assert!(log.can_resume_after("moved", migrated - 1));
+    assert!(!log.can_resume_after("moved", migrated - 2));
     // A restore skips to revision 100, and nothing is known about earlier changes.
     log.store.skip_to(100);
     log.compact_past_current();
-    assert!(log.resumes("idle", 99) && !log.resumes("idle", 98));
-    assert!(!log.resumes("idle", 4));
+    assert!(log.can_resume_after("idle", 99) && !log.can_resume_after("idle", 98));
+    assert!(!log.can_resume_after("idle", 4));
     assert_eq!(
         Watch::new(Keys::One(bytes("idle")), 4).resume(&log.store),
         None
     );
 }
 
+/// One transaction puts 100 keys, and is then compacted. A watch that resumes at that revision must
+/// get the same updates, of about 1,000 bytes each, as on an uncompacted store.
 #[test]
 fn a_large_first_revision_is_rebuilt_in_fragments() {
-    let mut log = new_log();
+    let mut log = empty_store();
     log.put_all("a", 0..100, None);
     let watch = Watch::new(Keys::prefix(b"a"), 1);
     let mut original = watch.clone();
@@ -201,11 +215,11 @@ fn a_large_first_revision_is_rebuilt_in_fragments() {
     assert_eq!(resumed.read(&log.store, 1_000), Ok(None));
 }
 
-/// One revocation deletes more keys than the store records individually. Watches of other prefixes
-/// can still resume after the compaction.
+/// One revocation deletes 132,000 keys, but a compaction records only 131,072 deletions
+/// individually. Watches of other prefixes can still resume after the compaction.
 #[test]
 fn a_mass_deletion_spares_other_prefixes() {
-    let mut log = new_log();
+    let mut log = empty_store();
     log.submit(Command::GrantLease {
         lease: 7,
         seconds: 9,
@@ -215,13 +229,15 @@ fn a_mass_deletion_spares_other_prefixes() {
     }
     log.submit(Command::RevokeLeases { leases: vec![7] });
     log.compact_past_current();
-    assert!(log.resumes("config/", 1) && log.resumes("users/", 1));
-    assert!(!log.resumes("jobs/000000", 1) && !log.resumes("jobs/131999", 1));
+    assert!(log.can_resume_after("config/", 1) && log.can_resume_after("users/", 1));
+    assert!(!log.can_resume_after("jobs/000000", 1) && !log.can_resume_after("jobs/131999", 1));
 }
 
+/// The summary of compacted deletions is limited to 512 KiB, although these keys have 1.5 MB in
+/// all.
 #[test]
 fn long_keys_do_not_enlarge_the_summary() {
-    let mut log = new_log();
+    let mut log = empty_store();
     let key = |n| format!("{n:03}").repeat(5_000);
     for n in 0..100 {
         log.put(&key(n), "v");
@@ -229,14 +245,14 @@ fn long_keys_do_not_enlarge_the_summary() {
     }
     log.compact_past_current();
     assert!(log.store.encode().len() < 600_000);
-    assert!((0..100).all(|n| !log.resumes(&key(n), 1)));
+    assert!((0..100).all(|n| !log.can_resume_after(&key(n), 1)));
 }
 
 /// A watch may normally start at any future revision. After a restore (here to revision 5,000), one
 /// that is very far ahead must stem from the lost cluster, and would never see an event.
 #[test]
 fn a_watch_far_above_a_restored_store_is_cancelled() {
-    let mut log = new_log();
+    let mut log = empty_store();
     let opens = |log: &Log, after| Watch::new(Keys::all(), after).check(&log.store).is_ok();
     assert!(opens(&log, 1 << 50));
     let keys = 0;

@@ -2,7 +2,7 @@
 
 use raftwerk_kv::{CommandResult, Expect, MAX_KEY_BYTES, Payload, Store};
 
-use crate::{Log, bytes, item};
+use crate::{ExpectedItem, Log, NO_LIMIT, bytes, item};
 
 #[test]
 fn an_empty_store_is_at_one_and_the_first_write_makes_two() {
@@ -15,7 +15,7 @@ fn an_empty_store_is_at_one_and_the_first_write_makes_two() {
             previous: None
         }
     );
-    assert_eq!(log.store.get(b"x"), Some(item("x", "1", [2, 2, 1])));
+    assert_eq!(log.store.get(b"x"), Some(item("x", "1").created_at(2)));
     assert_eq!(log.store.get(b"y"), None);
 }
 
@@ -23,7 +23,7 @@ fn an_empty_store_is_at_one_and_the_first_write_makes_two() {
 fn put_of_equal_value_advances_revision() {
     let mut log = Log::default();
     log.put("x", "1");
-    let previous = Some(item("x", "1", [2, 2, 1]));
+    let previous = Some(item("x", "1").created_at(2));
     assert_eq!(
         log.put("x", "1"),
         CommandResult::Put {
@@ -31,7 +31,10 @@ fn put_of_equal_value_advances_revision() {
             previous
         }
     );
-    assert_eq!(log.store.get(b"x"), Some(item("x", "1", [2, 3, 2])));
+    assert_eq!(
+        log.store.get(b"x"),
+        Some(item("x", "1").created_at(2).modified_at(3).with_version(2))
+    );
 }
 
 #[test]
@@ -54,7 +57,7 @@ fn the_version_starts_again_after_a_delete() {
     let mut log = Log::default();
     log.put("x", "1");
     log.put("x", "2");
-    let previous = Some(item("x", "2", [2, 3, 2]));
+    let previous = Some(item("x", "2").created_at(2).modified_at(3).with_version(2));
     assert_eq!(
         log.delete("x"),
         CommandResult::Deleted {
@@ -70,13 +73,13 @@ fn the_version_starts_again_after_a_delete() {
             previous: None
         }
     );
-    assert_eq!(log.store.get(b"x"), Some(item("x", "3", [5, 5, 1])));
+    assert_eq!(log.store.get(b"x"), Some(item("x", "3").created_at(5)));
 }
 
 #[test]
 fn compare_and_set_by_absence() {
     let mut log = Log::default();
-    let created = Some(item("x", "1", [2, 2, 1]));
+    let created = Some(item("x", "1").created_at(2));
     let succeeded = CommandResult::Compared {
         succeeded: true,
         revision: 2,
@@ -102,14 +105,14 @@ fn compare_and_set_by_value() {
     };
     assert_eq!(log.cas("x", Expect::Value(bytes("")), Some("1")), nothing);
     log.put("x", "1");
-    let found = Some(item("x", "1", [2, 2, 1]));
+    let found = Some(item("x", "1").created_at(2));
     let failed = CommandResult::Compared {
         succeeded: false,
         revision: 2,
         current: found,
     };
     assert_eq!(log.cas("x", Expect::Value(bytes("2")), None), failed);
-    let changed = Some(item("x", "2", [2, 3, 2]));
+    let changed = Some(item("x", "2").created_at(2).modified_at(3).with_version(2));
     let succeeded = CommandResult::Compared {
         succeeded: true,
         revision: 3,
@@ -124,7 +127,7 @@ fn compare_and_set_by_value() {
 #[test]
 fn compare_and_set_by_revision_and_removing() {
     let mut log = Log::default();
-    let created = Some(item("x", "1", [2, 2, 1]));
+    let created = Some(item("x", "1").created_at(2));
     let succeeded = CommandResult::Compared {
         succeeded: true,
         revision: 2,
@@ -155,7 +158,7 @@ fn conditional_delete_of_absent_key_is_a_no_op() {
         current: None,
     };
     assert_eq!(log.cas("x", Expect::Absent, None), succeeded);
-    assert_eq!(log.store.changes_after(0, 9).unwrap().items, []);
+    assert_eq!(log.store.changes_after(0, NO_LIMIT).unwrap().items, []);
 }
 
 #[test]
@@ -169,9 +172,10 @@ fn an_entry_that_breaks_a_limit_or_the_format_is_a_no_op() {
         CommandResult::Malformed
     );
     assert_eq!(log.append(vec![]), CommandResult::Malformed);
-    assert_eq!(log.append(vec![2, 0, 4]), CommandResult::Malformed);
+    let without_checksum = vec![2, 0, 4];
+    assert_eq!(log.append(without_checksum), CommandResult::Malformed);
     assert_eq!(log.store.revision(), before.revision());
-    assert!(log.store.range(b"", None, 9).items == before.range(b"", None, 9).items);
+    assert!(log.store.range(b"", None, NO_LIMIT).items == before.range(b"", None, NO_LIMIT).items);
     // Malformed entries still advance the applied index and the digest.
     assert_eq!(log.store.applied(), 5);
     assert_ne!(log.store.digest(), before.digest());
@@ -183,32 +187,33 @@ fn range_paginates() {
     for key in ["a", "b", "b/1", "b/2", "b/3", "b0", "c"] {
         log.put(key, key);
     }
-    let keys = |prefix: &str, after: Option<&str>, limit| {
+    let page = |prefix: &str, after: Option<&str>, limit| {
         let page = log
             .store
             .range(prefix.as_bytes(), after.map(str::as_bytes), limit);
         assert_eq!(page.revision, 8);
         let text = |key: &Payload| String::from_utf8_lossy(key).into_owned();
         let keys: Vec<String> = page.items.iter().map(|item| text(&item.key)).collect();
-        (keys.join(" "), page.more)
+        format!("[{}] more={}", keys.join(" "), page.more)
     };
-    let found = |keys: &str, more| (keys.to_owned(), more);
-    assert_eq!(keys("", None, 100), found("a b b/1 b/2 b/3 b0 c", false));
-    assert_eq!(keys("b/", None, 2), found("b/1 b/2", true));
-    assert_eq!(keys("b/", Some("b/2"), 2), found("b/3", false));
-    assert_eq!(keys("b/", None, 3), found("b/1 b/2 b/3", false));
-    assert_eq!(keys("b/", Some("a"), 1), found("b/1", true));
-    assert_eq!(keys("b/", Some("b/"), 1), found("b/1", true));
-    assert_eq!(keys("b/", Some("c"), 1), found("", false));
-    assert_eq!(keys("b", None, 0), found("", true));
-    assert_eq!(keys("d", None, 1), found("", false));
+    // Each page has a prefix, the key after which it starts, and a limit.
+    assert_eq!(page("", None, 100), "[a b b/1 b/2 b/3 b0 c] more=false");
+    assert_eq!(page("b/", None, 2), "[b/1 b/2] more=true");
+    assert_eq!(page("b/", Some("b/2"), 2), "[b/3] more=false");
+    assert_eq!(page("b/", None, 3), "[b/1 b/2 b/3] more=false");
+    assert_eq!(page("b/", Some("a"), 1), "[b/1] more=true");
+    assert_eq!(page("b/", Some("b/"), 1), "[b/1] more=true");
+    assert_eq!(page("b/", Some("c"), 1), "[] more=false");
+    assert_eq!(page("b", None, 0), "[] more=true");
+    assert_eq!(page("d", None, 1), "[] more=false");
 }
 
 #[test]
 fn time_is_the_highest_timestamp() {
     let mut store = Store::new();
-    store.apply(1, 50, b"");
-    store.apply(4, 20, b"");
+    for (index, timestamp) in [(1, 50), (4, 20)] {
+        store.apply(index, timestamp, b"");
+    }
     assert_eq!((store.applied(), store.time()), (4, 50));
 }
 

@@ -5,13 +5,13 @@ use raftwerk_kv::{
     Request, SessionInfo, Store,
 };
 
-use crate::{Log, item};
+use crate::{ExpectedItem, Log, item};
 
 #[test]
 fn without_a_session_a_retry_executes_again() {
     let mut log = Log::default();
     log.put("x", "1");
-    let previous = Some(item("x", "1", [2, 2, 1]));
+    let previous = Some(item("x", "1").created_at(2));
     assert_eq!(
         log.put("x", "1"),
         CommandResult::Put {
@@ -24,7 +24,7 @@ fn without_a_session_a_retry_executes_again() {
 #[test]
 fn retry_returns_cached_result() {
     let mut log = Log::default();
-    let session = log.open();
+    let session = log.open_session();
     let request = Request::tagged(session, 1, Command::put("x", "1"));
     let first = log.submit(request.clone());
     assert_eq!(
@@ -37,14 +37,17 @@ fn retry_returns_cached_result() {
     // Another client writes in between; the late retry must not undo that.
     log.put("x", "2");
     assert_eq!(log.submit(request), first);
-    assert_eq!(log.store.get(b"x"), Some(item("x", "2", [2, 3, 2])));
+    assert_eq!(
+        log.store.get(b"x"),
+        Some(item("x", "2").created_at(2).modified_at(3).with_version(2))
+    );
     assert_eq!(log.store.revision(), 3);
 }
 
 #[test]
 fn duplicates_are_detected_by_sequence_only() {
     let mut log = Log::default();
-    let session = log.open();
+    let session = log.open_session();
     let first = log.submit(Request::tagged(session, 1, Command::put("x", "1")));
     assert_eq!(
         log.submit(Request::tagged(session, 1, Command::delete("x"))),
@@ -56,7 +59,7 @@ fn duplicates_are_detected_by_sequence_only() {
 #[test]
 fn an_older_sequence_is_stale_and_does_nothing() {
     let mut log = Log::default();
-    let session = log.open();
+    let session = log.open_session();
     log.submit(Request::tagged(session, 1, Command::put("x", "1")));
     log.submit(Request::tagged(session, 5, Command::put("x", "5")));
     for sequence in [0, 1, 4] {
@@ -69,7 +72,7 @@ fn an_older_sequence_is_stale_and_does_nothing() {
 #[test]
 fn sequence_zero_is_never_executed() {
     let mut log = Log::default();
-    let session = log.open();
+    let session = log.open_session();
     let zero = Request::tagged(session, 0, Command::put("x", "1"));
     assert_eq!(log.submit(zero), CommandResult::StaleSequence { last: 0 });
     assert_eq!(log.store.keys(), 0);
@@ -78,7 +81,7 @@ fn sequence_zero_is_never_executed() {
 #[test]
 fn an_unknown_session_does_nothing() {
     let mut log = Log::default();
-    let session = log.open();
+    let session = log.open_session();
     let unknown = Request::tagged(session + 7, 1, Command::put("x", "1"));
     assert_eq!(log.submit(unknown), CommandResult::UnknownSession);
     assert_eq!(
@@ -101,7 +104,7 @@ fn an_unknown_session_does_nothing() {
 #[test]
 fn a_session_may_close_itself_and_open_another() {
     let mut log = Log::default();
-    let session = log.open();
+    let session = log.open_session();
     let open = Request::tagged(session, 1, Command::OpenSession);
     assert_eq!(
         log.submit(open.clone()),
@@ -114,16 +117,18 @@ fn a_session_may_close_itself_and_open_another() {
     assert_eq!(log.store.sessions().count(), 2);
     let close = Request::tagged(session, 2, Command::CloseSession { session });
     assert_eq!(log.submit(close.clone()), CommandResult::SessionClosed);
+    // The cached result is gone with the session.
     assert_eq!(log.submit(close), CommandResult::UnknownSession);
 }
 
 #[test]
 fn the_sessions_report_their_last_use() {
     let mut log = Log::default();
-    let a = log.open();
-    let b = log.open();
+    let a = log.open_session();
+    let b = log.open_session();
     log.submit(Request::tagged(a, 3, Command::delete("x")));
     log.submit(Request::tagged(a, 3, Command::delete("x")));
+    // The retry is entry 4, and counts as a use. `b` was last used when entry 2 opened it.
     let all: Vec<SessionInfo> = log.store.sessions().collect();
     let info = |id, last_sequence, last_used| SessionInfo {
         id,
@@ -136,7 +141,7 @@ fn the_sessions_report_their_last_use() {
 #[test]
 fn cached_result_survives_snapshot() {
     let mut log = Log::default();
-    let session = log.open();
+    let session = log.open_session();
     let request = Request::tagged(session, 1, Command::put("x", "1"));
     let first = log.submit(request.clone());
     log.store = Store::decode(&log.store.encode()).unwrap();
@@ -147,12 +152,12 @@ fn cached_result_survives_snapshot() {
 #[test]
 fn least_recently_used_session_is_evicted() {
     let mut log = Log::default();
-    let all: Vec<u64> = (0..MAX_SESSIONS).map(|_| log.open()).collect();
+    let all: Vec<u64> = (0..MAX_SESSIONS).map(|_| log.open_session()).collect();
     assert_eq!(log.store.sessions().count(), MAX_SESSIONS);
-    // The first is used again, so the second and third are now the oldest. A retry counts as a use.
+    // The first session is used again, so the second and third are now the oldest.
     log.submit(Request::tagged(all[0], 1, Command::put("x", "1")));
-    let fresh = log.open();
-    let other = log.open();
+    let fresh = log.open_session();
+    let other = log.open_session();
     assert_eq!(log.store.sessions().count(), MAX_SESSIONS);
     let ids: Vec<u64> = log.store.sessions().map(|session| session.id).collect();
     assert!(ids.contains(&all[0]) && ids.contains(&fresh) && ids.contains(&other));
@@ -163,12 +168,13 @@ fn least_recently_used_session_is_evicted() {
     assert_eq!(Store::decode(&full).unwrap(), log.store);
 }
 
-/// Writes large values in separate sessions; each replaces the one before. Returns the sessions.
+/// Opens `count` sessions, each of which overwrites a 1 MiB value of `x`. The result that the
+/// session caches has the previous value, unless `detail` omits it. Returns the sessions.
 fn replace_large_values(log: &mut Log, count: u64, detail: Detail) -> Vec<u64> {
     let large = "v".repeat(MAX_VALUE_BYTES);
     log.put("x", &large);
     let replace = |_| {
-        let session = log.open();
+        let session = log.open_session();
         let request = Request::tagged(session, 1, Command::put("x", &large));
         log.submit_with(&request, detail);
         session
@@ -176,12 +182,13 @@ fn replace_large_values(log: &mut Log, count: u64, detail: Detail) -> Vec<u64> {
     (0..count).map(replace).collect()
 }
 
+/// Repeats sequence number 1 of a session, which returns the cached result whatever the command is.
 fn retry(log: &mut Log, session: u64) -> CommandResult {
     log.submit(Request::tagged(session, 1, Command::delete("x")))
 }
 
-/// Each session caches the 1 MiB value that its put replaced. Two more than fit evict the two
-/// oldest results, whose retries are then stale.
+/// Each session caches the 1 MiB value that its put replaced. There are two sessions more than the
+/// cache can hold, so the two oldest results are evicted, and their retries are stale.
 #[test]
 fn total_cached_values_are_bounded() {
     let fit = MAX_SESSION_CACHE_BYTES / MAX_VALUE_BYTES as u64;
@@ -202,7 +209,8 @@ fn total_cached_values_are_bounded() {
             ));
         }
     }
-    // A store that was read from a snapshot continues with the same count.
+    // A store that was loaded from a snapshot must count the same cached bytes, and so evict the
+    // same results on the next request.
     let mut copy = Store::decode(&log.store.encode()).expect("its own bytes");
     assert_eq!(copy, log.store);
     let next = Request::tagged(sessions[0], 2, Command::delete("x")).encode_with(Detail::Value);

@@ -1,6 +1,6 @@
 //! Request format 5: settings and long values.
 
-use crate::{Log, bytes};
+use crate::{Log, bytes, relabel_as_format, snapshot_version};
 use raftwerk_kv::{Command, CommandResult, MAX_VALUE_BYTES, Request, Store};
 
 #[test]
@@ -29,24 +29,20 @@ fn settings_change_by_comparison_and_leave_the_revision_alone() {
 #[test]
 fn only_a_long_value_needs_the_new_formats() {
     let mut log = Log::default();
-    // Each case has a value length, and the request and snapshot formats that it needs. Both
-    // formats are in the first byte of the encoding.
-    for (length, request, snapshot) in [(MAX_VALUE_BYTES, 2, 1), (MAX_VALUE_BYTES + 1, 5, 3)] {
+    for (length, request_format, snapshot_format) in
+        [(MAX_VALUE_BYTES, 2, 1), (MAX_VALUE_BYTES + 1, 5, 3)]
+    {
         log.put("key", &"v".repeat(length));
         assert_eq!(log.store.get(b"key").unwrap().value.len(), length);
-        let state = log.store.encode();
-        assert_eq!(
-            (log.entries.last().unwrap()[0], state[0]),
-            (request, snapshot)
-        );
-        assert_eq!(Store::decode(&state).unwrap(), log.store);
+        let entry = log.entries.last().unwrap();
+        assert_eq!(Request::version_of(entry), request_format);
+        assert_eq!(snapshot_version(&log.store), snapshot_format);
+        assert_eq!(Store::decode(&log.store.encode()).unwrap(), log.store);
     }
-    // Relabel the entry as format 4, with a new checksum.
-    let mut older = log.entries.pop().unwrap();
-    older.truncate(older.len() - 4);
-    older[0] = 4;
+    // Format 4 must reject the entry with the long value.
+    let entry = log.entries.pop().unwrap();
     assert_eq!(
-        log.append(Request::with_checksum(older)),
+        log.append(relabel_as_format(&entry, 4)),
         CommandResult::Malformed
     );
 }

@@ -8,7 +8,7 @@ use raftwerk_kv::{
 
 use crate::generators::keys;
 use crate::model::{Model, run};
-use crate::{Log, bytes, item};
+use crate::{ExpectedItem, Log, ONE_EVENT, bytes, item};
 
 /// A watch with a host that reads only when it was woken.
 struct Reader {
@@ -22,6 +22,7 @@ struct Reader {
 impl Reader {
     fn new(id: u64, watch: Watch, model: &Model) -> Reader {
         let mut expected = Vec::new();
+        // The first write is revision 2.
         let all = (2..).zip(&model.changes);
         for (revision, changes) in all.filter(|(revision, _)| *revision > watch.progress()) {
             for (key, item) in changes.iter().filter(|(key, _)| watch.keys.contains(key)) {
@@ -56,8 +57,8 @@ impl Reader {
                 watchers.wait(self.id, &self.watch);
                 self.asleep = true;
             }
-            // An update exceeds `limit` by at most its last event, and is a fragment only if it is
-            // full.
+            // An update exceeds `limit` by at most its last event. It may end in the middle of a
+            // revision (as a fragment) only once it has reached `limit`.
             Ok(Some(update)) => {
                 let (_, before_last) = update.events.split_last().expect("an event");
                 assert!(before_last.iter().map(Event::bytes).sum::<usize>() <= limit);
@@ -65,6 +66,7 @@ impl Reader {
                 assert!(!update.fragment || size >= limit);
                 for event in update.events {
                     let mut expected = self.expected.remove(0);
+                    // Compaction has discarded the versions that the oldest revision replaced.
                     if update.revision == store.oldest_revision() {
                         expected.previous = None;
                     }
@@ -78,6 +80,7 @@ impl Reader {
                     self.next_revision() == Some(update.revision)
                 );
             }
+            // The reader fell behind a compaction. It gives up the lost events, and continues.
             Err(Compacted { revision }) => {
                 assert!(self.watch.progress() < revision);
                 assert_eq!(revision + 1, store.oldest_revision());
@@ -139,8 +142,9 @@ proptest! {
     fn every_event_comes_once_and_in_order(
         program in prop::collection::vec(command(), 0..50),
         watches in prop::collection::vec(watch(), 6),
-        // For each entry: whether the replica misses it and needs a snapshot, and which readers
-        // then read, from the current or the previous store.
+        // For each log entry: whether the replica misses it and later needs a snapshot, and a list
+        // of reads. Each read has a reader's index, and whether it uses the replica's store from
+        // before the entry.
         schedule in prop::collection::vec(
             (prop::bool::weighted(0.3), prop::collection::vec((0..6usize, any::<bool>()), 0..9)),
             51,
@@ -155,6 +159,7 @@ proptest! {
         let mut watchers = Watchers::default();
         for ((index, entry), (missed, reads)) in (1..).zip(&log.entries).zip(schedule) {
             leader.apply(index, 0, entry);
+            // The replica never misses the last entry, so it catches up in the end.
             if missed && index < log.store.applied() {
                 continue;
             }
@@ -166,16 +171,19 @@ proptest! {
             }
             watchers.observe(&replica);
             for (reader, reads_stale_copy) in reads {
-                readers[reader].step(&mut watchers, if reads_stale_copy { &before } else { &replica }, limit);
+                let store = if reads_stale_copy { &before } else { &replica };
+                readers[reader].step(&mut watchers, store, limit);
             }
             for id in watchers.take_due() {
                 readers[id as usize].asleep = false;
             }
             prop_assert_eq!(watchers.idle_count(), readers.iter().filter(|reader| reader.asleep).count());
+            // No reader may sleep while the replica has an event for it.
             for reader in readers.iter().filter(|reader| reader.asleep) {
                 prop_assert!(reader.next_revision().is_none_or(|next| next > replica.revision()));
             }
         }
+        // In the end, every reader must get all of its events.
         for reader in &mut readers {
             while !reader.asleep {
                 reader.step(&mut watchers, &replica, limit);
@@ -185,30 +193,37 @@ proptest! {
     }
 }
 
-/// Watch 1 is woken but does not read, so the compaction overtakes it. Watch 2's key has not
-/// changed, so it advances with the store. Each row has a command and the watch that it wakes.
+/// The slow watch of `a` is woken but does not read, so a compaction overtakes it. The key of the
+/// idle watch, `b`, does not change before the compaction, so that watch advances with the store.
 #[test]
 fn compaction_cancels_slow_but_not_idle_watch() {
     let mut log = run(&[]).0;
     let mut watchers = Watchers::default();
-    let [mut slow, mut quiet] = ["a", "b"].map(|key| Watch::new(Keys::One(bytes(key)), 1));
-    watchers.wait(1, &slow);
-    watchers.wait(2, &quiet);
-    for (command, due) in [
-        (Command::put("a", "1"), Some(1)),
+    let [mut slow, mut idle] = ["a", "b"].map(|key| Watch::new(Keys::One(bytes(key)), 1));
+    let [slow_id, idle_id] = [1, 2];
+    watchers.wait(slow_id, &slow);
+    watchers.wait(idle_id, &idle);
+    for (command, woken_watch) in [
+        (Command::put("a", "1"), Some(slow_id)),
         (Command::put("a", "2"), None),
         (Command::put("b\0", "3"), None),
         (Command::Compact { revision: 4 }, None),
-        (Command::put("b", "4"), Some(2)),
+        (Command::put("b", "4"), Some(idle_id)),
     ] {
         log.submit(command);
         watchers.observe(&log.store);
-        assert!(watchers.take_due().into_iter().eq(due));
+        assert!(watchers.take_due().into_iter().eq(woken_watch));
     }
-    watchers.resume(1, &mut slow);
-    watchers.resume(2, &mut quiet);
-    assert_eq!(slow.read(&log.store, 0), Err(Compacted { revision: 3 }));
-    assert_eq!(quiet.read(&log.store, 0).unwrap().unwrap().revision, 5);
+    watchers.resume(slow_id, &mut slow);
+    watchers.resume(idle_id, &mut idle);
+    assert_eq!(
+        slow.read(&log.store, ONE_EVENT),
+        Err(Compacted { revision: 3 })
+    );
+    assert_eq!(
+        idle.read(&log.store, ONE_EVENT).unwrap().unwrap().revision,
+        5
+    );
 }
 
 #[test]
@@ -217,7 +232,7 @@ fn watch_survives_enabling_mvcc() {
     let mut watch = Watch::new(Keys::all(), 0);
     let mut next = |log: &Log| {
         watch
-            .read(&log.store, 0)
+            .read(&log.store, ONE_EVENT)
             .unwrap()
             .unwrap()
             .events
@@ -227,11 +242,15 @@ fn watch_survives_enabling_mvcc() {
     log.put("a", "1");
     log.put("a", "2");
     assert!(!log.store.keeps_versions());
-    assert_eq!(next(&log), Change::Put(item("a", "1", [2, 2, 1])));
+    assert_eq!(next(&log), Change::Put(item("a", "1").created_at(2)));
+    // Leases came with request format 4, whose first entry also enables MVCC.
     log.submit(Command::GrantLease {
         lease: 1,
         seconds: 1,
     });
     assert!(log.store.keeps_versions());
-    assert_eq!(next(&log), Change::Put(item("a", "2", [2, 3, 2])));
+    assert_eq!(
+        next(&log),
+        Change::Put(item("a", "2").created_at(2).modified_at(3).with_version(2))
+    );
 }
