@@ -314,6 +314,7 @@ mod tests {
 
     #[test]
     fn matching_etag_returns_not_modified() {
+        // `Metadata` is borrowed from any embedded file. Only its hash matters here.
         let file = EmbeddedFile {
             data: b"<p>hi".into(),
             metadata: Files::get(INDEX)

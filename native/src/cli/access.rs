@@ -31,7 +31,8 @@ Examples:
 
 const PATH: &str = "/v1/access";
 
-/// While a range is unavailable, a node with the default timing delays its response to `enable` this long.
+/// Extra time for the `enable` request. While a range is unavailable, a node with the default timing
+/// delays its response for this long.
 const ENABLE_WAIT: Duration = Duration::from_secs(11);
 
 /// The maximum length of a password line or file.
@@ -75,8 +76,9 @@ pub fn credentials(user: Option<&str>, password_file: Option<&Path>) -> Result<H
     Ok(HeaderMap::from_iter([(header::AUTHORIZATION, value)]))
 }
 
-/// Returns `NAME:PASSWORD`, or `None` without a user. `default_file` is from the environment, which
-/// applies to many commands, so only an unused `password_file` is an error.
+/// Returns `NAME:PASSWORD`, or `None` without a user. If `user` has no password, it is read from
+/// `password_file` (the flag) or else from `default_file` (the environment variable). An unneeded
+/// flag is an error. An unneeded variable is not, because it may be set for other commands.
 fn complete_login(
     user: &str,
     password_file: Option<&Path>,
@@ -219,6 +221,7 @@ async fn list(endpoints: &Endpoints) -> Result<Output, Failure> {
     for (name, permissions) in &list.roles {
         lines.push(format!("role {}", text(name)));
         for KeyPermission { right, key, end } in permissions {
+            // As in etcd, an empty end means a single key, and a NUL byte means no upper bound.
             let keys = match end.as_str() {
                 "" => text(key),
                 "\0" => format!("from {}", text(key)),
@@ -253,6 +256,8 @@ mod tests {
         std::fs::write(&file, "\u{feff}a:b\r\n").unwrap();
         let file = Some(file.as_path());
         let missing = Some(missing.as_path());
+        // The second argument is the file from the flag, and the third is the one from the
+        // environment. The flag takes precedence.
         let expected = Ok(Some("ada:a:b".to_string()));
         assert_eq!(complete_login("ada", file, missing), expected);
         assert_eq!(complete_login("ada", None, file), expected);

@@ -124,11 +124,12 @@ pub async fn save(
     file: &Path,
     force: bool,
 ) -> Result<(BackupHeader, u64, ResponseStream), Failure> {
-    let partial = begin(file, force)?;
+    let partial = create_partial_file(file, force)?;
     let mut response = endpoints.open(path).await?;
     let bytes = download(&mut response, &mut &partial.file).await?;
     let saved = partial.finish(force).map_err(|err| Failure {
-        unknown: matches!(err, SaveError::NotSynced(_)),
+        // After `NotSynced`, the file is complete and in place, but a crash may still lose it.
+        outcome_unknown: matches!(err, SaveError::NotSynced(_)),
         ..Failure::new("backup", err.to_string())
     });
     Ok((saved?.header, bytes, response))
@@ -190,7 +191,7 @@ async fn download(response: &mut ResponseStream, writer: &mut impl Write) -> Res
 }
 
 /// Creates the temporary file for a backup, unless `target` must not be overwritten.
-pub fn begin(target: &Path, force: bool) -> Result<PartialBackup, Failure> {
+pub fn create_partial_file(target: &Path, force: bool) -> Result<PartialBackup, Failure> {
     let file_name = target.display();
     if target.exists() && !target.is_file() {
         let message = format!(

@@ -202,10 +202,12 @@ impl Load<'_> {
         {
             return None;
         }
+        // A request that is overdue has waited for a free client, which counts as latency.
         if due <= now {
             return Some((number, due));
         }
-        // The timer can fire a millisecond late, which must not count as server latency.
+        // The timer can fire a millisecond late, which must not count as server latency. So the
+        // latency is measured from the wake-up instead of from `due`.
         sleep_until(due).await;
         Some((number, Instant::now()))
     }

@@ -111,7 +111,8 @@ impl Settings {
         let is_node = args
             .get(1)
             .is_some_and(|subcommand| subcommand == "node" || subcommand == "config");
-        // Nodes started by `play` must not inherit settings meant for another node.
+        // `play` starts its nodes with `--exit-with-parent`. They inherit its environment, whose
+        // settings are meant for another node.
         if !is_node || args.iter().any(|word| word == "--exit-with-parent") {
             return Ok(Self::default());
         }
@@ -235,6 +236,8 @@ impl Setting {
         if self.source != Source::Default {
             return Ok(());
         }
+        // A flag with an optional value can be switched on or off with `true` or `false`, which
+        // the flag's own parser would reject.
         if self.toggles_optional_flag(&value) {
             self.value = Some(value);
             self.source = source;
@@ -244,6 +247,7 @@ impl Setting {
         let validator = Arg::new("value")
             .value_parser(self.flag.get_value_parser().clone())
             .value_delimiter(self.flag.get_value_delimiter());
+        // The first argument is the program name, and `--` lets the value begin with a dash.
         let args = ["".into(), "--".into(), value.clone()];
         if let Err(error) = Command::new("").arg(validator).try_get_matches_from(args) {
             let message = match error.source() {
@@ -262,7 +266,8 @@ impl Setting {
         !self.flag.get_action().takes_values()
     }
 
-    /// Whether `value` is a boolean that toggles a flag with an optional value.
+    /// Whether `value` is `true` or `false` and the flag's value is optional. For example,
+    /// `etcd-listen = true` means a bare `--etcd-listen`, and `false` omits the flag.
     fn toggles_optional_flag(&self, value: &OsStr) -> bool {
         let is_optional = self
             .flag

@@ -46,6 +46,7 @@ fn campaign() -> ArgGroup {
 pub fn run(flags: &ElectFlags) -> ExitCode {
     match &flags.value {
         Some(value) => lock::run(&flags.name, value.as_bytes(), &flags.hold),
+        // Without a value, only show the leader.
         None => super::run_streaming(
             &flags.hold.client_flags,
             CommandKind::Write,

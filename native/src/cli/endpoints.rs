@@ -40,9 +40,11 @@ const REPORT_DELAY: Duration = Duration::from_secs(2);
 /// one before it rejects the request.
 const LAST_ATTEMPT_MARGIN: Duration = LEADERLESS_TIMEOUT.saturating_add(Duration::from_millis(500));
 
-/// Errors that a retry would only repeat, although the request had no effect.
+/// Errors that a retry would only repeat, although the request had no effect: a leadership transfer
+/// has timed out, or its target is recovering from log corruption.
 const PERMANENT_ERRORS: [ErrorKind; 2] = [ErrorKind::TimeLimit, ErrorKind::Suspect];
-/// Errors of a node that needs operator action. Only another node can serve the request.
+/// Errors of a node that was removed, has lost its data, or has stopped after a fatal error. Only
+/// another node can serve the request.
 const NODE_ERRORS: [ErrorKind; 3] = [ErrorKind::Removed, ErrorKind::EmptyDisk, ErrorKind::Fenced];
 
 /// The endpoints of one command.
@@ -329,7 +331,9 @@ impl Endpoints {
         } else {
             self.effect
         };
-        // Leave time for another node, but let this one report that it has no leader.
+        // If the request can be repeated at another endpoint, this attempt gets only half of the
+        // remaining time, in case its node hangs. It still gets `LAST_ATTEMPT_MARGIN`, which a node
+        // without a leader needs to send its rejection.
         let remaining = if effect != Effect::Write && self.urls.len() > 1 {
             (remaining / 2).max(LAST_ATTEMPT_MARGIN).min(remaining)
         } else {
@@ -355,9 +359,9 @@ impl Endpoints {
                 (Failure::new("bad_answer", err.to_string()), true, false)
             }
         };
-        failure.unknown = may_have_executed && effect != Effect::Read;
+        failure.outcome_unknown = may_have_executed && effect != Effect::Read;
         // A write that may have been executed is retried only if it is idempotent.
-        if is_transient && !(failure.unknown && effect == Effect::Write) {
+        if is_transient && !(failure.outcome_unknown && effect == Effect::Write) {
             Attempt::Retry(failure)
         } else {
             Attempt::Failed(failure)
@@ -415,7 +419,8 @@ fn had_no_effect(status: StatusCode) -> bool {
 
 /// Whether a write may have taken effect despite this error response.
 fn may_have_executed(response: &Response) -> bool {
-    // Only a node can rule it out. A proxy may have forwarded the write before it gave up.
+    // After a 5xx status, only a Raftwerk error body can prove that nothing was written. A proxy may
+    // have forwarded the write before it gave up. `Timeout` means that only a read has timed out.
     let is_ruled_out = problem(response).is_some_and(|problem| {
         had_no_effect(response.status) || problem.error_kind() == ErrorKind::Timeout
     });
@@ -437,7 +442,7 @@ fn failure_from_response(response: &Response) -> Failure {
     });
     let kind = problem.error_kind();
     Failure {
-        unknown: false,
+        outcome_unknown: false,
         server_error: Some(kind),
         kind: problem.kind,
         detail: problem.detail,
@@ -457,7 +462,7 @@ pub fn invalid_response(message: impl Display) -> Failure {
     let detail =
         format!("cannot decode the response: {message}; is this endpoint a Raftwerk node?");
     Failure {
-        unknown: true,
+        outcome_unknown: true,
         server_error: Some(ErrorKind::Unrecognized(StatusCode::OK.as_u16())),
         ..Failure::new("bad_answer", detail)
     }

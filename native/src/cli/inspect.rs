@@ -44,6 +44,7 @@ pub fn inspect(flags: &InspectFlags) -> Result<(Output, bool), Failure> {
     let report = inspect::inspect(&flags.dir, flags.entries.clone());
     let mut report = report.map_err(|err| Failure::new("unreadable", err.to_string()))?;
     if let Some(name) = flags.range.as_ref().filter(|name| *name != MAIN) {
+        // `shared` is the WAL that holds the logs of all range replicas on this node.
         let mut replicas = report.shared.iter().flat_map(|log| &log.replicas);
         let replica = replicas.find(|item| item.range.as_ref() == Some(name));
         let message = format!("this directory has no replica of range {name}");
@@ -56,6 +57,8 @@ pub fn inspect(flags: &InspectFlags) -> Result<(Output, bool), Failure> {
         note: None,
     };
     let mut replicas = report.shared.iter().flat_map(|log| &log.replicas);
+    // A suspect log has been repaired, but may have lost acknowledged entries. `newer` describes
+    // data that a later version has written, and that this one cannot check.
     let is_suspect = report.suspect.is_some() || replicas.any(|item| item.suspect.is_some());
     let is_intact = report.damage.is_empty() && !is_suspect && report.newer.is_none();
     Ok((output, is_intact))
@@ -265,7 +268,8 @@ fn replica(item: &Replica) -> Vec<String> {
     )];
     facts.extend(item.snapshots.iter().map(snapshot));
     facts.extend(item.suspect.iter().map(|lost| format!("suspect: {lost}")));
-    // Membership entries refer to nodes by these replica IDs.
+    // Within a range's Raft group, members have replica IDs that differ from their node IDs. If log
+    // entries are printed, show the mapping, because membership entries use replica IDs.
     let ids = item.nodes.iter();
     let ids = Vec::from_iter(ids.map(|(id, node)| format!("node {node} is member {id}")));
     if !ids.is_empty() && !item.entries.is_empty() {

@@ -197,7 +197,7 @@ fn write_output(action: &str, response: &WriteResult, prev: bool) -> Result<Outp
             let value = decode_json_bytes(&item.value, item.value_base64.as_deref());
             // The write has been applied, so this error must not claim that nothing was changed.
             let value = value.map_err(|failure| Failure {
-                unknown: true,
+                outcome_unknown: true,
                 ..failure
             })?;
             line.push_str(&format!(

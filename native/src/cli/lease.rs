@@ -163,7 +163,8 @@ async fn list(endpoints: &Endpoints) -> Result<Output, Failure> {
     })
 }
 
-/// Other subcommands cannot use a range's lease without `--range`, so the lists are not combined.
+/// A note that names the ranges whose leases `list` has not shown. Their leases are not added to the
+/// list, because the other subcommands could not use those IDs without `--range`.
 async fn unlisted_ranges(endpoints: &Endpoints) -> Option<String> {
     if endpoints.range().is_some() {
         return None;

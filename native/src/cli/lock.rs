@@ -131,7 +131,7 @@ async fn lock(
 /// Marks a failure as definite: whatever happened to the request, the job did not run.
 pub fn not_run(failure: Failure) -> Failure {
     Failure {
-        unknown: false,
+        outcome_unknown: false,
         ..failure
     }
 }
@@ -153,9 +153,9 @@ async fn acquire<'a>(
         let own_key = queue
             .wait_for_turn(&key, keeper, || contended.notify_one())
             .await?;
-        // After an outage, the lease may be close to the point at which the job would be
-        // terminated. If more than half of that time has passed, wait for a renewal before the job
-        // starts.
+        // A running job is terminated once `TERM_AT_PERCENT` of the TTL passes without a renewal.
+        // After an outage, that point may be close. So if more than half of that time has already
+        // passed, delay the job until `keep_alive` below has renewed the lease.
         while keeper.time_until(TERM_AT_PERCENT / 2).is_none() {
             sleep(RETRY_DELAY).await;
         }
@@ -167,6 +167,7 @@ async fn acquire<'a>(
         let seconds = flags.wait?;
         sleep(Duration::from_secs(seconds.into())).await;
         Some(Failure {
+            // No server sent this error. The kind selects exit status 3.
             server_error: Some(ErrorKind::PreconditionFailed),
             ..Failure::new(
                 "locked",
@@ -213,7 +214,8 @@ async fn hold(
     ];
     let mut job = Job::start(program, arguments, environment)?;
     let failure = tokio::select! {
-        // If this process was frozen, the command may have ended without the lock.
+        // If this process was paused, the lock may have expired before the command exited. Both
+        // branches are then ready, and the lost lock must be reported instead of the exit status.
         biased;
         failure = lock_lost => failure,
         status = job.run(signals) => return Ok(status),
@@ -239,13 +241,14 @@ async fn wait_for_loss(queue: &Queue, own_key: &Item, keeper: &LeaseKeeper) -> F
         }
     };
     let message = tokio::select! {
-        () = keeper.elapsed(TERM_AT_PERCENT) => "its lease could not be renewed in time",
+        () = keeper.wait_until_elapsed(TERM_AT_PERCENT) => "its lease could not be renewed in time",
         _ = keeper.keep_alive() => "its lease expired or was revoked",
         () = deleted => "it was deleted",
     };
     let detail = format!("lost {}: {message}", escape_bytes(own_key.key.as_bytes()));
     Failure {
-        unknown: true,
+        // The job may have done part of its work.
+        outcome_unknown: true,
         ..Failure::new("lock_lost", detail)
     }
 }

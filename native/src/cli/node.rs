@@ -119,14 +119,16 @@ impl NodeCommand {
         let mut options = self.flag_options()?;
         let data = &options.data;
         let cluster_assigns_id = options.names.cluster_assigns_id;
+        // A removed node that may get a new ID starts over with an empty directory.
         if cluster_assigns_id {
             archive_removed_data(&options)?;
         }
         let previous = PreviousRun::read(data)?;
         // If nothing names a cluster, a joining node accepts whichever cluster responds.
         options.names.accepts_any_cluster = previous.is_none() && cluster_flag.is_none();
-        // Without a stored identity, a log belongs either to a node that was still joining, or to
-        // a node that has lost its identity file. The latter must not be mistaken for a new node.
+        // This matters if the directory has a log but no identity file. With `JOINING_FILE`, an
+        // earlier join was interrupted and can be repeated. Without it, the log belongs to a member
+        // that has lost its identity file, and that must not join as a new node.
         let has_log_without_join = data.join("log").exists() && !data.join(JOINING_FILE).exists();
         // Flags override the stored identity.
         let (id, cluster) = match &previous {
@@ -169,7 +171,8 @@ impl NodeCommand {
     }
 }
 
-/// Moves a removed node's data out of the way, except for files that its flags refer to.
+/// If this node was removed from its cluster, moves its old data aside so that it can join again.
+/// Files that its flags refer to, such as certificates, stay in place.
 fn archive_removed_data(options: &NodeOptions) -> Result<()> {
     let old = archive_if_removed(&options.data, &options.named_files());
     if let Some(old) = old? {
@@ -210,6 +213,7 @@ pub async fn run(flags: NodeCommand) -> Result<()> {
     logging::flush();
     match result? {
         ExitReason::Stopped => Ok(()),
+        // The node was removed and rejoins under a new ID. `reexec` returns only if it fails.
         ExitReason::Removed => Err(anyhow!("cannot rejoin: {}. Restart the node", reexec())),
     }
 }

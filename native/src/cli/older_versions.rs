@@ -35,11 +35,14 @@ pub async fn request_from_upgraded(
     body: Bytes,
 ) -> Result<Response, Failure> {
     let mut failure = match endpoints.request(method.clone(), path, body.clone()).await {
-        Err(failure) if failure.server_error == Some(ErrorKind::NoSuchPath) && !failure.unknown => {
+        Err(failure)
+            if failure.server_error == Some(ErrorKind::NoSuchPath) && !failure.outcome_unknown =>
+        {
             failure
         }
         result => return Ok(result?.1),
     };
+    // Look for an endpoint that knows the route. Any status but 404 shows that it does.
     for url in endpoints.urls() {
         let probe = endpoints
             .get_once(&format!("{url}{path}"), PROBE_TIMEOUT)
@@ -72,13 +75,14 @@ pub fn plan(view: &RangesView, change: &RangeChange) -> Result<Option<Migration>
     else {
         return Ok(view.plan(&change)?);
     };
-    // Substitute a split key: any key inside the range gives the same replica placement and the
-    // same errors. Appending a NUL gives the first key after the range's start.
+    // The server will choose the split key, but the local plan needs one now. Any key inside the
+    // range gives the same replica placement and the same errors. Appending a NUL gives the first
+    // key after the range's start.
     *at = match view.map.named(name) {
         Some(range) => Some(format!("{}\0", range.from)),
         None => {
-            // The source is `main`, which holds the keys that no range covers. A gap between
-            // ranges starts at the end of a range or at the empty key, so try those keys.
+            // The group to split is `main`, which holds the keys that no range covers. Find such a
+            // key. A gap between ranges starts at the end of a range or at the empty key.
             let mut gap_starts = view.map.ranges.iter().map(|range| &*range.to).chain([""]);
             gap_starts
                 .find(|key| view.map.range_of(key.as_bytes()).is_none())
@@ -101,10 +105,12 @@ pub async fn unreported_problems(
     status: &Status,
 ) -> Vec<HealthProblem> {
     let mut extra_problems = Vec::new();
+    // A newer node already lists these problems in its status.
     if status.level >= HEALTH_PROBLEMS_LEVEL || !status.problems.is_empty() {
         return extra_problems;
     }
-    // `/health` reports any alarm, so each alarm is detected by excluding the other one.
+    // `/health` fails if any alarm is active, without reliably saying which. There are two alarms,
+    // so if it fails with CORRUPT excluded, NOSPACE is active, and vice versa.
     for (excluded_alarm, problem) in [
         ("CORRUPT", HealthProblem::nospace_alarm(None)),
         ("NOSPACE", HealthProblem::corrupt_alarm(None)),

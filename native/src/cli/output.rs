@@ -22,7 +22,7 @@ pub struct Output {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
     /// Whether the operation may have taken effect.
-    pub unknown: bool,
+    pub outcome_unknown: bool,
     /// The error kind that a server returned, if any.
     pub server_error: Option<ErrorKind>,
     /// A short error name for `--json`.
@@ -53,7 +53,7 @@ impl Failure {
         let kind = kind.to_string();
         let detail = detail.into();
         Failure {
-            unknown: false,
+            outcome_unknown: false,
             server_error: None,
             kind,
             detail,
@@ -100,13 +100,13 @@ impl Failure {
 
     /// Whether the outcome is unknown. A query has no side effects, so its outcome never is.
     fn is_outcome_unknown(&self, kind: CommandKind) -> bool {
-        self.unknown && kind != CommandKind::Query
+        self.outcome_unknown && kind != CommandKind::Query
     }
 
     /// Creates a failure that may have taken effect.
-    pub fn unknown(detail: impl Into<String>) -> Failure {
+    pub fn outcome_unknown(detail: impl Into<String>) -> Failure {
         Failure {
-            unknown: true,
+            outcome_unknown: true,
             ..Failure::new("outcome_unknown", detail)
         }
     }
@@ -241,7 +241,7 @@ mod tests {
     #[test]
     fn exit_status_depends_on_failure_and_command_kind() {
         let down = Failure::new("unreachable", "");
-        let unknown = Failure::unknown("");
+        let unknown = Failure::outcome_unknown("");
         let from_server = |kind: ErrorKind| Failure {
             server_error: Some(kind),
             ..Failure::new(kind.name(), "")

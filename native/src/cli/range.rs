@@ -207,12 +207,16 @@ fn change(client_flags: &ClientFlags, change: &RangeChange) -> ExitCode {
         let mut last_progress = Instant::now();
         while !is_done(&view, change) {
             if last_progress.elapsed() > endpoints.timeout() {
-                return Err(Failure::unknown(match quorum_loss_advice(&view, change) {
-                    Some(reason) => format!("the operation cannot complete because {reason}"),
-                    None => "the operation is still in progress; follow it with `raftwerk range \
+                return Err(Failure::outcome_unknown(
+                    match quorum_loss_advice(&view, change) {
+                        Some(reason) => format!("the operation cannot complete because {reason}"),
+                        None => {
+                            "the operation is still in progress; follow it with `raftwerk range \
                              list`"
-                        .to_string(),
-                }));
+                                .to_string()
+                        }
+                    },
+                ));
             }
             sleep(RETRY_DELAY).await;
             // Ignore an older map from a lagging node.

@@ -63,8 +63,9 @@ pub struct RecoverFlags {
 /// `recover DIR`.
 pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
     let failed = |message: String| Failure {
-        // Past the commit point, the new cluster exists even if some files are not yet in place.
-        unknown: switch::is_pending(&flags.dir),
+        // A pending switch means that the new cluster's files are committed, but not all in place
+        // yet. The recovery has then taken effect despite the error.
+        outcome_unknown: switch::is_pending(&flags.dir),
         ..Failure::new("recover", message)
     };
     let not_recovered = |err: RecoverError| failed(err.to_string());

@@ -170,8 +170,10 @@ impl<'a> Registration<'a> {
         let host = match &flags.host {
             Some(host) => host.clone(),
             None => {
-                let local_address =
-                    seeds::local_address(&seeds::resolve(endpoints.urls(), false).await.0);
+                // Use the local address from which this host would connect to the cluster.
+                let tls_for_srv_names = false;
+                let (nodes, _failures) = seeds::resolve(endpoints.urls(), tls_for_srv_names).await;
+                let local_address = seeds::local_address(&nodes);
                 let message = "cannot determine the local address because there is no route to the \
                            cluster: check --endpoint, or add --host";
                 local_address
@@ -188,6 +190,7 @@ impl<'a> Registration<'a> {
             let message = format!("a record must be at most {RECORD_BYTES} bytes: shorten --text");
             return Err(Failure::new("too_large", message));
         }
+        // A random first label gives each instance of the service its own record.
         let label = generate_id().map_err(|err| Failure::new("runtime", err.to_string()))?;
         let domain = if flags.name.contains('.') { "" } else { DOMAIN };
         let key = key_of(&format!("{label:x}.{}.{domain}", flags.name));

@@ -99,16 +99,21 @@ pub async fn restore(endpoints: &Endpoints, flags: &RestoreFlags) -> Result<Outp
         detail: format!("{}. Nothing was changed", failure.detail),
         ..failure
     })?;
+    // Find out whether the backup's keys would become readable without authentication.
     let exposure = Exposure::of(endpoints, &file).await?;
     let wants_keys_only = flags.keys_only || !below.is_empty();
-    // A backup has one store per Raft group. `--range` selects one of them.
+    // A backup has one store (a set of keys and leases) per Raft group, and `--range` selects one.
+    // `is_matching_store` is false if the backup lacks that range and its first store is used
+    // instead. Only keys and values are restored in that case.
     let (store, is_matching_store) = match flags.client_flags.range.as_deref() {
         None => (&file, true),
         Some(name) => store_for(&file, name)?,
     };
-    // These kinds of restore do not enable authentication, so keys that required it in the old
-    // cluster may become public. That needs the user's consent.
-    if wants_keys_only || flags.client_flags.range.is_some() || !file.enables_authentication() {
+    // Only a full restore of a whole cluster brings back the backup's users. After any other
+    // restore, keys that required authentication may be public, which needs the user's consent.
+    let leaves_authentication_unchanged =
+        wants_keys_only || flags.client_flags.range.is_some() || !file.enables_authentication();
+    if leaves_authentication_unchanged {
         let is_accepted = flags.keys_only || flags.allow_public;
         exposure.check(&file, is_accepted, CONSENT_FLAGS)?;
     }
@@ -149,10 +154,11 @@ fn store_for<'a>(file: &'a BackupFile, name: &str) -> Result<(&'a BackupFile, bo
     }
 }
 
-/// Pairs each store of a backup with the endpoints to which its keys are written. Normally the
-/// cluster routes each key to its owner. If the cluster has the same range as the backup and no
-/// prefix is added, the endpoints select that range, so that keys which it stored outside its
-/// bounds return to it.
+/// Pairs each store of a backup with the endpoints to which its keys are written.
+///
+/// Normally the endpoints select no range, and the cluster routes each key by the ranges' bounds.
+/// But a range can also hold keys outside its bounds, which routing would send elsewhere. So if the
+/// cluster has the same range as the backup, and no prefix is added, the endpoints select that range.
 async fn targets<'a>(
     endpoints: &Endpoints,
     file: &'a BackupFile,
@@ -194,8 +200,10 @@ async fn full_or_merge(
         None if flags.continue_revisions => NextRevision::Seamless,
         None => NextRevision::Clock,
     };
+    // Only a full restore can honor `--revision` or `--continue-revisions`.
     let must_be_full = start != NextRevision::Clock;
-    // Try a full restore first. The arms that do not return fall back to a merge.
+    // Try a full restore first. The arms that do not return fall back to a merge, which writes only
+    // keys and values, with ordinary transactions.
     let warning = match begin(endpoints, file, flags).await? {
         Ok((restore, file)) => return restore.complete(&file, start).await,
         Err(FullRestoreBlocker::NotEmpty) if must_be_full => {
@@ -212,6 +220,7 @@ async fn full_or_merge(
             None
         }
         Err(FullRestoreBlocker::NotEmpty) => None,
+        // A node is too old for a full restore, but this backup has no leases or users to lose.
         Err(FullRestoreBlocker::TooOld(_))
             if older_versions::has_only_keys(file) && !must_be_full =>
         {
@@ -272,9 +281,11 @@ fn layout_fingerprint(map: &RangeMap) -> (usize, u64, bool) {
 }
 
 /// Prepares the backup for a restore of the single range `name`, which replaces that range's leases.
-/// A lease with keys in several Raft groups has a copy in each, and the copies must stay linked. So
-/// this adds the range's current shared leases to the backup, and links the backup's leases to their
-/// copies in other groups.
+///
+/// A *shared* lease has keys in several Raft groups, and a copy in each group. The copies refer to
+/// each other, so that a renewal or revocation reaches all of them. The restore must not break those
+/// references. So this adds the range's current shared leases to the backup, and makes the backup's
+/// leases refer to their copies in the other groups.
 async fn with_shared_leases(
     endpoints: &Endpoints,
     file: &BackupFile,
@@ -283,7 +294,7 @@ async fn with_shared_leases(
     let mut file = file.clone();
     let view = range::fetch_ranges(&endpoints.in_range(None)).await?;
     if let Some(range) = view.map.named(name) {
-        // A range that is still waiting for recovered keys has no leases to keep.
+        // After an interrupted `range recover`, the range is empty and has no leases to keep.
         if !view.awaits_keys(range) {
             file.preamble
                 .leases

@@ -53,9 +53,9 @@ struct Row {
 
 /// The cluster, as its nodes describe it.
 struct Overview {
-    /// The URL of the most up-to-date node, whose status is `best`.
-    from: String,
-    best: Status,
+    /// The URL and the status of the most up-to-date node.
+    freshest_url: String,
+    freshest: Status,
     rows: Vec<Row>,
     /// Endpoints that are not members of this cluster, each with the reason.
     non_members: Vec<(String, String)>,
@@ -63,17 +63,19 @@ struct Overview {
 
 /// `status`. Also returns whether the cluster has no problems other than warnings.
 pub async fn status(endpoints: &Endpoints) -> Result<(Output, bool), Failure> {
-    let mut overview = Overview::from(endpoints, query_endpoints(endpoints).await?).await;
-    let unreported = unreported_problems(endpoints, &overview.from, &overview.best).await;
-    overview.best.problems.extend(unreported);
+    let mut overview = Overview::gather(endpoints, query_endpoints(endpoints).await?).await;
+    // An older version omits some problems from its status, so ask for them separately.
+    let unreported =
+        unreported_problems(endpoints, &overview.freshest_url, &overview.freshest).await;
+    overview.freshest.problems.extend(unreported);
     let mut output = Output {
         json: overview.json(),
         plain: overview.render(stdout().is_terminal()).into_bytes(),
         note: None,
     };
     for (field, list) in [
-        ("leaderless_ranges", &overview.best.leaderless_ranges),
-        ("range_advice", &overview.best.range_advice),
+        ("leaderless_ranges", &overview.freshest.leaderless_ranges),
+        ("range_advice", &overview.freshest.range_advice),
     ] {
         if !list.is_empty() {
             output.json[field] = json!(list);
@@ -200,8 +202,8 @@ fn most_up_to_date(reports: &BTreeMap<String, Report>, cluster: Option<&str>) ->
         .filter_map(|(url, report)| Some((url, report.as_ref().ok()?)));
     let report =
         report.filter(|(_, status)| cluster.is_none_or(|cluster| status.cluster == cluster));
-    let best = report.max_by_key(|(_, status)| rank(status));
-    best.map_or_else(Default::default, |(url, status)| {
+    let freshest = report.max_by_key(|(_, status)| rank(status));
+    freshest.map_or_else(Default::default, |(url, status)| {
         (url.clone(), status.clone())
     })
 }
@@ -211,12 +213,13 @@ fn is_member(status: &Status, node: u64) -> bool {
 }
 
 impl Overview {
-    /// Queries further members until the most up-to-date node lists no unqueried ones.
-    async fn from(endpoints: &Endpoints, mut reports: BTreeMap<String, Report>) -> Overview {
+    /// Builds the overview from the `reports` of the user's endpoints. The most up-to-date node may
+    /// list further members, so those are queried too, until no new member appears.
+    async fn gather(endpoints: &Endpoints, mut reports: BTreeMap<String, Report>) -> Overview {
         let member_url = |member: &MemberStatus| member.url.trim_end_matches('/').to_string();
-        let (mut from, mut best) = most_up_to_date(&reports, None);
+        let (mut freshest_url, mut freshest) = most_up_to_date(&reports, None);
         loop {
-            let member_urls = best.members.iter().map(member_url);
+            let member_urls = freshest.members.iter().map(member_url);
             let unqueried: Vec<String> = member_urls
                 .filter(|url| !url.is_empty() && !reports.contains_key(url))
                 .collect();
@@ -224,7 +227,7 @@ impl Overview {
                 break;
             }
             reports.extend(query_all(endpoints, unqueried.into_iter()).await);
-            (from, best) = most_up_to_date(&reports, Some(&best.cluster));
+            (freshest_url, freshest) = most_up_to_date(&reports, Some(&freshest.cluster));
         }
         // A report counts for a member only if it comes from that node of this cluster.
         let row = |member: &MemberStatus| {
@@ -234,7 +237,7 @@ impl Overview {
             let report = report.and_then(|status| {
                 let node = status.node;
                 let cluster = &status.cluster;
-                let mismatch = if *cluster != best.cluster {
+                let mismatch = if *cluster != freshest.cluster {
                     format!("this address belongs to node {node} of cluster {cluster}")
                 } else if node != member.id {
                     format!("this address belongs to node {node}")
@@ -246,23 +249,23 @@ impl Overview {
             let member = member.clone();
             Row { member, report }
         };
-        let mut rows: Vec<Row> = best.members.iter().map(row).collect();
+        let mut rows: Vec<Row> = freshest.members.iter().map(row).collect();
         rows.sort_by_key(|row| row.member.id);
         let non_members = endpoints.urls().iter().filter_map(|url| {
-            let message = non_member_reason(&best, reports.get(url)?.as_ref().ok()?)?;
+            let message = non_member_reason(&freshest, reports.get(url)?.as_ref().ok()?)?;
             Some((url.clone(), message))
         });
         Overview {
             non_members: non_members.collect(),
-            from,
-            best,
+            freshest_url,
+            freshest,
             rows,
         }
     }
 
     /// All problems, most severe first. Cluster-wide ones come from the most up-to-date node.
     fn problems(&self) -> Vec<HealthProblem> {
-        let mut all = self.best.all_problems();
+        let mut all = self.freshest.all_problems();
         all.retain(|problem| problem.node.is_none());
         let cluster_wide = all.clone();
         all.extend(self.rows.iter().flat_map(Row::problems));
@@ -313,11 +316,11 @@ impl Overview {
             .map(|(url, reason)| json!({ "url": url, "trouble": reason }))
             .collect();
         json!({
-            "cluster": self.best.cluster,
-            "from": self.from,
-            "leader": self.best.leader,
-            "level": self.best.level,
-            "removed": self.best.removed,
+            "cluster": self.freshest.cluster,
+            "from": self.freshest_url,
+            "leader": self.freshest.leader,
+            "level": self.freshest.level,
+            "removed": self.freshest.removed,
             "nodes": nodes,
             "healthy": self.is_healthy(),
             "problems": self.problems(),
@@ -344,16 +347,16 @@ fn missing_leaders(report: &Status, cluster_wide: &[HealthProblem]) -> Option<He
     Some(problem.on(report.node))
 }
 
-/// Why the node at an endpoint is not part of the cluster that `best` describes.
-fn non_member_reason(best: &Status, report: &Status) -> Option<String> {
+/// Why the node at an endpoint is not part of the cluster that `freshest` describes.
+fn non_member_reason(freshest: &Status, report: &Status) -> Option<String> {
     let node = report.node;
-    if report.cluster != best.cluster {
+    if report.cluster != freshest.cluster {
         return Some(format!("node {node} belongs to cluster {}", report.cluster));
     }
     if report.removed {
         return Some(format!("node {node} was removed from the cluster; stop it"));
     }
-    (!is_member(best, node)).then(|| format!("node {node} is not a member of the cluster"))
+    (!is_member(freshest, node)).then(|| format!("node {node} is not a member of the cluster"))
 }
 
 #[cfg(test)]

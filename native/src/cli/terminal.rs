@@ -32,8 +32,9 @@ fn is_background(terminal: impl AsFd) -> bool {
     tcgetpgrp(terminal).is_ok_and(|foreground| foreground != getpgrp())
 }
 
-/// Whether output must be dropped. Under `stty tostop`, a background write raises SIGTTOU, and the
-/// kernel restarts it forever if that signal is caught.
+/// Whether output must be dropped. Under `stty tostop`, a background process that writes to its
+/// terminal gets SIGTTOU, which normally suspends the process. After [`prevent_suspension`] the
+/// signal is caught instead, and the kernel would restart the write forever.
 pub fn rejects_output(output: &impl AsFd) -> bool {
     CATCHES_STOP_SIGNALS.load(Relaxed)
         && is_background(output)

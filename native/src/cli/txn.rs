@@ -58,7 +58,7 @@ pub async fn txn(endpoints: &Endpoints, flags: &TxnFlags) -> Result<Output, Fail
     let mut plain = format!("{branch}, revision {}\n", result.revision);
     // The transaction has been applied, so an error here must not claim that nothing was changed.
     format_results(&result.results, &mut plain).map_err(|failure| Failure {
-        unknown: true,
+        outcome_unknown: true,
         ..failure
     })?;
     Ok(Output {

@@ -33,7 +33,7 @@ fn range_rejection_reason(command_name: &str) -> Option<&'static str> {
 }
 
 /// Adjusts the help of `--range` in subcommands that reject it. `command_name` is the top-level
-/// subcommand's name.
+/// subcommand's name, or empty if `command` is the whole program.
 pub fn with_range_help(command: Command, command_name: &str) -> Command {
     let help = range_rejection_reason(command_name).map(|_| {
         match MAIN_ONLY_COMMANDS.contains(&command_name) {
@@ -47,13 +47,13 @@ pub fn with_range_help(command: Command, command_name: &str) -> Command {
             _ => flag,
         })
         .mut_subcommands(|inner| {
-            let first = if command_name.is_empty() {
+            let top_level_name = if command_name.is_empty() {
                 inner.get_name()
             } else {
                 command_name
             }
             .to_string();
-            with_range_help(inner, &first)
+            with_range_help(inner, &top_level_name)
         })
 }
 
@@ -81,8 +81,8 @@ pub fn check(program: &Command, matches: &ArgMatches) -> Result<()> {
             .into_iter()
             .flatten();
         if flag.get_value_hint() == ValueHint::AnyPath {
-            // Existing paths are allowed, because an older version may have created a directory
-            // named `~`.
+            // Reject a path with an unexpanded `~` or variable, as in `--data=~/n1`. An existing
+            // path is allowed, because an older version may have created a directory named `~`.
             let mut missing = values.clone().map(Path::new).filter(|path| !path.exists());
             missing.try_for_each(check_expanded)?;
         }

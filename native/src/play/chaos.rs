@@ -138,7 +138,7 @@ impl FaultHandler {
     async fn set_link(&self, from: u64, to: u64, cut: bool) -> Result<FaultReport, ApiError> {
         for node in [from, to] {
             self.fleet
-                .condition(node)
+                .condition_and_url(node)
                 .ok_or(FleetError::NoSuchNode(node))?;
         }
         if from == to {
@@ -189,7 +189,7 @@ impl FaultHandler {
             }
             match self
                 .fleet
-                .condition(node)
+                .condition_and_url(node)
                 .ok_or(FleetError::NoSuchNode(node))?
                 .0
             {
@@ -258,7 +258,7 @@ impl FaultHandler {
     async fn time_out(&self, node: u64) -> Result<FaultReport, ApiError> {
         match self
             .fleet
-            .condition(node)
+            .condition_and_url(node)
             .ok_or(FleetError::NoSuchNode(node))?
             .0
         {
@@ -282,7 +282,7 @@ impl FaultHandler {
     async fn send_fault(&self, node: u64, fault: &Chaos) -> Result<(), ApiError> {
         let (_, url) = self
             .fleet
-            .condition(node)
+            .condition_and_url(node)
             .ok_or(FleetError::NoSuchNode(node))?;
         let content_type = HeaderValue::from_static("application/json");
         let mut headers = HeaderMap::from_iter([(header::CONTENT_TYPE, content_type)]);

@@ -135,11 +135,13 @@ mod tests {
     #[test]
     fn pending_changes_track_what_a_node_has_applied() {
         let mut cuts = Cuts::default();
+        // Isolate node 1, which then cuts its links to nodes 2 and 3 one after the other.
         cuts.replace(partition(&[1, 2, 3], &[vec![1]]).unwrap());
         assert_eq!(cuts.pending_changes(1).cut, [2, 3]);
         cuts.mark_applied(1, 2, true);
         assert_eq!(cuts.pending_changes(1).cut, [3]);
         cuts.mark_applied(1, 3, true);
+        // The user withdraws the cut from node 1 to node 2.
         cuts.restore((1, 2));
         assert_eq!(
             cuts.pending_changes(1),

@@ -150,8 +150,8 @@ impl PlayDir {
         let bytes = match fs::read(&file) {
             Ok(bytes) => bytes,
             Err(err) if err.kind() == std::io::ErrorKind::NotFound => {
-                // Without the file a new ID would be generated, which the existing nodes would
-                // reject.
+                // Without the file, a new cluster ID would be generated, which existing nodes would
+                // reject. A node has a `log.txt` once it has been started.
                 if self.node(1).join("log.txt").exists() {
                     let message = "is missing, but node data exists";
                     return Err(describe_error(message.to_string()));

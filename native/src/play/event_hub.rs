@@ -30,7 +30,8 @@ use tokio::time::Instant;
 /// The backlog at which a client counts as too slow.
 const MAX_BACKLOG: usize = 4_096;
 
-/// An event's class and timestamp, and its JSON.
+/// An event that is ready to send: `((class, timestamp), json)`. The class says how important the
+/// event is to a client that receives only a sample of all events.
 pub type Item = ((Class, u64), Utf8Bytes);
 
 /// Collects the event streams of all nodes and broadcasts them.
@@ -87,6 +88,7 @@ impl EventHub {
         for (&node, record) in records.iter() {
             let connected = record.connected;
             initial_items.push(to_item(&SupervisorEvent::Stream { node, connected }));
+            // Repeat the node's latest handshake, Raft state and list of cut links.
             for (received_at, report) in [&record.hello, &record.view, &record.cuts]
                 .into_iter()
                 .flatten()
@@ -99,9 +101,11 @@ impl EventHub {
         (initial_items, receiver)
     }
 
-    /// Broadcasts the state of the processes after it has changed, and adds it to the history. The
-    /// history also gets each node's latest Raft state, because its periodic samples are too far
-    /// apart to show what the nodes' logs held when a fault occurred.
+    /// Broadcasts which node processes are running, frozen or down, and adds that to the history.
+    /// Call this after each change.
+    ///
+    /// The history normally samples a node's Raft state only every few seconds. So each node's
+    /// latest state is recorded here too, to let a replay show the logs at the moment of the fault.
     pub fn publish_processes(&self) {
         let mut records = self.lock();
         for record in records.values_mut() {
@@ -193,7 +197,7 @@ impl EventHub {
     /// the leader's own report is preferred. A leader that is down is omitted.
     fn newest_leadership(&self, records: &BTreeMap<u64, NodeRecord>) -> Leadership {
         let running = |node: u64| {
-            let condition = self.fleet.condition(node);
+            let condition = self.fleet.condition_and_url(node);
             condition.is_some_and(|(condition, _)| condition == NodeCondition::Up)
         };
         let views = records.iter().filter(|(node, _)| running(**node));
@@ -216,6 +220,7 @@ impl EventHub {
     }
 
     /// The cluster ID, and the recent events of all nodes, each with its age in microseconds.
+    /// Messages and routine events are included only if the client has asked for a time `window`.
     fn recent_history(
         &self,
         now: u64,
@@ -242,6 +247,7 @@ impl EventHub {
     fn processes(&self) -> SupervisorEvent {
         SupervisorEvent::Processes {
             nodes: self.fleet.processes(),
+            // The supervisor always allows fault injection.
             chaos: true,
         }
     }

@@ -24,8 +24,8 @@ use tokio::time::{Instant, sleep, timeout};
 const HEALTH_CHECK_INTERVAL: Duration = Duration::from_millis(25);
 /// How long to wait for a process to exit after SIGKILL.
 const KILL_WAIT: Duration = Duration::from_secs(5);
-/// How long to wait for a graceful shutdown before killing. A request in flight may take half of
-/// it.
+/// How long to wait for a graceful shutdown before killing. A node may need half of this time to
+/// finish a request in flight.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The settings that all nodes are started with.
@@ -47,7 +47,8 @@ pub struct Fleet {
     changes: watch::Sender<u64>,
     /// Set during shutdown, to prevent restarts.
     stopping: AtomicBool,
-    /// When the last kill signal was sent, until it is taken. 0 if there is none.
+    /// When a node was last killed. 0 if `take_kill_time` has already returned that time, or if no
+    /// node has been killed.
     killed_at: AtomicU64,
 }
 
@@ -126,7 +127,7 @@ impl Fleet {
 
     /// State and URL of one node; `None` if there is no such node.
     #[must_use]
-    pub fn condition(&self, node: u64) -> Option<(NodeCondition, String)> {
+    pub fn condition_and_url(&self, node: u64) -> Option<(NodeCondition, String)> {
         self.lock()
             .get(&node)
             .map(|slot| (slot.condition, slot.url()))
@@ -178,7 +179,9 @@ impl Fleet {
         Ok(pid)
     }
 
-    /// When the last kill signal was sent. The other nodes may notice a crash before this process does.
+    /// Returns when a node was last killed, if that has happened since the previous call. The event
+    /// history dates the crash from this time, because the other nodes may react before this
+    /// process has recorded the crash.
     pub fn take_kill_time(&self) -> Option<u64> {
         Some(self.killed_at.swap(0, SeqCst)).filter(|time| *time > 0)
     }
@@ -285,7 +288,7 @@ impl Fleet {
     pub async fn wait_until_responsive(&self, node: u64, limit: Duration) -> bool {
         let deadline = Instant::now() + limit;
         while Instant::now() < deadline {
-            match self.condition(node) {
+            match self.condition_and_url(node) {
                 Some((NodeCondition::Up, url)) if self.is_healthy(&url).await => return true,
                 Some((NodeCondition::Up, _)) => sleep(HEALTH_CHECK_INTERVAL).await,
                 _ => return false,
@@ -317,6 +320,7 @@ impl Fleet {
             let _slots = self.lock();
             self.stopping.store(true, SeqCst);
         }
+        // A frozen node must be resumed before it can act on SIGTERM.
         self.signal_all(Signal::CONT);
         self.signal_all(Signal::TERM);
         let all_gone =

@@ -44,7 +44,8 @@ pub async fn forward(State(forwarder): State<Forwarder>, request: Request) -> Re
     response.unwrap_or_else(IntoResponse::into_response)
 }
 
-/// Limits watches to fewer than a node allows (at most 512), because each uses two sockets here.
+/// Limits the number of proxied watches. The limit is lower than a node's, because each watch uses
+/// two sockets in this process: one to the client and one to the node.
 static WATCHES: LazyLock<Semaphore> =
     LazyLock::new(|| Semaphore::new(SocketLimits::current().clients / 4));
 
@@ -68,7 +69,9 @@ pub async fn watch(State(forwarder): State<Forwarder>, request: Request) -> Resp
     response.map(|body| Body::from_stream(body.into_data_stream().take_until(down)))
 }
 
-/// Returns the response to a retry, unless it leaves the outcome of an earlier attempt open.
+/// Filters the response to a retry, after an earlier attempt whose outcome is unknown. Returns
+/// `None` for an error that would suggest that nothing was done, although the earlier attempt may
+/// have been applied.
 async fn if_conclusive(response: Response, is_write: bool) -> Option<Response> {
     let status = response.status();
     if status.is_server_error() {
@@ -164,7 +167,7 @@ impl Forwarder {
         request: &ProxyRequest,
         deadline: Instant,
     ) -> Result<Response, ClientError> {
-        let Some((_, url)) = self.hub.fleet().condition(node) else {
+        let Some((_, url)) = self.hub.fleet().condition_and_url(node) else {
             return Err(ClientError::NotSent(format!("there is no node {node}")));
         };
         let timeout = deadline.saturating_duration_since(Instant::now());
@@ -184,6 +187,7 @@ impl Forwarder {
                          elected")
             }
         };
+        // The node's response may already be on its way.
         sleep(GRACE).await;
         message
     }
@@ -192,7 +196,7 @@ impl Forwarder {
     async fn wait_until_down(&self, node: u64) {
         let fleet = self.hub.fleet();
         let mut changes = fleet.changes();
-        let up = || matches!(fleet.condition(node), Some((NodeCondition::Up, _)));
+        let up = || matches!(fleet.condition_and_url(node), Some((NodeCondition::Up, _)));
         while up() {
             if changes.changed().await.is_err() {
                 return;
@@ -200,8 +204,8 @@ impl Forwarder {
         }
     }
 
-    /// Waits until another node becomes leader in a later term. Never returns for a follower, which
-    /// tracks the leader itself and always responds.
+    /// Waits until another node becomes leader in a later term. If `node` is not the leader, this
+    /// never returns: a follower notices a new leader by itself, and always responds.
     async fn wait_until_deposed(&self, node: u64) {
         let mut updates = self.hub.leaderships();
         let known = *updates.borrow();
@@ -225,7 +229,7 @@ impl Forwarder {
 
     /// Checks that the node selected with `?node=N` is running.
     fn pinned(&self, node: u64) -> Result<u64, ApiError> {
-        let state = match self.hub.fleet().condition(node) {
+        let state = match self.hub.fleet().condition_and_url(node) {
             None => {
                 let detail = format!("there is no node {node}");
                 return Err(ApiError::new(ErrorKind::NoSuchNode, detail));
@@ -254,6 +258,11 @@ mod tests {
         Some(problem.error_kind())
     }
 
+    const WRITE: bool = true;
+    const READ: bool = false;
+
+    /// A node returns these errors before it checks whether a write is a duplicate. So they do not
+    /// show whether the first attempt was applied, and must not reach the client of a write.
     #[tokio::test]
     async fn rejection_before_the_session_lookup_is_relayed_only_for_reads() {
         for kind in [
@@ -264,8 +273,8 @@ mod tests {
             ErrorKind::Unauthenticated,
             ErrorKind::Denied,
         ] {
-            assert_eq!(relayed(kind, true).await, None, "{kind:?}");
-            assert_eq!(relayed(kind, false).await, Some(kind));
+            assert_eq!(relayed(kind, WRITE).await, None, "{kind:?}");
+            assert_eq!(relayed(kind, READ).await, Some(kind));
         }
     }
 
@@ -278,10 +287,10 @@ mod tests {
             ErrorKind::StaleSequence,
             ErrorKind::BadKey,
         ] {
-            assert_eq!(relayed(kind, true).await, Some(kind));
+            assert_eq!(relayed(kind, WRITE).await, Some(kind));
         }
         let success = Response::new(Body::empty());
-        assert!(if_conclusive(success, true).await.is_some());
+        assert!(if_conclusive(success, WRITE).await.is_some());
     }
 
     #[tokio::test]

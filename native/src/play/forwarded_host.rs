@@ -14,7 +14,8 @@ pub fn restore_host(headers: &mut HeaderMap) {
     if !from_browser(headers) || !headers.get(header::HOST).is_some_and(local) {
         return;
     }
-    // A same-origin page can add its own values, so a foreign name wins at any position.
+    // A page that is served through the proxy can add `X-Forwarded-Host` values of its own. So if
+    // any value is not local, use that value, which the origin check then rejects.
     let names = || headers.get_all("x-forwarded-host").into_iter();
     let requested = names().find(|name| !local(name)).or(names().next());
     if let Some(requested) = requested.cloned() {

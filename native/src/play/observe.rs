@@ -84,16 +84,16 @@ async fn serve_range(hub: &EventHub, query: &str, socket: &mut WebSocket) -> Clo
 async fn serve(hub: &EventHub, socket: &mut WebSocket) -> Result<(), CloseReason> {
     let mut subscriber = Subscriber::new(socket);
     let (backlog, mut receiver) = hub.subscribe();
-    // Send the current state first. An item's label is its class and timestamp, and `text` is its
-    // JSON.
+    // Send the current state first. `text` is an event's JSON. `label` holds its importance and its
+    // timestamp, by which `feed` selects events for a client that has asked for batches.
     for (label, text) in backlog {
         subscriber.feed(|| label, || text).await?;
     }
     loop {
         subscriber.flush().await?;
         tokio::select! {
-            // Tokio's cooperative budget yields after 128 items, which would make this task lag
-            // among hundreds of clients.
+            // Without `unconstrained`, Tokio would make this task yield after every 128 items. When
+            // hundreds of other tasks are busy, it would then fall behind the broadcast channel.
             item = unconstrained(receiver.recv()) => match item {
                 Ok((label, text)) => subscriber.feed(|| label, || text).await?,
                 Err(RecvError::Lagged(missed)) => {

@@ -15,6 +15,7 @@ const SCAN_LENGTH: u16 = 200;
 /// # Errors
 /// The OS cannot assign a port.
 pub fn choose(count: u64, previous: &[u16], base: u16) -> Result<Vec<u16>> {
+    // Each chosen port stays bound until the end, so that it cannot be chosen twice.
     let mut held: Vec<TcpListener> = Vec::new();
     let mut candidates = (base..=u16::MAX).take(usize::from(SCAN_LENGTH));
     let mut chosen = Vec::new();

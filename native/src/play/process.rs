@@ -111,7 +111,9 @@ fn supervise(
     });
 }
 
-/// Waits for the process to exit without reaping it, then reaps it under the lock.
+/// Waits for the process to exit, reaps it and describes its exit status. Reaping frees the PID for
+/// reuse, so it happens under the `alive` lock: `Process::signal` must not hit an unrelated process.
+/// The long wait comes before that, so that it does not block the signals.
 fn reap(child: &mut Child, os_pid: Option<Pid>, alive: &Mutex<Option<Pid>>) -> String {
     if let Some(os_pid) = os_pid {
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;

@@ -63,7 +63,7 @@ async fn relay_node(hub: &EventHub, node: u64) {
 }
 
 async fn wait_until_up(fleet: &Fleet, node: u64, changes: &mut watch::Receiver<u64>) {
-    let up = |fleet: &Fleet| matches!(fleet.condition(node), Some((NodeCondition::Up, _)));
+    let up = |fleet: &Fleet| matches!(fleet.condition_and_url(node), Some((NodeCondition::Up, _)));
     while !up(fleet) {
         if changes.changed().await.is_err() {
             return;
@@ -73,13 +73,18 @@ async fn wait_until_up(fleet: &Fleet, node: u64, changes: &mut watch::Receiver<u
 
 /// Opens a range's event stream through any running node, which proxies it if it has no replica.
 pub async fn dial_range(hub: &EventHub, query: &str) -> Option<Upstream> {
-    let is_up = |node: &u64| matches!(hub.fleet().condition(*node), Some((NodeCondition::Up, _)));
+    let is_up = |node: &u64| {
+        matches!(
+            hub.fleet().condition_and_url(*node),
+            Some((NodeCondition::Up, _))
+        )
+    };
     let node = hub.fleet().ids().into_iter().find(is_up)?;
     dial(hub, node, query).await
 }
 
 async fn dial(hub: &EventHub, node: u64, query: &str) -> Option<Upstream> {
-    let url = PeerUrl::parse(&hub.fleet().condition(node)?.1).ok()?;
+    let url = PeerUrl::parse(&hub.fleet().condition_and_url(node)?.1).ok()?;
     let mut credentials = HeaderMap::new();
     raftwerk_api::auth::login::supervisor::sign(&mut credentials);
     subscribe(&Client::default(), &url, query, credentials)

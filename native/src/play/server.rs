@@ -123,6 +123,7 @@ async fn admit(
     mut request: Request,
     next: Next,
 ) -> Response {
+    // Behind a local reverse proxy, check the host that the browser asked for.
     restore_host(request.headers_mut());
     if let Err(error) = admission.guard.check(request.method(), request.headers()) {
         // Clients of the supervisor expect the same error kind for a bad origin and a bad host.
@@ -134,6 +135,8 @@ async fn admit(
     };
     let path = request.uri().path();
     let query = request.uri().query().unwrap_or_default();
+    // `?node=N` sends a request to one node, but the supervisor serves these two routes itself.
+    // `take_node` extracts that parameter from the query.
     if matches!(path, "/v1/chaos" | "/v1/past") && !matches!(take_node(query), Ok((None, _))) {
         let message = "`raftwerk play` serves this route for all nodes. Nothing was done; omit the node \
              parameter";

@@ -19,6 +19,7 @@ pub async fn run(endpoints: &Endpoints, file: &Path) -> Result<Output, Failure> 
     let password = read_password_file(file)?;
     let changes = match endpoints.request(Method::GET, PATH, Bytes::new()).await {
         Ok((_, response)) => missing_changes(&parse_json::<AccessList>(&response)?, password),
+        // Authentication is already enabled, so there is nothing to do.
         Err(failure) if requires_login(&failure) => Vec::new(),
         Err(failure) => return Err(failure),
     };
@@ -27,7 +28,7 @@ pub async fn run(endpoints: &Endpoints, file: &Path) -> Result<Output, Failure> 
         let body = Bytes::from(json!(change).to_string());
         if let Err(mut failure) = endpoints.request(Method::POST, PATH, body).await {
             // The earlier changes remain. Running the command again completes them.
-            failure.unknown |= completed > 0;
+            failure.outcome_unknown |= completed > 0;
             return Err(failure);
         }
     }

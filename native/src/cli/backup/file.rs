@@ -25,7 +25,8 @@ use std::sync::Arc;
 /// The limit for piped input, which exceeds the largest store including its history.
 const MAX_PIPE_BYTES: u64 = 16 << 30;
 
-/// One store of a verified backup file.
+/// One store of a verified backup file. A store is the keys and leases of one Raft group. In a
+/// cluster backup, the first store is the default group, `main`, and one store per range follows.
 #[derive(Clone)]
 pub struct BackupFile {
     /// The file's name in messages.
@@ -70,14 +71,16 @@ impl BackupFile {
         checked.map_err(|err| Failure::new("backup", format!("{name}: {err}")))
     }
 
-    /// Writes the planned store of a range to a temporary file.
+    /// Writes the keys and leases that a recovery `plan` has chosen for `range` to a temporary file.
     pub fn of_plan(
         range: &str,
         plan: &Plan<BackupFile>,
         copies: &LeaseCopies,
     ) -> Result<BackupFile, BackupError> {
-        // The new store takes its version, its creation time and `lead` (how far its revisions are
-        // ahead of the wall clock) from the newest source store.
+        // The plan may combine several saved stores. A restore derives its next revision from the
+        // wall clock, and uses `version`, `created` and `lead` (how far the revisions were ahead of
+        // that clock) to stay above all earlier revisions. So copy these fields from the store with
+        // the highest revisions. A `RevisionClock` that yields larger numbers ranks first.
         let headers = plan.stores().map(|store| &store.preamble.header);
         let newest =
             headers.max_by_key(|header| (RevisionClock::for_backup(header), header.revision));
@@ -151,15 +154,16 @@ impl BackupFile {
         !header.prefix.is_empty() || !header.range.is_empty()
     }
 
-    /// Whether the backup records if its keys required authentication. Before 0.5.0, only the user
-    /// list showed that, and format 1 and partial backups omit the list.
+    /// Whether it is known if the backed-up cluster had authentication enabled. Since version 0.5.0,
+    /// the header says so. In earlier backups only the user list does, and that list is missing from
+    /// format 1 and from the backup of a prefix or range.
     pub fn records_protection(&self) -> bool {
         let header = &self.preamble.header;
         let omits_users = self.is_partial() || self.kind == Kind::Raftwerk(1);
-        let is_old = ["0.1.", "0.4."]
+        let predates_header_field = ["0.1.", "0.4."]
             .iter()
             .any(|release| header.version.starts_with(release));
-        !(omits_users && is_old)
+        !(omits_users && predates_header_field)
     }
 
     /// This store, and those of its ranges.
@@ -242,7 +246,8 @@ fn seekable(path: &Path) -> Result<File, BackupError> {
 
 /// Copies a pipe to a temporary file, so that it can be read more than once.
 fn spool(mut pipe: impl Read) -> Result<File, BackupError> {
-    // Check the magic bytes first, so that an endless stream of other data does not fill the disk.
+    // The stream must begin like an etcd snapshot (a bbolt database) or a Raftwerk backup. Check
+    // that first, so that an endless stream of other data does not fill the disk.
     let start = read_magic(&mut pipe)?;
     if !bolt::has_magic(&start) {
         BackupError::check_magic(&start)?;
@@ -282,6 +287,7 @@ fn temp_dir_error(err: io::Error) -> io::Error {
 /// Verifies a backup, converting it first if it is an etcd snapshot.
 fn convert_and_check(name: String, mut file: File) -> Result<BackupFile, BackupError> {
     file.rewind()?;
+    // An etcd snapshot is a bbolt database.
     if !bolt::has_magic(&read_magic(&file)?) {
         return check(name, file);
     }

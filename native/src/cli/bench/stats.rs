@@ -41,7 +41,7 @@ impl Stats {
             .first_error
             .map(|reason| format!("{errors} requests failed; first error: {reason}"));
         if succeeded == 0 {
-            return Err(Failure::unknown(failures.unwrap_or_default()));
+            return Err(Failure::outcome_unknown(failures.unwrap_or_default()));
         }
         // Each percentile is the first bucket at which the cumulative count reaches it.
         let [p50, p99, max_ms] = [50, 99, 100].map(|percent| {
@@ -79,6 +79,8 @@ mod tests {
 
     #[test]
     fn longest_gap_includes_the_end_of_the_run() {
+        // 200 requests start at time 0 and take 1 to 200 microseconds. The run then lasts for the
+        // rest of 2 seconds without a response.
         let mut stats = Stats::default();
         (1..=200)
             .for_each(|micros| stats.record_success(Duration::ZERO, Duration::from_micros(micros)));

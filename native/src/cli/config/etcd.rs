@@ -78,12 +78,15 @@ impl EtcdSettings {
             let (name, value) = flag
                 .split_once('=')
                 .unwrap_or((flag, next.unwrap_or("true")));
-            // Some flag names exist in both etcd and Raftwerk, and the value decides which one is
-            // meant. Raftwerk lists members by numeric ID, and only etcd accepts an empty value.
+            // Some flag names exist in both etcd and Raftwerk, with different syntax. Only etcd
+            // accepts an empty value.
             let is_etcd_flag = match name {
+                // Raftwerk lists members as `ID=URL` with a numeric ID, and etcd as `NAME=URL`.
                 "initial-cluster" => !value
                     .split(',')
                     .any(|member| crate::cli::member(member).is_ok()),
+                // `--data-dir` shows that the command line was written for etcd, where the address
+                // `0.0.0.0` includes IPv6.
                 "listen-metrics-urls" => value.is_empty() || has_data_dir,
                 "cipher-suites" | "tls-min-version" | "tls-max-version" => value.is_empty(),
                 _ => handling_of(canonical_name(name)).is_some() && !is_flag(name),
@@ -95,6 +98,7 @@ impl EtcdSettings {
             // As in etcd, the last occurrence wins.
             taken.0.remove(canonical_name(name));
             taken.add(name, value, format!("--{name}"));
+            // The value was a separate argument, so consume it too.
             if next.is_some() {
                 rest.next();
             }
@@ -142,8 +146,10 @@ impl EtcdSettings {
         self.apply_cluster_flags(settings, replaces_etcd)
     }
 
-    /// In etcd, peer certificates with an `http://` peer URL are the first step of enabling TLS, and
-    /// the port does not require a certificate yet.
+    /// Handles peer certificates that come with an `http://` peer URL. In etcd, that is the first
+    /// step of moving a running cluster to TLS. Raftwerk's equivalent is `--tls-migration`. Other
+    /// nodes may have no certificate yet, so this also undoes a `--require-peer-cert` that came from
+    /// etcd's settings.
     fn apply_tls_migration(&self, settings: &mut Settings) -> Result<()> {
         let listen = settings.text("listen").unwrap_or_default();
         if self.value("peer-cert-file").is_none() || listen.trim().starts_with("https://") {
@@ -157,7 +163,8 @@ impl EtcdSettings {
         settings.set_default("tls-migration", "true")
     }
 
-    /// Gives a node that is configured with etcd's settings the defaults that those rely on.
+    /// Applies etcd's default ports, data directory and election timeout, because a configuration
+    /// that was written for etcd relies on them.
     fn apply_defaults(&self, settings: &mut Settings) -> Result<()> {
         settings.set_default("listen", "localhost:2380")?;
         settings.set_default("etcd-listen", "localhost:2379")?;
@@ -169,8 +176,9 @@ impl EtcdSettings {
             settings.set_default("data", &data)?;
         }
         // A heartbeat interval that was chosen for etcd assumes etcd's election timeout of one
-        // second, so that becomes the default. The exceptions are an explicit maximum timeout, and
-        // lease reads: they need the same timeout on all nodes, including those not yet upgraded.
+        // second, so one second becomes the default minimum. Raftwerk's own default stays if the
+        // user has set a maximum, which may be lower. It also stays with lease reads, which need the
+        // same timeout on all nodes, including nodes that have not been upgraded yet.
         let must_keep_timeout =
             settings.is_set("election-ms-max") || settings.is_set("lease-reads");
         if self.value("heartbeat-interval").is_some() && !must_keep_timeout {
@@ -277,13 +285,13 @@ impl EtcdSettings {
         if let Some(identity_file) = identity_file.filter(|path| path.exists()) {
             let has_explicit_list = self.value("initial-cluster").is_some();
             return match bootstrap_flags {
-                // Take only the node's own URL from the list. Without `--initial-cluster`, the list
-                // is the single-node default. Its URL is right only if the node was bootstrapped
-                // from that default, in which case the stored ID equals the derived `id`.
-                Ok([(_, id), .., (advertise, url)])
-                    if has_explicit_list || has_id(&identity_file, &id) =>
+                // Take only the node's own URL from the list. An explicit list is trusted.
+                // `single_node_list` is only a guess, which is right if the node was bootstrapped
+                // from it. In that case the ID derived from the list equals the stored ID.
+                Ok([(_, derived_id), .., (advertise_flag, own_url)])
+                    if has_explicit_list || has_id(&identity_file, &derived_id) =>
                 {
-                    settings.set_default(advertise, &url)
+                    settings.set_default(advertise_flag, &own_url)
                 }
                 _ => Ok(()),
             };
@@ -297,8 +305,8 @@ impl EtcdSettings {
                 .iter()
                 .try_for_each(|(flag, value)| settings.set_default(flag, value)),
             "existing" => {
-                let [.., (advertise, own_url)] = bootstrap_flags;
-                settings.set_default(advertise, &own_url)?;
+                let [.., (advertise_flag, own_url)] = bootstrap_flags;
+                settings.set_default(advertise_flag, &own_url)?;
                 settings.set_default("join", &members::other_urls(member_list, &name)?)
             }
             _ => Err(anyhow!(
@@ -333,6 +341,7 @@ impl RawSetting {
                 self.set(settings, target_flag, &urls::dual_stack(value))
             }
             Handling::Flag(target_flag) => self.set(settings, target_flag, value),
+            // The `accepted` values ask for what Raftwerk does anyway, so they need no warning.
             Handling::Ignored(accepted, _) | Handling::Rejected(accepted, _)
                 if accepted.contains(&as_bool) =>
             {
@@ -370,6 +379,7 @@ impl RawSetting {
                     self.set(settings, "peer-ca", value)?;
                     self.set(settings, "require-peer-cert", "true")
                 }
+                // `EtcdSettings::apply` handles the other settings, such as `initial-cluster`.
                 _ => Ok(()),
             },
         }
@@ -439,7 +449,7 @@ mod tests {
         translated_with(&[], line)
     }
 
-    /// The same, with these switches of Raftwerk's own already set.
+    /// Like `translated`, but first turns on these boolean Raftwerk flags.
     fn translated_with(switches: &[&str], line: &str) -> Settings {
         let unset = |flag| Setting {
             flag,
@@ -484,6 +494,8 @@ mod tests {
         assert!(!warns(&settings, "--data-dir is not set"));
     }
 
+    /// etcd's `--heartbeat-interval` normally selects etcd's election timeout too. Lease reads need
+    /// the same timeout on all nodes, so with them the timeout must stay at Raftwerk's default.
     #[test]
     fn lease_reads_keep_the_default_election_timeout() {
         let settings = translated_with(&["lease-reads"], "--heartbeat-interval 100");

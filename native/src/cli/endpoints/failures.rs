@@ -22,7 +22,7 @@ pub struct Failures<'a> {
     pub last_url: Option<&'a str>,
     most_informative: Option<(&'a str, Failure)>,
     /// Whether any attempt may have taken effect.
-    unknown: bool,
+    outcome_unknown: bool,
 }
 
 impl<'a> Failures<'a> {
@@ -32,13 +32,13 @@ impl<'a> Failures<'a> {
             path,
             last_url: None,
             most_informative: None,
-            unknown: false,
+            outcome_unknown: false,
         }
     }
 
     pub fn add(&mut self, url: &'a str, failure: Failure) {
         self.last_url = Some(url);
-        self.unknown |= failure.unknown;
+        self.outcome_unknown |= failure.outcome_unknown;
         let best = self.most_informative.as_ref();
         if best.is_none_or(|(_, best)| ErrorScope::of(best) <= ErrorScope::of(&failure)) {
             self.most_informative = Some((url, failure));
@@ -60,7 +60,7 @@ impl<'a> Failures<'a> {
                 let mut reason = probe_errors
                     .or(network_failure.map(|(_, failed)| failed.detail))
                     .unwrap_or_default();
-                if !self.unknown {
+                if !self.outcome_unknown {
                     reason += &format!(
                         "\nNo node served the request within {seconds} s, and nothing was done. {}",
                         self.advice()
@@ -76,6 +76,7 @@ impl<'a> Failures<'a> {
     fn advice(&self) -> &'static str {
         // With several endpoints, an attempt is made only after a successful probe.
         let passed_probe = self.endpoints.urls.len() > 1 && self.last_url.is_some();
+        // The cluster ID is recorded from the first successful response.
         let had_earlier_response = self.endpoints.cluster.get().is_some();
         if passed_probe || had_earlier_response {
             "Check the cluster with `raftwerk status`, or raise --timeout."
@@ -89,7 +90,7 @@ impl<'a> Failures<'a> {
     /// error reports an unknown outcome, even if the last attempt was definitely rejected. A node's
     /// own "outcome unknown" error is returned unchanged.
     pub fn conclude(self, failure: Failure) -> Failure {
-        if !(self.unknown || failure.unknown)
+        if !(self.outcome_unknown || failure.outcome_unknown)
             || failure.server_error == Some(ErrorKind::OutcomeUnknown)
         {
             return failure;
@@ -103,7 +104,7 @@ impl<'a> Failures<'a> {
         };
         Failure {
             server_error: failure.server_error,
-            ..Failure::unknown(format!(
+            ..Failure::outcome_unknown(format!(
                 "outcome unknown: {}\nThe change may or may not have been applied. {advice}",
                 failure.detail
             ))

@@ -12,9 +12,9 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 /// How long to wait for a better endpoint before using a node that knows no leader.
 const LEADERLESS_WAIT: Duration = Duration::from_millis(100);
-/// How long to wait for an unresponsive endpoint before using a follower. That endpoint may be the
-/// leader, and a write forwarded to it would have an unknown outcome. This is slightly longer than
-/// an election, so a new leader exists by then.
+/// How long to wait for an unresponsive endpoint before using a follower. The unresponsive node may
+/// be the leader. If the follower forwarded a write to that node, the outcome would be unknown. This
+/// wait is slightly longer than an election, so the follower knows a new leader by then.
 const ELECTION_WAIT: Duration = Duration::from_millis(1_200);
 /// After this timeout, a node is probed again on a new connection.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -22,11 +22,11 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// An endpoint's suitability for a request, from worst to best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
-    /// It rejected the previous attempt.
+    /// The endpoint failed the previous attempt, so it is used again only as a last resort.
     Rejected,
-    /// It responds but knows no leader.
+    /// The endpoint responds but knows no leader.
     Reachable,
-    /// It knows a leader.
+    /// The endpoint knows a leader.
     Follower,
     Leader,
 }
@@ -65,7 +65,9 @@ pub async fn choose<'a>(
             result => result,
         };
         let any_pending = health.iter().any(|state| matches!(state, Health::Pending));
-        // The better the best endpoint so far, the less it pays to wait for the others.
+        // A leader is chosen at once. With only a follower, wait for the endpoints that have not
+        // responded, since the leader may be among them. With only a leaderless or failed endpoint,
+        // wait briefly for a better choice. With no usable endpoint, wait until the deadline.
         wait_until = match best(&health) {
             Some((_, Rank::Leader)) => break,
             Some((_, Rank::Follower)) if !any_pending => break,

@@ -90,11 +90,11 @@ async fn fails_over_when_request_had_no_effect() {
 /// The first endpoint accepts connections and never responds, as a frozen process does.
 #[tokio::test]
 async fn hanging_endpoint_is_skipped() {
-    let hanging = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let hanging = (format!("http://{}", hanging.local_addr().unwrap()), hanging);
+    let silent_listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let hanging_url = format!("http://{}", silent_listener.local_addr().unwrap());
     for leader in [IS_LEADER, IS_FOLLOWER, NO_LEADER] {
         let good = node(leader, |_| OK_RESPONSE).await;
-        let result = send(&[&hanging.0, &good.url], Method::PUT).await;
+        let result = send(&[&hanging_url, &good.url], Method::PUT).await;
         assert_eq!(result.unwrap(), good.url);
     }
 }
@@ -127,22 +127,12 @@ async fn unknown_lease_is_confirmed_by_a_lookup() {
     })
     .await;
     let endpoints = Endpoints::new(&[old.url], 60).unwrap();
-    assert_eq!(
-        LeaseKeeper::start(&endpoints, 7)
-            .await
-            .unwrap()
-            .lease
-            .seconds,
-        9
-    );
-    assert_eq!(
-        LeaseKeeper::start(&endpoints, 7)
-            .await
-            .err()
-            .unwrap()
-            .server_error,
-        Some(ErrorKind::UnknownLease)
-    );
+    let lease_id = 7;
+    let keeper = LeaseKeeper::start(&endpoints, lease_id).await.unwrap();
+    assert_eq!(keeper.lease.seconds, 9);
+    let second_start = LeaseKeeper::start(&endpoints, lease_id).await;
+    let failure = second_start.err().unwrap();
+    assert_eq!(failure.server_error, Some(ErrorKind::UnknownLease));
 }
 
 #[tokio::test]
@@ -150,7 +140,10 @@ async fn permanent_error_is_not_retried() {
     let strict = node(IS_LEADER, |_| FORBIDDEN).await;
     let error = send(&[&strict.url], Method::PUT).await.unwrap_err();
     assert_eq!(
-        (error.server_error.map(ErrorKind::status), error.unknown),
+        (
+            error.server_error.map(ErrorKind::status),
+            error.outcome_unknown
+        ),
         (Some(403), false)
     );
     assert_eq!(strict.requests.load(SeqCst), 1);
@@ -162,7 +155,10 @@ async fn removed_node_fails_over_but_is_not_retried() {
     let removed = node(NO_LEADER, |_| REMOVED).await;
     let good = node(IS_LEADER, |_| OK_RESPONSE).await;
     let error = send(&[&removed.url], Method::PUT).await.unwrap_err();
-    assert_eq!((error.kind.as_str(), error.unknown), ("removed", false));
+    assert_eq!(
+        (error.kind.as_str(), error.outcome_unknown),
+        ("removed", false)
+    );
     assert_eq!(removed.requests.load(SeqCst), 1);
     let result = send(&[&removed.url, &good.url], Method::PUT).await;
     assert_eq!(result.unwrap(), good.url);
@@ -174,7 +170,7 @@ async fn a_write_with_an_unknown_outcome_is_not_repeated() {
     let broken = node(IS_LEADER, |_| TRUNCATED).await;
     let urls = [broken.url.as_str(), &good.url];
     let error = send(&urls, Method::PUT).await.unwrap_err();
-    assert!(error.unknown && error.detail.contains("may or may not"));
+    assert!(error.outcome_unknown && error.detail.contains("may or may not"));
     let requests = [&broken, &good].map(|node| node.requests.load(SeqCst));
     assert_eq!(requests, [1, 0]);
     assert_eq!(send(&urls, Method::GET).await.unwrap(), good.url);
@@ -196,7 +192,10 @@ async fn proxy_error_makes_write_outcome_unknown() {
     for status in [500, 502, 503, 504] {
         let error = send(&[&proxy.url], Method::PUT).await.unwrap_err();
         assert_eq!(
-            (error.server_error.map(ErrorKind::status), error.unknown),
+            (
+                error.server_error.map(ErrorKind::status),
+                error.outcome_unknown
+            ),
             (Some(status), true)
         );
     }
@@ -208,7 +207,10 @@ async fn unreachable_error_suggests_a_fix() {
     let (second, _second_connection) = unused_url().await;
     for urls in [&[first.as_str()][..], &[&first, &second]] {
         let error = send(urls, Method::GET).await.unwrap_err();
-        assert!(!error.unknown && error.kind == "unreachable", "{error:?}");
+        assert!(
+            !error.outcome_unknown && error.kind == "unreachable",
+            "{error:?}"
+        );
         assert!(error.detail.contains("raftwerk play"), "{error:?}");
     }
 }

@@ -36,7 +36,7 @@ pub async fn delete_prefix(
         )),
         Err(failure) if dry_run => Err(failure),
         Err(failure) => Err(Failure {
-            unknown: failure.unknown || count > 0,
+            outcome_unknown: failure.outcome_unknown || count > 0,
             detail: format!(
                 "{}\n{count} {keys} with the prefix {} had already been deleted. Run the command \
                  again to delete the rest",
@@ -63,7 +63,7 @@ async fn each_page(
             .await?;
         // Listing has no side effects, so this failure never has an unknown outcome.
         let page: ListPage = parse_json(&response).map_err(|failure| Failure {
-            unknown: false,
+            outcome_unknown: false,
             ..failure
         })?;
         let keys = page.items.iter().map(key).collect::<Result<Vec<_>, _>>()?;
@@ -104,11 +104,14 @@ async fn delete(
                 continue;
             }
             Some(Ok(Err(failure))) => failure,
-            Some(Err(err)) => Failure::unknown(err.to_string()),
+            Some(Err(err)) => Failure::outcome_unknown(err.to_string()),
             None => return error.map_or(Ok(()), Err),
         };
         // An unknown outcome takes precedence over a definite failure.
-        if error.as_ref().is_none_or(|earlier| !earlier.unknown) {
+        if error
+            .as_ref()
+            .is_none_or(|earlier| !earlier.outcome_unknown)
+        {
             error = Some(failure);
         }
     }
@@ -118,13 +121,15 @@ async fn delete(
 async fn delete_one(endpoints: &Endpoints, key: &[u8]) -> Result<bool, Failure> {
     let path = path(key)?;
     let mut result = endpoints.request(Method::DELETE, &path, Bytes::new()).await;
-    let retried = result.as_ref().is_err_and(|failure| failure.unknown);
+    let retried = result
+        .as_ref()
+        .is_err_and(|failure| failure.outcome_unknown);
     if retried {
         result = endpoints.request(Method::DELETE, &path, Bytes::new()).await;
     }
     // The first attempt may have deleted it, whatever the second one reports.
     let (_, response) = result.map_err(|failure| Failure {
-        unknown: failure.unknown || retried,
+        outcome_unknown: failure.outcome_unknown || retried,
         ..failure
     })?;
     let response: WriteResult = parse_json(&response)?;

@@ -41,8 +41,9 @@ pub struct LeaseKeeper {
     key: Option<Vec<u8>>,
     /// When the last successful renewal was sent.
     renewed_at: Cell<Time>,
-    /// A token that is valid only for this lease, and survives a password change. Renewals use it
-    /// instead of the password, which would narrow the scope of the next token.
+    /// The bearer token from the last grant or renewal. It is valid only for this lease and its lock
+    /// key, and survives a password change. Renewals must use it instead of the password: a renewal
+    /// with the password returns a weaker token, which can only renew the lease.
     token: RefCell<Option<HeaderValue>>,
 }
 
@@ -58,7 +59,8 @@ impl LeaseKeeper {
         }
     }
 
-    /// Grants a lease. A retry may leave another, empty lease, which expires.
+    /// Grants a lease. If a response is lost, the retry grants a second lease. That is harmless,
+    /// because the first has no keys and expires.
     pub async fn grant(endpoints: &Endpoints, seconds: u64) -> Result<LeaseKeeper, Failure> {
         let sent = clock::now();
         let response = grant(&endpoints.idempotent(), &NewLease { seconds, id: None }).await?;
@@ -139,8 +141,9 @@ impl LeaseKeeper {
                 result => return result,
             };
             self.refresh_range().await?;
-            // If the key has moved, the next iteration retries in its new range. Otherwise the
-            // lease is gone, unless a node of an older version has reported that in error.
+            // The range does not know the lease. If the lease's key has moved to another range, the
+            // next iteration retries there. Otherwise the lease is probably gone. Confirm that,
+            // because an older version can report a live lease as unknown after a leader change.
             let is_same_range = self.range.borrow().as_ref() == endpoints.range();
             if is_same_range {
                 if !older_versions::lease_still_exists(&endpoints, &path, &failure).await {
@@ -167,7 +170,7 @@ impl LeaseKeeper {
             .percent_of_ttl(RENEW_AT_PERCENT)
             .max(MIN_RENEWAL_TIMEOUT);
         loop {
-            self.elapsed(RENEW_AT_PERCENT).await;
+            self.wait_until_elapsed(RENEW_AT_PERCENT).await;
             match timeout(limit, self.renew()).await {
                 Ok(Ok(_)) => {}
                 Ok(Err(failure)) if is_gone(&failure) => return failure,
@@ -202,7 +205,7 @@ impl LeaseKeeper {
     }
 
     /// Waits until `percent` of the TTL has elapsed since the last renewal.
-    pub async fn elapsed(&self, percent: u32) {
+    pub async fn wait_until_elapsed(&self, percent: u32) {
         while let Some(left) = self.time_until(percent) {
             sleep(left.min(CLOCK_POLL_INTERVAL)).await;
         }

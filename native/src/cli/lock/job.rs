@@ -27,15 +27,19 @@ const MAX_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A running command.
 pub struct Job {
     child: Pid,
-    /// The group that the child leads or may create, as `timeout` does. `None` once its ID can be reused.
+    /// The process group with the child's ID. It may not exist yet: on a terminal, it exists only if
+    /// the child creates it, as the `timeout` program does. `None` once the group is empty and the
+    /// child has been reaped, because the ID can then be reused.
     group: Option<Pid>,
+    /// The session that the child started in. A descendant that leaves it is a daemon, and is no
+    /// longer part of the job.
     session: Option<Pid>,
     /// The child's exit status, once it has been reaped.
     status: Option<u8>,
     sigchld: unix::Signal,
     has_terminal: bool,
-    /// Whether the wrapper, the process that the shell waits for, was suspended because the child
-    /// has stopped.
+    /// Whether this process has suspended its own parent (the wrapper, which the shell waits for),
+    /// to show the shell that the child has stopped.
     is_suspended: bool,
     /// Closing these sockets makes the kernel kill the child's process group, even if this process
     /// dies of SIGKILL.
@@ -77,9 +81,13 @@ impl Job {
         }
         let child = Pid::from_child(&command.spawn()?);
         if has_terminal {
-            // On a terminal, the job has to inherit the wrapper's group, so this process leaves
-            // only now. It also leaves the session. Otherwise the kernel would never treat the
-            // job's group as orphaned, and Ctrl-Z could stop it even if no shell can resume it.
+            // The shell gives the terminal to the process group of this process's parent (the
+            // wrapper). The job must inherit that group, so this process leaves it only after the
+            // spawn.
+            //
+            // This process leaves the session too. The kernel ignores Ctrl-Z for an orphaned group,
+            // which no shell could resume. But a group does not count as orphaned while one of its
+            // processes has a parent in another group of the same session.
             process::setsid().expect("a forked process leads no group");
             signals::report_holder_signals();
         }
@@ -116,10 +124,10 @@ impl Job {
     /// Passes a signal on to those processes of the job that have not yet received it.
     fn forward(&self, received: Received) {
         let Received { signal, source } = received;
-        // A signal to the process group of this process's parent (the wrapper), such as the SIGCONT
-        // of a shell's `fg`, has already reached the job's processes in that group. So it is sent
-        // only to the separate group that the command leads, if there is one.
-        if source == Source::Group || signal == Signal::CONT {
+        // A signal such as Ctrl-C, or the SIGCONT of a shell's `fg`, goes to the wrapper's whole
+        // process group. The job's processes in that group already have the signal. It remains to
+        // signal the command's own process group, if the command has one.
+        if source == Source::WrapperGroup || signal == Signal::CONT {
             self.signal_group(signal);
             return;
         }
@@ -153,8 +161,9 @@ impl Job {
             .filter(|group| process::kill_process_group(*group, signal).is_ok())
     }
 
-    /// Kills the job and its daemons, including processes that they fork in the meantime. If it
-    /// lacks the permission to kill a process, it waits for that process to exit.
+    /// Kills all descendants, including daemons that have started their own session, and returns
+    /// the command's exit status. The kill is repeated, because a process may fork in the meantime.
+    /// A process that belongs to another user cannot be killed, so this waits for it to exit.
     pub async fn kill(&mut self) -> u8 {
         let mut interval = MIN_POLL_INTERVAL;
         loop {
@@ -210,12 +219,14 @@ impl Job {
         (self.group.is_none() && !self.has_processes()).then_some(status)
     }
 
-    /// Suspends or resumes the wrapper, this process's parent, along with the child. The shell
-    /// waits only for the wrapper, and would not notice Ctrl-Z otherwise.
+    /// Suspends this process's parent (the wrapper) when the user's command stops, and resumes the
+    /// wrapper when the command continues. The shell waits only for the wrapper, so it would not
+    /// notice otherwise that the command has stopped.
     fn mirror_suspension(&mut self, status: WaitStatus) {
         let is_suspended = self.has_terminal && status.stopped();
         if is_suspended {
-            // Unlike SIGSTOP, this has no effect if no shell can resume the wrapper.
+            // The kernel ignores SIGTSTP if no shell could resume the wrapper. SIGSTOP would stop
+            // the wrapper forever in that case.
             signals::send_to_wrapper(Signal::TSTP);
         } else if self.is_suspended {
             signals::send_to_wrapper(Signal::CONT);

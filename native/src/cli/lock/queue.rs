@@ -40,8 +40,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The contenders for one name.
 pub struct Queue {
-    /// Requests are normally routed by key. They select a range (shard) only if the lock is stored
-    /// outside that range's bounds, where its keys never migrate.
+    /// Normally no range (shard) is selected, so that requests are routed by key and follow the
+    /// lock when its keys migrate. See [`Self::is_in_separate_store`] for the exception.
     endpoints: Endpoints,
     prefix: Vec<u8>,
 }
@@ -63,8 +63,11 @@ impl Queue {
         Ok(queue)
     }
 
-    /// Whether `--range` selects a range (shard) that accepts the lock's keys although another
-    /// range owns them. The selected range then acts as a separate store, with its own locks.
+    /// Whether `--range` selects a range (shard) that acts as a separate store for this lock.
+    ///
+    /// Some ranges accept keys outside their bounds from a client that selects them. For example,
+    /// if `users` covers `u..v`, then `lock job --range users` keeps its keys in `users`, apart from
+    /// the lock `job` of other clients. Such keys never migrate, and cannot be found by routing.
     async fn is_in_separate_store(&self, selected_endpoints: &Endpoints) -> Result<bool, Failure> {
         if selected_endpoints.range().is_none_or(|range| range == MAIN) {
             return Ok(false);
@@ -79,7 +82,8 @@ impl Queue {
             .request(Method::GET, &path, Bytes::new())
             .await
         {
-            // The range rejects the key, so the lock is in the range that owns its keys.
+            // The selected range rejects the key, so it is not a separate store. The lock is in the
+            // range whose bounds cover its keys.
             Err(failure) if failure.server_error == Some(ErrorKind::WrongRange) => {
                 return self
                     .reject_hidden_contenders(selected_endpoints)
@@ -92,12 +96,13 @@ impl Queue {
             // The range has served the read, whether or not the key exists.
             _ => {}
         }
-        // The selected range accepts the lock's keys. It is a separate store unless it owns them.
+        // The selected range accepts the lock's keys. If its bounds cover them, it is simply their
+        // owner. Otherwise it stores them apart from the owner's keys, as a separate store.
         match self.range_to_join().await {
             Ok((owner, _)) => Ok(owner.range() != selected_endpoints.range()),
-            // The owning range is unavailable, which must not affect a lock in a separate store.
-            // Look up the owner in the range map instead. That is only the fallback, because it
-            // needs the `root` role.
+            // The owning range is unavailable, but a lock in a separate store must work without
+            // that range. So look up the owner in the range map. The map is not tried first,
+            // because only the `root` role may read it.
             Err(failure) => {
                 let map = range::fetch_ranges(&self.endpoints)
                     .await
@@ -112,8 +117,9 @@ impl Queue {
         }
     }
 
-    /// Fails if the selected range has a contender that requests routed by key cannot see. Earlier
-    /// releases could create such a contender after a split, and it may still hold the lock.
+    /// Fails if the selected range has a contender for this lock that the owning range does not
+    /// list. After a split had moved the lock's keys away, an earlier release could still put a
+    /// contender in the selected range. That contender may believe that it holds the lock.
     async fn reject_hidden_contenders(
         &self,
         selected_endpoints: &Endpoints,
@@ -143,8 +149,12 @@ impl Queue {
     }
 
     /// Returns endpoints for the range (shard) that new contenders join, and the prefix for their
-    /// keys. If a split has divided the lock's prefix among several ranges, `~` is appended until
-    /// the prefix lies within one range, as in `job/~`.
+    /// keys.
+    ///
+    /// Contenders are ordered by revision, and each range has its own revisions, so all new
+    /// contenders must join the same range. If a split has divided the lock's prefix among several
+    /// ranges, `~` is appended until the prefix lies within one range. For example, after a split at
+    /// `job/5`, new keys start with `job/~`, which is in the upper range.
     async fn range_to_join(&self) -> Result<(Endpoints, Vec<u8>), Failure> {
         let mut prefix = self.prefix.clone();
         loop {
@@ -210,7 +220,8 @@ impl Queue {
         let keeper = lease.insert(LeaseKeeper::grant(&range_endpoints, ttl).await?);
         let id = keeper.lease.lease;
         let key = [&prefix, format!("{id:x}").as_bytes()].concat();
-        // A key that is routed by its name can migrate, and lease requests must then follow it.
+        // Unless the queue is tied to one range, a split or merge can move the key to another
+        // range. The lease must then be renewed in that range.
         if self.endpoints.range().is_none() {
             keeper.follow_key(&key);
         }
@@ -227,8 +238,9 @@ impl Queue {
         Ok(key)
     }
 
-    /// The contenders, starting with the owner. Pages need no common revision, because a contender that
-    /// joins during the read comes after all others.
+    /// The contenders, starting with the lock's owner. A long queue is read in pages, which may have
+    /// different revisions. That is harmless, because a contender that joins between two pages
+    /// ranks after all others.
     pub async fn contenders(&self) -> Result<Vec<Item>, Failure> {
         Ok(self.list().await?.items)
     }
@@ -263,6 +275,7 @@ impl Queue {
     ) -> Result<Item, Failure> {
         let mut items = match self.contenders().await {
             Ok(items) => items,
+            // If the user's password has changed, read the queue once with the lease's token.
             Err(failure) => {
                 self.poll_with_lease_token(failure, keeper, |_| true)
                     .await?
@@ -343,6 +356,8 @@ impl Queue {
     /// failures without a time limit, because a migration may take longer than `--timeout`.
     fn is_caused_by_migration(&self, failure: &Failure) -> bool {
         match failure.server_error {
+            // `OldMap`: the node's range map is out of date. `Compacted`: a migration does not carry
+            // over the history of its keys.
             Some(ErrorKind::OldMap | ErrorKind::Compacted) => true,
             // A range that was found by key has been merged into another, which a retry finds. If
             // the user selected the range with `--range`, a retry would fail again.
@@ -353,12 +368,15 @@ impl Queue {
 
     /// Reports the owner, and then each change of it, until `report` returns false.
     ///
-    /// The queue is updated from one open watch, because new requests would fail after a password change.
+    /// The queue is listed once and then updated from watch events, instead of being listed again
+    /// after each change. If the user's password changes, an open watch continues, but new requests
+    /// fail.
     pub async fn observe(
         &self,
         mut report: impl FnMut(Option<&Item>) -> Result<bool, Failure>,
     ) -> Result<(), Failure> {
         let path = format!("/v1/watch?prefix={}", percent_encode(&self.prefix));
+        // `None` before the first report, and `Some(None)` after a report that there is no owner.
         let mut reported_owner = None;
         // Calls `report` if the owner has changed. Returns false if the observer wants to stop.
         let mut report_if_changed = |list: &ListPage| {

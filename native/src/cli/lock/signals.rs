@@ -21,7 +21,9 @@ use std::time::{Duration, Instant};
 use tokio::io::AsyncReadExt;
 use tokio::time::timeout;
 
-/// Signals that concern only the receiving process, that must stop it, or that recur if a handler returns.
+/// Signals that are not forwarded to the user's job. Those in the first row concern only the
+/// receiving process. Those in the second row must suspend it. Those in the third row are faults,
+/// which would recur if a handler returned.
 #[rustfmt::skip]
 const NOT_CAUGHT: [Signal; 10] = [
     Signal::CHILD, Signal::PIPE, Signal::URG,
@@ -39,7 +41,8 @@ const NON_TERMINATING: &[c_int] = &[
     libc::SIGIO,
 ];
 
-/// These bits of a byte hold the signal's number minus one. The others hold its [`Source`].
+/// A signal handler reports a signal by writing one byte to a socket. These bits of the byte hold
+/// the signal's number minus one, and the other bits hold its [`Source`].
 const NUMBER_MASK: u8 = 0x3f;
 
 /// How long the copies of a signal that was sent to several processes may take to arrive.
@@ -50,9 +53,10 @@ const DELIVERY_WINDOW: Duration = Duration::from_secs(1);
 static WRAPPER_PID: AtomicI32 = AtomicI32::new(0);
 /// The wrapper's child, which holds the lease and runs the user's job.
 static HOLDER_PID: AtomicI32 = AtomicI32::new(-1);
+/// The socket to which the wrapper writes the signals that it receives.
 static WRAPPER_SENDER_FD: AtomicI32 = AtomicI32::new(-1);
-/// The socket to which the holder writes the signals that it receives itself. If it sent them on to
-/// the wrapper instead, the kernel could merge them with signals that are pending there.
+/// The socket to which the holder writes the signals that it receives. Passing them to the wrapper
+/// with `kill` could lose some, because the kernel merges pending signals of the same number.
 static HOLDER_SENDER_FD: AtomicI32 = AtomicI32::new(-1);
 /// Whether the holder has left the wrapper's process group.
 static HAS_LEFT_GROUP: AtomicBool = AtomicBool::new(false);
@@ -82,6 +86,7 @@ pub fn catch() -> io::Result<(UnixStream, UnixStream)> {
         }
         // If SIGCHLD were ignored, the kernel would discard exit statuses.
         libc::signal(libc::SIGCHLD, libc::SIG_DFL);
+        // Unblock all signals: `sa_mask` is the empty set.
         libc::sigprocmask(libc::SIG_SETMASK, &raw const action.sa_mask, null_mut());
     }
     Ok((wrapper_receiver, sender))
@@ -115,7 +120,7 @@ extern "C" fn on_signal(number: c_int, info: *mut siginfo_t, _: *mut c_void) {
         // resumed. The job is already running, so the signal is not reported.
         return;
     }
-    if (number, source) == (libc::SIGINT, Source::Group) {
+    if (number, source) == (libc::SIGINT, Source::WrapperGroup) {
         WAS_INTERRUPTED.store(true, Relaxed);
     }
     let _ = rustix::io::write(sender, &[encode(number, source)]);
@@ -172,16 +177,16 @@ pub fn repeat_interrupt() {
     }
 }
 
-/// Who received a signal. The wrapper is the process that the shell started, and the holder is its
+/// How a signal arrived. The wrapper is the process that the shell started, and the holder is its
 /// child, which runs the user's job. The values are the bits outside [`NUMBER_MASK`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Source {
-    /// Another process signaled the wrapper.
-    Process = 0,
+    /// The wrapper received the signal, and nothing shows that its whole process group did.
+    WrapperOnly = 0,
     /// The holder received the signal, or sent it to the wrapper.
     Holder = 0x40,
     /// The terminal or a process signaled the wrapper's whole process group.
-    Group = 0x80,
+    WrapperGroup = 0x80,
 }
 
 impl Source {
@@ -193,19 +198,19 @@ impl Source {
         // SAFETY: The kernel initializes all of `info`, and any bytes are a valid ID.
         let sender = unsafe { info.si_pid() };
         if is_terminal_signal && is_from_kernel(info) {
-            Source::Group
+            Source::WrapperGroup
         } else if sender == HOLDER_PID.load(Relaxed) {
             Source::Holder
         } else {
-            Source::Process
+            Source::WrapperOnly
         }
     }
 
     fn decode(byte: u8) -> Source {
-        [Source::Holder, Source::Group]
+        [Source::Holder, Source::WrapperGroup]
             .into_iter()
             .find(|source| *source as u8 == byte & !NUMBER_MASK)
-            .unwrap_or(Source::Process)
+            .unwrap_or(Source::WrapperOnly)
     }
 }
 
@@ -224,7 +229,9 @@ impl Received {
     }
 }
 
-/// The stream of signals that the wrapper and the holder have received, without duplicates.
+/// The signals that are meant for the user's job, without duplicates. Two processes receive them:
+/// the wrapper, which the shell started, and its child, the holder, which runs the job and reads
+/// this stream.
 pub struct Signals {
     /// Carries the signals that the wrapper receives. EOF means that the wrapper has died.
     wrapper_receiver: tokio::net::UnixStream,
@@ -280,11 +287,13 @@ impl Signals {
             if is_duplicate {
                 continue;
             }
-            // A signal to the whole group has already reached the job. But `pkill -f` looks the
-            // same, although it misses the job. So this report is not remembered: if the holder
-            // reports the signal too, its report is no duplicate, and is forwarded to the job.
-            if source == Source::Process && has_reached_group {
-                let source = Source::Group;
+            // Both the wrapper and the witness got the signal, which has two possible causes:
+            // - `kill %1` signaled the whole group. The job is in that group and has the signal.
+            // - `pkill -f` signaled the wrapper, the witness and the holder, but not the job.
+            // Assume the first cause, but leave `last_report` empty. With the second cause, the
+            // holder's report follows, does not count as a duplicate, and is forwarded to the job.
+            if source == Source::WrapperOnly && has_reached_group {
+                let source = Source::WrapperGroup;
                 return Some(Received { signal, source });
             }
             *last_report = Some((source, Instant::now()));
@@ -314,8 +323,9 @@ impl Signals {
         Failure::new("interrupted", reason)
     }
 
-    /// Runs the final cleanup, such as releasing the lease. Another terminating signal abandons the
-    /// cleanup. If the wrapper dies, the cleanup continues.
+    /// Runs the final cleanup, such as releasing the lease. The user can abandon it with another
+    /// terminating signal, such as a second Ctrl-C. If this process's parent (the wrapper) dies, the
+    /// cleanup continues.
     pub async fn clean_up(&mut self, cleanup: impl Future<Output = ()>) {
         let second_signal = async {
             // The signal that ended the job may have been sent to the wrapper too, and still be on

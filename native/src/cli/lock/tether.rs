@@ -18,8 +18,10 @@ use std::process::Command;
 /// From `fcntl.h`; the `libc` crate lacks it.
 const F_SETSIG: libc::c_int = 10;
 
-/// A guard that makes the kernel send SIGKILL to the wrapper's process group once both the wrapper
-/// and the holder have died, which closes its sockets. Dropping the guard cancels that.
+/// A guard that keeps the user's job from outliving the two raftwerk processes: the wrapper, which
+/// the shell started, and its child, the holder. Both keep the guard's sockets open. Once both have
+/// died, the sockets close, and the kernel sends SIGKILL to the wrapper's process group, which
+/// contains the job. Dropping the guard cancels that.
 pub struct WrapperGroup([UnixStream; 2]);
 
 impl WrapperGroup {
@@ -28,7 +30,8 @@ impl WrapperGroup {
     /// script. Call this before forking the holder, so that both processes hold the sockets.
     pub fn tie() -> Option<WrapperGroup> {
         let wrapper = process::getpid();
-        // SAFETY: This only reads an ID. Unlike rustix, it allows a group outside the PID namespace.
+        // rustix's `getpgrp` cannot represent a group whose leader is outside the PID namespace.
+        // SAFETY: This call only reads an ID.
         let is_leader = unsafe { libc::getpgrp() } == wrapper.as_raw_pid();
         if !is_leader || !terminal::has_controlling_terminal() {
             return None;
@@ -59,8 +62,9 @@ pub fn tie_process(command: &mut Command) {
     }
 }
 
-/// Makes the kernel kill a process group when either returned socket is closed. Each socket has
-/// `O_ASYNC` set, with the group as its owner and SIGKILL as its I/O signal.
+/// Makes the kernel kill a process group when either returned socket is closed. Closing one socket
+/// is an I/O event on the other. `O_ASYNC` makes the kernel report that event with a signal, which
+/// is set to SIGKILL and addressed to the group.
 pub fn tie_group(group: Pid) -> io::Result<[UnixStream; 2]> {
     let sockets: [UnixStream; 2] = UnixStream::pair()?.into();
     for socket in &sockets {

@@ -14,10 +14,12 @@ use std::os::unix::net::UnixStream;
 use std::ptr::null_mut;
 use std::time::Duration;
 
-/// The witness may be stopped. A late reply is discarded, and the signal is forwarded.
+/// How long to wait for the witness process, which may have been stopped. Without a reply in time,
+/// the signal is assumed not to have reached the process group, and is forwarded to the user's job.
 const REPLY_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// A connection to the witness process, which exits when all copies of this are closed.
+/// A connection to the witness, a helper process that tells whether a signal was sent to the whole
+/// process group. The witness exits once every process has closed this connection.
 pub struct Witness {
     socket: UnixStream,
     /// Numbers the queries, so that a late reply is recognized.

@@ -135,7 +135,7 @@ fn await_holder(holder: Pid, unrelated_pids: &[Pid]) -> Result<u8, Failure> {
     let detail = "the process that renews the lease was killed, so the command was stopped. The \
                   lease expires after its TTL";
     Err(Failure {
-        unknown: true,
+        outcome_unknown: true,
         ..Failure::new("lock_lost", detail)
     })
 }

@@ -31,8 +31,8 @@ impl PreviousRun {
     /// A file cannot be read or parsed.
     pub fn read(data: &Path) -> Result<Option<PreviousRun>> {
         if switch::is_pending(data) {
-            // A recovery was interrupted after its commit point: its files have to be moved into
-            // place.
+            // `raftwerk recover` has committed a new set of files for this directory, but was
+            // interrupted before it had moved them into place. Finish that first.
             let _locked = DataDir::lock(data)?;
             let finished = switch::finish(data);
             finished.map_err(|error| anyhow!("{}: {error}", data.display()))?;
@@ -116,12 +116,14 @@ mod tests {
         let dir = DataDir::lock(data).unwrap();
         dir.write_identity(&identity("feed")).unwrap();
         drop(dir);
+        // A recovery prepares the files of a new cluster. They do not count until it commits.
         let new = switch::begin(data).unwrap();
         switch::write_identity(&new, &identity("7")).unwrap();
         assert_eq!(
             PreviousRun::read(data).unwrap().unwrap().cluster,
             ClusterId(0xfeed)
         );
+        // The recovery commits, and is interrupted before it moves the new files into place.
         switch::commit(data).unwrap();
         assert_eq!(
             PreviousRun::read(data).unwrap().unwrap().cluster,

@@ -14,7 +14,7 @@ pub async fn list(endpoints: &Endpoints) -> Result<Output, Failure> {
     let view = fetch_ranges(endpoints).await?;
     let reported_metrics = reported_metrics(&view, fetch_metrics(endpoints).await);
     let mut output = table(&view, &reported_metrics);
-    // The table already includes the advice for unavailable ranges.
+    // Skip `stopped` (unavailable) ranges, because the table's note already has their advice.
     let unhealthy = reported_metrics
         .iter()
         .filter(|range| !range.problem_summary.is_empty() && !range.stopped);
@@ -46,6 +46,7 @@ fn reported_metrics(
     // A node that is down has no version, and an `older` one cannot report metrics.
     let has_reported = |node: &&NodeMetrics| !node.older && !node.version.is_empty();
     ranges.retain(|metrics| {
+        // The default group, `main`, is not in the range map. It has a replica on every node.
         let range = view.map.named(&metrics.name);
         let mut nodes = nodes.iter().filter(has_reported);
         nodes.any(|node| range.is_none_or(|range| range.replica_on(node.id).is_some()))

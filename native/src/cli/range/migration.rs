@@ -42,7 +42,9 @@ pub fn run(
             ));
         }
         print_stderr(&notice);
-        // Use the announced key, even if the midpoint has moved since.
+        // Without a split key, the server splits a range at its midpoint, which moves as clients
+        // write. Request the key that was just printed, so that the split matches the notice. The
+        // key is empty if the cluster is too old to report it.
         if let (RangeChange::Split { at, .. }, Some(plan)) = (&mut change, plan)
             && !plan.from.is_empty()
         {
@@ -50,6 +52,8 @@ pub fn run(
         }
         let view = request_and_wait(endpoints, &before, &change).await?;
         if is_done(&view.map, &change) {
+            // The key counts in `view` may predate the migration. Prefer newer counts, but the
+            // change has succeeded even if they do not arrive.
             let fresh = timeout(endpoints.timeout(), wait_for_fresh_view(endpoints, &change)).await;
             let fresh = fresh.ok().and_then(Result::ok);
             return Ok(table(&fresh.unwrap_or(view), &[]));
@@ -143,7 +147,8 @@ async fn request_and_wait(
         .await
     {
         Ok((_, response)) => parse_json(&response)?,
-        // A retried request can fail because the first attempt already removed the range.
+        // If the first attempt succeeded but its response was lost, the retry can fail, for example
+        // because the range to remove is gone. So compare the map with the one from before.
         Err(failure) => match fetch_ranges(endpoints).await {
             Ok(now) if is_done(&now.map, change) && !is_done(&before.map, change) => now,
             _ => return Err(failure),
@@ -159,7 +164,7 @@ async fn request_and_wait(
             last_progress = Instant::now();
         }
         if last_progress.elapsed() > endpoints.timeout() {
-            return Err(Failure::unknown(match view.migration_blocker() {
+            return Err(Failure::outcome_unknown(match view.migration_blocker() {
                 Some(reason) => format!("the migration cannot complete because {reason}"),
                 None => "the migration is still in progress. Follow it with `raftwerk range \
                          list`, or cancel it with `raftwerk range abort` while keys are being \
@@ -178,8 +183,9 @@ async fn request_and_wait(
     Ok(view)
 }
 
-/// Waits for a view whose key count includes the migrated keys. The target's leader reports
-/// periodically, and an older report would make them look lost.
+/// Waits for a view in which the target range's key count includes the migrated keys. The count
+/// comes from periodic reports of that range's leader, and an old count would suggest that the keys
+/// were lost. A report is recent enough once it reaches the revision that a read returns now.
 async fn wait_for_fresh_view(
     endpoints: &Endpoints,
     change: &RangeChange,

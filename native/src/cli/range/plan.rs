@@ -31,7 +31,9 @@ pub async fn validate(
     }
 }
 
-/// Rejects changes that the server would mistake for a retry, or that could never complete.
+/// Rejects a change that involves an unavailable range, because it could never complete. Also
+/// rejects a new name that is taken, or a range that does not exist: the server could mistake such
+/// a request for the retry of a completed split, merge or removal, and report success.
 fn check(view: &RangesView, change: &RangeChange) -> Result<(), Failure> {
     let (names, new) = match change {
         RangeChange::Split { name, new, .. } => (vec![name], Some(new)),
@@ -84,8 +86,10 @@ fn summary(plan: &Migration) -> Vec<String> {
         ..
     } = plan;
     let mut lines = vec![format!("Keys move from {source} to {target}.")];
-    // A plan for an older cluster has no size, and no bounds if the server chooses the split key.
-    if !(from.is_empty() && to.is_empty() && plan.size.is_none()) {
+    // Empty bounds normally mean all keys. But an older cluster cannot plan a migration, so the
+    // client plans it without a size, and with empty bounds if the server will choose the split key.
+    let has_unknown_bounds = from.is_empty() && to.is_empty() && plan.size.is_none();
+    if !has_unknown_bounds {
         lines.push(format!(
             "  Interval: {}..{}",
             from.escape_debug(),

@@ -6,7 +6,7 @@
 use super::list::fetch_metrics;
 use super::{fetch_ranges, with_range};
 use crate::cli::ClientFlags;
-use crate::cli::backup::{BackupFile, Kind, accepting_newest_format, begin, save};
+use crate::cli::backup::{BackupFile, Kind, accepting_newest_format, create_partial_file, save};
 use crate::cli::endpoints::{Endpoints, parse_json};
 use crate::cli::older_versions;
 use crate::cli::output::{Failure, Output, print_stderr, warn};
@@ -145,11 +145,12 @@ impl Recovery<'_> {
 
     /// The error for a recovery that stopped partway. It names the command that completes it.
     fn interrupted(&self, message: &str) -> Failure {
+        // Later lines may advise rerunning a `restore`, which does not apply to a recovery.
         let message = message.lines().next().unwrap_or_default();
         let name = &self.range.name;
         let file = self.backup_name.as_ref();
         let source_flag = file.map_or("--empty".to_string(), |file| format!("--from {file}"));
-        Failure::unknown(format!(
+        Failure::outcome_unknown(format!(
             "{message}\nThe recovery was interrupted. To complete it, run `raftwerk range recover {name} {source_flag}`"
         ))
     }
@@ -172,6 +173,8 @@ impl Driver for Recovery<'_> {
             .collect())
     }
 
+    /// Whether this node responds at its address and takes part in the cluster. A node reports an
+    /// `exclusion` if it runs but does not participate, for example after its disk was wiped.
     async fn is_running(&mut self, node: u64) -> bool {
         let url = format!("{}/v1/cluster", self.url(node));
         let response = self.endpoints.get_once(&url, PROBE_TIMEOUT).await;
@@ -208,6 +211,7 @@ impl Driver for Recovery<'_> {
         Ok(())
     }
 
+    /// The leases of `group` that also have a copy in another Raft group.
     async fn shared_leases(&mut self, group: u32) -> Vec<Lease> {
         shared_in(self.endpoints, self.view.map.name_of(group)).await
     }
@@ -256,11 +260,12 @@ impl Driver for Recovery<'_> {
         };
         let source_name = self.view.map.name_of(migration.source);
         let file = file_for(source_name, node, self.flags)?;
+        // `hand_over` is the API's name for a key migration.
         let query = format!("&hand_over={}", migration.id);
         let saved = save_replica(&at_node(self.endpoints), node, &query, file).await;
         match &saved {
-            // A migration seals its keys: the source stops accepting writes to them. So this copy
-            // has their final values.
+            // Before a migration copies its keys, the source range seals them, which makes them
+            // read-only. A backup that was taken after that point has their final values.
             Ok((header, _)) if header.is_sealed() => print_stderr(&format!(
                 "The keys in {}..{} come from {source_name}, which has sealed {}.",
                 migration.from,
@@ -376,25 +381,28 @@ async fn compare_backup(
     Ok(())
 }
 
-/// Looks up a range by name. A group that owns no key interval, such as the target of an
-/// unfinished split, cannot be recovered.
+/// Looks up the range to recover. A migration can involve a Raft group that has a name but owns no
+/// keys, such as the new group of an unfinished split. Such a group cannot be recovered, so the
+/// error gives the advice for that group, if there is any.
 fn range_of<'a>(view: &'a RangesView, name: &str) -> Result<&'a KeyRange, Failure> {
     view.map.named(name).ok_or_else(|| {
-        let without_interval = view.map.groups().find(|range| range.name == name);
-        let advice = without_interval.and_then(|without_interval| view.advice(without_interval));
+        // Unlike `named`, `groups` includes the groups that own no keys.
+        let keyless_group = view.map.groups().find(|group| group.name == name);
+        let advice = keyless_group.and_then(|group| view.advice(group));
         rejected(advice.unwrap_or_else(|| format!("there is no range {name}")))
     })
 }
 
-/// A new file for the replica of a range on a node.
+/// Chooses the path at which to save `node`'s replica of the range `name`.
 fn file_for(name: &str, node: u64, flags: &RecoverFlags) -> Result<PathBuf, Failure> {
     let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     let file = format!("{name}-node{node}-{}.backup", time.as_millis());
     let file = flags.save_to.join(file);
-    // Check now that the file can be created. A failure during the download would count as an
-    // unavailable replica, which `--accept-loss` overrides.
+    // Create a trial file, which is deleted again when it is dropped. If an unwritable directory
+    // were noticed only during the download, the replica would count as unavailable, and with
+    // `--accept-loss` the recovery would go on without its data.
     let overwrite = false;
-    if let Err(Failure { detail, .. }) = begin(&file, overwrite) {
+    if let Err(Failure { detail, .. }) = create_partial_file(&file, overwrite) {
         return Err(rejected(format!(
             "{detail}. Use --save-to to choose a directory for the surviving replicas"
         )));
@@ -402,7 +410,8 @@ fn file_for(name: &str, node: u64, flags: &RecoverFlags) -> Result<PathBuf, Fail
     Ok(file)
 }
 
-/// Saves the replica on a node with its whole log.
+/// Downloads a node's replica to `file`, including log entries that are not known to be committed.
+/// `query` is empty or holds further URL parameters.
 async fn save_replica(
     node_endpoints: &Endpoints,
     node: u64,
@@ -410,11 +419,12 @@ async fn save_replica(
     file: PathBuf,
 ) -> Saved<PathBuf> {
     let path = format!("/v1/backup?read=stale&uncommitted=true{query}");
+    let overwrite = false;
     let saved = save(
         &accepting_newest_format(node_endpoints),
         &path,
         &file,
-        false,
+        overwrite,
     )
     .await;
     let (header, ..) = saved.map_err(|failure| ReplicaUnavailable(failure.detail))?;
@@ -455,8 +465,9 @@ fn missing_keys_message(name: &str, missing: &[Keys], data: &RecoverySource<Back
 }
 
 /// Offers a backup to the planner, which chooses the source of each key of the recovered `range`.
-/// The planner needs to know which key intervals the backup holds. `Role::Own` marks a complete copy
-/// of the range, and `Role::Partial` a store that may lack some keys.
+/// A backup has one store (a set of keys and leases) per Raft group. The planner needs to know which
+/// key intervals each store holds. `Role::Own` marks a complete copy of the range, and
+/// `Role::Partial` a store that may lack some keys.
 fn add_stores<'a>(
     planner: &mut Planner<'a, BackupFile>,
     file: &'a BackupFile,
@@ -468,7 +479,8 @@ fn add_stores<'a>(
     let lacks_recorded_bounds = header.complete_intervals.is_none()
         && (!header.range.is_empty() || older_versions::has_only_keys(file));
     if !header.prefix.is_empty() || matches!(file.kind, Kind::Etcd { .. }) {
-        // A prefix backup or an etcd snapshot is not known to hold any interval completely.
+        // A prefix backup or an etcd snapshot is not known to hold any interval completely. With no
+        // intervals, the plan does not use it, and the check below rejects it.
         planner.add(Role::Partial, Vec::new(), file);
     } else if lacks_recorded_bounds {
         // Assume that the backup had the range's current bounds.

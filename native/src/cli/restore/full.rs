@@ -53,7 +53,8 @@ pub enum NextRevision {
 pub struct Restore {
     endpoints: Endpoints,
     id: u64,
-    /// How far the target cluster's revisions are ahead of those derived from the wall clock.
+    /// A restored store continues at a revision that is derived from the wall clock. An earlier
+    /// restore may have put the target cluster's revisions ahead of that clock, by this much.
     lead: u64,
 }
 
@@ -67,8 +68,11 @@ pub enum FullRestoreBlocker {
 
 impl Restore {
     /// Starts a full restore if the cluster can accept one, and creates the ranges that it lacks.
-    /// `migration_id` is the ID of a migration in progress whose keys the file includes. The inner
-    /// error means that the cluster cannot accept a full restore, and that nothing was changed.
+    /// The inner error means that the cluster cannot accept a full restore, and that nothing was
+    /// changed.
+    ///
+    /// `migration_id` is set only by `range recover`, if keys were migrating into the range and
+    /// `file` already includes them.
     pub async fn begin(
         endpoints: &Endpoints,
         file: &BackupFile,
@@ -83,7 +87,11 @@ impl Restore {
             id,
             lead: 0,
         };
-        let ranges_chunk = metadata_chunk(header.ranges.clone(), Vec::new(), 0);
+        // The `begin` step sends only the list of ranges. `hand_over` is the API's name for a key
+        // migration.
+        let no_users = Vec::new();
+        let no_lead = 0;
+        let ranges_chunk = metadata_chunk(header.ranges.clone(), no_users, no_lead);
         let begin = migration_id.map_or("begin".to_string(), |id| format!("begin&hand_over={id}"));
         let Err(failure) = restore.step(&begin, ranges_chunk).await else {
             return Ok(Ok(restore));
@@ -93,10 +101,11 @@ impl Restore {
             // An interrupted restore has already made the keys of some ranges visible. Continue
             // under its ID if it used the same backup, and fail otherwise.
             Some(ErrorKind::NotPossible) => {
-                // `restore_id` replaces the upper half of an ID with a hash of the backup's header.
-                // So it leaves an ID unchanged only if that ID was made for this backup.
+                // The upper half of a restore ID is a hash of the backup's header. `restore_id`
+                // overwrites that half, so it leaves only the IDs of this backup unchanged.
+                let is_for_this_backup = |id: &u64| *id == header.restore_id(*id);
                 let earlier_id = unfinished_restore_id(&restore.endpoints).await?;
-                let matching_id = earlier_id.filter(|id| *id == header.restore_id(*id));
+                let matching_id = earlier_id.filter(is_for_this_backup);
                 restore.id = matching_id.ok_or(failure)?;
                 return Ok(Ok(restore));
             }
@@ -142,15 +151,17 @@ impl Restore {
                 RERUN_ADVICE,
             )
         })?;
-        // By default, the new revision is derived from the wall clock, so that it exceeds every
-        // revision that clients of the lost cluster saw. An earlier restore may have put a cluster's
-        // revisions ahead of the clock. `lead` is that distance, and is added to the new revision.
+        // The lost cluster may have accepted writes after the backup, and their revisions must not
+        // be reused. So by default the new revision is read from a clock that counts at least
+        // 100,000 per second of wall-clock time. An earlier restore may have put the backed-up
+        // cluster or the target ahead of that clock. The larger such distance, `lead`, is added.
         let header = &BackupHeader {
             lead: file.preamble.header.lead.max(self.lead),
             ..file.preamble.header.clone()
         };
-        // There are two ways to convert a time to a revision. One stays below 10^14, and the other
-        // is above it. `max` selects the latter if the backup or the highest revision requires it.
+        // There are two such clocks. The preferred one stays below 10^14, above which Lua clients
+        // round numbers. Version 0.1 used Unix microseconds, which are larger. `max` selects that
+        // older clock if the backup is from version 0.1, or if a known revision is that large.
         let clock =
             RevisionClock::for_backup(header).max(RevisionClock::covering(highest_revision));
         let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
@@ -195,12 +206,14 @@ impl Restore {
             ),
         );
         let warning = match start {
-            // `after_loss(0, lead)` is the clock's current reading plus the lead. The new revision
-            // exceeds it only if the highest known revision was already beyond the clock.
+            // `after_loss(0, lead)` is the revision that the wall clock alone would give now. The
+            // chosen revision is higher if the cluster's revisions had already overtaken the clock.
+            // A later restore from an older backup would not know that, and could reuse revisions.
             NextRevision::Clock if clock_revision > clock.after_loss(0, header.lead) => {
                 Some(AHEAD_OF_CLOCK)
             }
-            // The backup's revision is below 10^14, but the new revision is above it.
+            // The backup's revision would fit the clock that stays below 10^14, but the larger clock
+            // had to be used. Lua clients round such large revisions.
             NextRevision::Clock if clock > RevisionClock::covering(header.revision) => {
                 Some(LONG_REVISIONS)
             }
@@ -211,9 +224,9 @@ impl Restore {
         Ok(Output { note, ..output })
     }
 
-    /// The highest revision that clients may have seen: that of the backup, or of a scheduled backup
-    /// in the same directory. If only one range is restored, the cluster's other Raft groups count
-    /// too, because a key migration can carry a revision from one group into another.
+    /// The highest revision that is known to have been used. The file may not be the latest backup,
+    /// so the scheduled backups in its directory count too. If only one range is restored, so do
+    /// the cluster's other Raft groups, because migrating keys carry revisions between groups.
     async fn highest_known_revision(&self, file: &BackupFile) -> Result<u64, Failure> {
         let header = &file.preamble.header;
         let path = Path::new(&file.name).canonicalize().ok();
@@ -270,7 +283,9 @@ impl Restore {
         Ok(())
     }
 
-    /// Executes one step and returns the cluster's revision.
+    /// Sends one step of the restore protocol (`begin`, `add` or `finish`), and returns the cluster's
+    /// revision. Also records how far the cluster's revisions are ahead of the wall clock, which
+    /// is needed to choose the revision for `finish`.
     async fn step(&mut self, step: &str, body: Vec<u8>) -> Result<u64, Failure> {
         let path = format!("/v1/restore?id={}&do={step}", self.id);
         let (url, response) = self
@@ -302,7 +317,8 @@ fn count_leases(file: &BackupFile) -> usize {
     BTreeSet::from_iter(shared).len() + unshared.count()
 }
 
-/// Encodes a chunk that has only metadata.
+/// Encodes a request body for a restore step, as a backup without keys or leases. `lead` is how far
+/// the restored revisions are ahead of the wall clock.
 fn metadata_chunk(ranges: Vec<SavedRange>, users: Vec<u8>, lead: u64) -> Vec<u8> {
     let header = BackupHeader {
         lead,
@@ -322,13 +338,13 @@ pub async fn abort(endpoints: &Endpoints) -> Result<Output, Failure> {
     let endpoints = endpoints.idempotent();
     let path = "/v1/restore?do=abort";
     if let Err(mut failure) = endpoints.request(Method::POST, path, Bytes::new()).await {
-        // The server aborts the ranges (shards) one by one. After a server error, some may already
-        // have been aborted, so the outcome is unknown unless the cluster has no ranges.
+        // The server aborts the restore in one range (shard) after another. A 5xx error may come
+        // partway through, so the outcome is unknown unless the cluster is known to have no ranges.
         if failure
             .server_error
             .is_some_and(|kind| kind.status() >= 500)
         {
-            failure.unknown |= !range::fetch_ranges(&endpoints)
+            failure.outcome_unknown |= !range::fetch_ranges(&endpoints)
                 .await
                 .is_ok_and(|view| view.map.ranges.is_empty());
         }
@@ -362,7 +378,7 @@ fn interrupted(failure: Failure, state: &str, remedy: &str) -> Failure {
         failure.detail
     );
     Failure {
-        unknown: true,
+        outcome_unknown: true,
         ..Failure::new("partly_restored", message)
     }
 }

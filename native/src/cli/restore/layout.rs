@@ -15,7 +15,11 @@ use raftwerk_wire::ranges::{KeyRange, MAIN, MAX_RANGES, RangeMap};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The backup with a store for each range of the cluster. If the cluster has keys, nothing is changed.
+/// Makes the backup and the cluster agree on their ranges (shards), and returns the adapted backup.
+///
+/// The cluster may have ranges that the backup lacks. For each such range, the backup gets a new
+/// store with the keys in the range's bounds. If the range conflicts with the backup's ranges, it is
+/// removed from the cluster instead. A cluster that has keys of its own is left alone.
 pub async fn adapt(
     endpoints: &Endpoints,
     file: &BackupFile,
@@ -27,12 +31,14 @@ pub async fn adapt(
     if additional.is_empty() {
         return Ok(file.clone());
     }
-    // An interrupted restore may already have activated the keys of some ranges.
+    // A cluster with keys cannot get a full restore, unless the keys come from an interrupted
+    // restore. The rerun must then divide the backup in the same way as the first run.
     let is_empty = is_empty(endpoints, map).await?;
     if !is_empty && unfinished_restore_id(endpoints).await?.is_none() {
         return Ok(file.clone());
     }
-    // Keep each additional range if it fits next to the backup's ranges, and remove it otherwise.
+    // Keep each additional range that fits next to the backup's ranges. The others are removed, but
+    // only from a cluster without keys.
     let mut kept = RangeMap::default();
     for range in additional {
         if saved.len() + kept.ranges.len() < MAX_RANGES && !conflicts(&range, saved) {
@@ -101,23 +107,26 @@ fn partition(file: &BackupFile, map: &RangeMap) -> Result<BackupFile, BackupErro
         leases_in_stores.insert((item.lease, store));
     }
     let header = &file.preamble.header;
-    // A lease is copied to `main` and to each store that has one of its keys. If the lease already
-    // has copies, it lists an anchor for each: a key by which that copy's Raft group is found. The
-    // stores that now own those anchors need a copy too.
+    // A key can only be attached to a lease in its own store, so a lease may need several copies.
+    // The copies find each other through *anchors*: keys that only serve as addresses. The store
+    // that owns an anchor must have a copy. So a lease goes to each store that has one of its keys
+    // or owns one of its anchors, and it also stays in `main`.
     for lease in &file.preamble.leases {
         let with_keys = leases_in_stores.range((lease.id, 0)..=(lease.id, usize::MAX));
         let mut lease_stores = BTreeSet::from_iter(with_keys.map(|(_, store)| *store));
         lease_stores.extend(lease.anchors().iter().map(|key| store_of(key)));
         lease_stores.insert(MAIN_STORE);
         let mut lease = lease.clone();
-        // If several stores get a copy, link the copies. Each copy lists one key that every such
-        // store owns (an anchor), so that a renewal or revocation can reach the other copies.
+        // If several stores get a copy, add one anchor for each of those stores to the lease, so
+        // that a renewal or revocation can reach all copies.
         if lease_stores.len() > 1 {
             let anchors =
                 Vec::from_iter(lease_stores.iter().map(|store| map.key_of(groups[*store])));
-            // The mark tells the copies apart from unrelated leases with the same ID. A rerun of
-            // the restore must choose the same mark, so a new mark is a hash of the backup's header.
-            let mark = lease.mark().unwrap_or(header.restore_id(0));
+            // Unrelated leases in different stores can have the same ID, so copies also share a
+            // second ID, the *mark*. A new mark is not random, because a rerun of the restore must
+            // choose the same one.
+            let header_hash = header.restore_id(0);
+            let mark = lease.mark().unwrap_or(header_hash);
             lease.link(&Lease {
                 copies: Some(Arc::new(Copies { mark, anchors })),
                 ..lease.clone()
@@ -133,7 +142,8 @@ fn partition(file: &BackupFile, map: &RangeMap) -> Result<BackupFile, BackupErro
         store.header.range.clone_from(&range.name);
         store.header.revision = header.revision;
         added_ranges.push(SavedRange {
-            // `span` is the interval that a range was split from, which is not recorded here.
+            // `span` is the interval that a range was split from. The backup does not record one
+            // for the added ranges.
             span: None,
             ..SavedRange::new(map, range, header.revision, store.header.keys)
         });

@@ -107,7 +107,7 @@ pub async fn merge(
                 writer.processed_count - writer.concurrently_changed.len()
             );
             return Err(Failure {
-                unknown: true,
+                outcome_unknown: true,
                 ..Failure::new("partly_restored", message)
             });
         }
@@ -133,7 +133,7 @@ pub async fn merge(
             examples.join(", ")
         );
         return Err(Failure {
-            unknown: true,
+            outcome_unknown: true,
             ..Failure::new("changed_meanwhile", message)
         });
     }
@@ -246,7 +246,9 @@ async fn compare(
     Err(Failure::new("compare", message))
 }
 
-/// Merge-joins the two backups, which are both sorted by key. Keys outside `owns` are skipped.
+/// Decides what to do with each key of `file`, by walking through it and the cluster's `current`
+/// keys together. Both are sorted by key. `current` may cover only one range (shard), so a key for
+/// which `owns` is false is skipped.
 fn plan(
     mut file: Reader<impl Read>,
     mut current: Reader<impl Read>,
@@ -266,6 +268,7 @@ fn plan(
         let found = existing.as_ref().filter(|found| found.key[..] == key[..]);
         plan.actions.push(match found {
             _ if !owns(&key) => KeyAction::Skip,
+            // Revision 0 makes the write conditional on the key still not existing.
             None => KeyAction::Write(0),
             Some(found) if found.value == item.value => KeyAction::Skip,
             Some(found) => {

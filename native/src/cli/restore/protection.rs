@@ -15,11 +15,11 @@ const MAYBE_PUBLIC: &str = "warning: this backup does not record whether its key
 /// What happens to a backup's keys if they are restored without its users.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Exposure {
-    /// They were public already, or the cluster has authentication enabled.
+    /// The backup's keys were public already, or the target cluster has authentication enabled.
     Unchanged,
-    /// They required authentication, and become public.
+    /// The keys required authentication, and become public.
     Public,
-    /// They become public, and the backup does not record whether they were.
+    /// The keys become public, and the backup does not record whether they were public before.
     Unknown,
 }
 
@@ -35,7 +35,7 @@ impl Exposure {
         };
         match access::is_enabled(&endpoints.in_range(None)).await {
             Ok(true) => Ok(Exposure::Unchanged),
-            // The first release has no authentication.
+            // `NoSuchPath` means that the cluster's version has no authentication at all.
             Err(failure) if failure.server_error != Some(ErrorKind::NoSuchPath) => Err(failure),
             _ => Ok(exposure),
         }
@@ -52,8 +52,9 @@ impl Exposure {
             Exposure::Public if !is_accepted => {
                 "the backup's keys require authentication, but this would restore them without users"
             }
-            // Only a backup of a prefix or range needs consent. A complete backup lacks this
-            // information only in format 1, and must stay restorable without extra flags.
+            // If the exposure is unknown, only a backup of a prefix or range needs consent. A
+            // complete backup can have an unknown exposure only in the old format 1. It gets just a
+            // warning, so that existing restore commands keep working.
             Exposure::Unknown if !is_accepted && file.is_partial() => {
                 "this backup of a prefix or range does not record whether its keys required authentication"
             }

@@ -18,12 +18,12 @@ const TERMINAL_HEADER: [&str; 11] =
 impl Overview {
     /// The human-readable status: a summary line, the member table and one line per problem.
     pub(super) fn render(&self, is_terminal: bool) -> String {
-        let leader_summary = match self.best.leader {
+        let leader_summary = match self.freshest.leader {
             Some(leader) if is_terminal => format!("the leader is node {leader}"),
             Some(leader) => format!("node {leader} leads"),
             None => "NO LEADER: writes and linearizable reads fail".to_string(),
         };
-        let mut text = format!("cluster {}: {leader_summary}\n", self.best.cluster);
+        let mut text = format!("cluster {}: {leader_summary}\n", self.freshest.cluster);
         text.push_str(&table(&self.rows, is_terminal));
         for problem in self.problems() {
             let severity = match problem.kind.as_str() {
@@ -73,7 +73,9 @@ impl Overview {
 
     /// Lists the nodes that still have to be upgraded during a rolling upgrade.
     fn upgrade_notice(&self) -> Option<String> {
-        let lowest = self.best.level;
+        // A node's feature level is the protocol version that it supports. The cluster runs at the
+        // lowest level of its members.
+        let lowest = self.freshest.level;
         let newer = self.rows.iter().any(|row| row.member.level > lowest);
         let old = self.rows.iter().filter(|row| row.member.level == lowest);
         let old: Vec<String> = old.map(|row| row.member.id.to_string()).collect();
@@ -155,6 +157,7 @@ impl Row {
                 let leader = report.leader.map_or("-".to_string(), |id| id.to_string());
                 let role = match report.exclusion {
                     Some(_) if is_terminal => "not participating".to_string(),
+                    // Scripts depend on the older wording in piped output.
                     Some(_) => "outside".to_string(),
                     None => report.role.clone(),
                 };

@@ -71,8 +71,9 @@ async fn non_participating_node_shows_its_reason() {
     let urls = ["http://h:1", "http://h:2"].map(str::to_string);
     let endpoints = Endpoints::new(&urls, 1).unwrap();
     let statuses = [report(1, TERM, Some(1)), excluded].map(Ok);
-    let overview = Overview::from(&endpoints, urls.into_iter().zip(statuses).collect()).await;
+    let overview = Overview::gather(&endpoints, urls.into_iter().zip(statuses).collect()).await;
     let text = overview.render(false);
+    // Piped output calls a node that does not participate "outside".
     assert!(text.contains("2     voter  outside"), "{text}");
     assert!(
         text.ends_with("node 2: its data directory was empty\n"),
@@ -94,13 +95,13 @@ async fn rolling_upgrade_is_reported() {
     let endpoints = Endpoints::new(&["http://h:1".to_string()], 1).unwrap();
     // Each case has the feature levels of nodes 1 and 2. Level 0 means unknown.
     for (levels, expects_notice) in [([2, 3], true), ([3, 3], false), ([0, 0], false)] {
-        let mut best = report(1, TERM, Some(1));
-        best.level = levels[0].min(levels[1]);
-        for (member, level) in best.members.iter_mut().zip(levels) {
+        let mut freshest = report(1, TERM, Some(1));
+        freshest.level = levels[0].min(levels[1]);
+        for (member, level) in freshest.members.iter_mut().zip(levels) {
             member.level = level;
         }
-        let statuses = [("http://h:1".to_string(), Ok(best))].into();
-        let overview = Overview::from(&endpoints, statuses).await;
+        let statuses = [("http://h:1".to_string(), Ok(freshest))].into();
+        let overview = Overview::gather(&endpoints, statuses).await;
         let text = overview.render(false);
         let warned = text.contains("above feature level 2 is written") && text.ends_with(": 1\n");
         assert_eq!(warned, expects_notice, "{text}");
@@ -132,7 +133,7 @@ async fn warns_when_full_disks_threaten_quorum() {
             };
             (url.clone(), response)
         });
-        let text = Overview::from(&endpoints, statuses.collect())
+        let text = Overview::gather(&endpoints, statuses.collect())
             .await
             .render(false);
         let ids: Vec<String> = full.iter().map(ToString::to_string).collect();
@@ -141,7 +142,8 @@ async fn warns_when_full_disks_threaten_quorum() {
     }
 }
 
-/// Nodes of earlier releases send only the fields that this test sets.
+/// A problem of a single follower must be reported, because it reduces the cluster's fault
+/// tolerance. Earlier releases send no list of problems, so it is derived from the status fields.
 #[tokio::test]
 async fn every_node_counts_toward_fault_tolerance() {
     let urls = [1, 2, 3].map(|id| format!("http://h:{id}"));
@@ -161,7 +163,7 @@ async fn every_node_counts_toward_fault_tolerance() {
             };
             (url.clone(), report)
         });
-        let problems = Overview::from(&endpoints, reports.collect())
+        let problems = Overview::gather(&endpoints, reports.collect())
             .await
             .problems();
         let kinds = problems
@@ -169,6 +171,7 @@ async fn every_node_counts_toward_fault_tolerance() {
             .map(|problem| format!("{} {:?}", problem.kind, problem.node));
         Vec::from_iter(kinds).join(", ")
     };
+    // Node 2 cannot reach node 3. If node 3 is down, only that cause is reported.
     let broken_link =
         |node_status: &mut Status| node_status.members[2].last_error = Some("timed out".into());
     assert_eq!(kinds(|_| (), None).await, "");
@@ -198,9 +201,9 @@ async fn most_up_to_date_node_is_trusted() {
     let endpoints = Endpoints::new(&urls.map(str::to_string), 1).unwrap();
     let statuses = [removed, stale, report(2, TERM, Some(2)), foreign].map(Ok);
     let statuses = urls.map(str::to_string).into_iter().zip(statuses).collect();
-    let overview = Overview::from(&endpoints, statuses).await;
+    let overview = Overview::gather(&endpoints, statuses).await;
     assert_eq!(
-        (overview.from.as_str(), overview.best.leader),
+        (overview.freshest_url.as_str(), overview.freshest.leader),
         ("http://h:2", Some(2))
     );
     assert_eq!(overview.rows.len(), 2);
@@ -220,7 +223,7 @@ async fn node_of_another_cluster_is_not_a_member() {
     let urls = ["http://h:1", "http://h:2"].map(str::to_string);
     let endpoints = Endpoints::new(&urls[..1], 1).unwrap();
     let statuses = [report(1, TERM + 3, Some(1)), foreign].map(Ok);
-    let overview = Overview::from(&endpoints, urls.into_iter().zip(statuses).collect()).await;
+    let overview = Overview::gather(&endpoints, urls.into_iter().zip(statuses).collect()).await;
     assert!(
         overview
             .render(false)
@@ -257,9 +260,9 @@ async fn members_are_discovered_through_a_removed_node() {
     });
     let endpoints = Endpoints::new(&["http://h:3".to_string()], 5).unwrap();
     let statuses = BTreeMap::from([("http://h:3".to_string(), Ok(excluded))]);
-    let overview = Overview::from(&endpoints, statuses).await;
+    let overview = Overview::gather(&endpoints, statuses).await;
     assert_eq!(
-        (overview.from, overview.best.leader),
+        (overview.freshest_url, overview.freshest.leader),
         (url.clone(), Some(1))
     );
     assert_eq!(overview.non_members.len(), 1);

@@ -29,7 +29,7 @@ pub struct Feed<'a> {
 struct MultiRangePosition {
     /// The last event ID, which holds a revision for each range, such as `main:7,users:3`.
     event_id: String,
-    /// Whether that event ended the replay of history.
+    /// Whether that event was the last one of a watch that only replays past events.
     ends_replay: bool,
 }
 
@@ -64,12 +64,12 @@ impl<'a> Feed<'a> {
     pub async fn next(&mut self) -> Result<WatchUpdate, Failure> {
         loop {
             for event in self.events.by_ref() {
-                // Ignore end events. If their cause persists, reconnecting fails with the same
-                // error.
+                // The other kind of event says why the server ends the stream. It can be ignored:
+                // if the cause persists, the reconnection fails with the same error.
                 if let WatchEvent::Update(update) = event {
                     self.from = update.revision.saturating_add(1);
-                    // Only a multi-range watch sets `covered`, which is the event's ID. In such a
-                    // watch, an event without a range marks the end of the replay of history.
+                    // `covered` is the event ID, which is set only in a watch on several ranges.
+                    // With `follow=false`, such a watch ends with an event that names no range.
                     self.position = update.covered.clone().map(|event_id| MultiRangePosition {
                         event_id,
                         ends_replay: update.range.is_none(),
@@ -97,11 +97,13 @@ impl<'a> Feed<'a> {
     async fn open(&mut self) -> Result<(), Failure> {
         let path = format!("/v1/watch?{}&from={}", self.query, self.from);
         let mut endpoints = self.endpoints.clone();
-        // Unlike `from`, an event ID stays valid when the keys migrate to another range.
+        // A watch that reconnects sends the ID of its last event. Each range (shard) has its own
+        // revisions, so `from` alone would be ambiguous after the keys have migrated. For a watch
+        // on several ranges, the ID holds one revision per range, such as `main:7,users:3`.
         let multi_range_id = self.position.as_ref().map(|last| last.event_id.clone());
-        // A single-range watch that reconnects uses the last revision that it received as the ID.
-        // The first connection of a watch sends no ID.
-        let single_range_id = self.opening_revision.map(|_| (self.from - 1).to_string());
+        // For a watch on one range, the ID is the last revision that was received.
+        let is_reconnecting = self.opening_revision.is_some();
+        let single_range_id = is_reconnecting.then(|| (self.from - 1).to_string());
         if let Some(id) = multi_range_id.or(single_range_id) {
             endpoints
                 .request_headers

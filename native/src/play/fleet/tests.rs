@@ -44,7 +44,7 @@ fn fleet(nodes: u64) -> (Arc<Fleet>, TempDir) {
 }
 
 fn condition(fleet: &Fleet, node: u64) -> NodeCondition {
-    fleet.condition(node).unwrap().0
+    fleet.condition_and_url(node).unwrap().0
 }
 
 fn is_rejected<T: std::fmt::Debug>(result: Result<T, FleetError>) -> bool {

@@ -21,6 +21,8 @@ pub fn flags(list: &str, token: &str, name: &str) -> Result<[(&'static str, Stri
     }
     let missing = || format!("this member, {name:?}, is not listed: check --name");
     let (own_id, own_url) = members.get(name).with_context(missing)?;
+    // As in etcd, the cluster ID is a hash of the sorted member IDs. Node IDs are then truncated to
+    // the 53 bits of `MAX_NODE_ID`.
     let mut ids: Vec<_> = members.values().map(|(id, _)| id.to_be_bytes()).collect();
     ids.sort_unstable();
     let numbered = members
@@ -65,11 +67,9 @@ mod tests {
     #[test]
     fn ids_match_a_default_etcd() {
         // The expected member ID and cluster ID are those of an etcd that is started without flags.
-        let found = flags("default=http://localhost:2380", "etcd-cluster", "default").unwrap();
-        assert_eq!(
-            found[0].1,
-            (0x8e9e_05c5_2164_694d & MAX_NODE_ID).to_string()
-        );
-        assert_eq!(found[1].1, "cdf818194e3a8c32");
+        let [(_, node_id), (_, cluster_id), ..] =
+            flags("default=http://localhost:2380", "etcd-cluster", "default").unwrap();
+        assert_eq!(node_id, (0x8e9e_05c5_2164_694d & MAX_NODE_ID).to_string());
+        assert_eq!(cluster_id, "cdf818194e3a8c32");
     }
 }

@@ -17,7 +17,9 @@ pub enum Handling {
     Rejected(&'static [&'static str], &'static str),
 }
 
-/// The names in a row are separated by spaces, and lack the prefix `experimental-`.
+/// Each row has etcd flag names, separated by spaces and without the prefix `experimental-`, and
+/// their handling. The list in `Ignored` and `Rejected` holds the values that are accepted silently,
+/// because they ask for what Raftwerk does anyway.
 #[rustfmt::skip]
 const TABLE: &[(&str, Handling)] = &[
     ("name", Flag("name")),
@@ -98,6 +100,7 @@ const TABLE: &[(&str, Handling)] = &[
       discovery-keepalive-timeout discovery-insecure-transport discovery-insecure-skip-tls-verify \
       discovery-cert discovery-key discovery-cacert discovery-user discovery-password",
      Ignored(&[], "there is no discovery service")),
+    // `Rejected(values, reason)` stops the node from starting unless the flag has one of `values`.
     ("wal-dir", Rejected(&[], "the WAL is stored in `--data`; put that directory on the fast disk")),
     ("discovery discovery-proxy discovery-srv discovery-srv-name discovery-token \
       discovery-endpoints",

@@ -15,6 +15,8 @@ pub fn read(text: &str) -> Result<Entries> {
     let mut list: Option<Vec<String>> = None;
     for event in Parser::new_from_str(text.trim_start_matches('\u{feff}')) {
         let (event, span) = event.map_err(|err| anyhow!("{err}"))?;
+        // Each open mapping contributes one key to the path. If the innermost mapping has not done
+        // so yet, the next scalar is a key.
         let wants_key = keys.len() < depth;
         // Events that only open a structure or name a key continue the loop. The rest complete a
         // value.
