@@ -15,11 +15,11 @@ pub struct QuickBuild {
 }
 
 impl QuickBuild {
-    /// Starts at low priority, so it mostly uses the cores that the web UI's build leaves idle.
+    /// Starts at the lowest priority, so it uses only the cores that the web UI's build leaves idle.
     pub fn start(workspace: &Workspace) -> Result<Self> {
         let mut command = workspace.command("nice");
         command
-            .args(["-n", "10"])
+            .args(["-n", "19"])
             .arg(workspace.cargo().get_program());
         command.args(["build", "--profile=quick", "-p", "raftwerk-native"]);
         // Two progress bars would overwrite each other.
