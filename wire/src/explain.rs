@@ -100,6 +100,8 @@ pub(crate) fn describe_event(event: &Event) -> String {
             t!("event.matched", node, peer, to)
         }
         Kind::Committed { from, to, reason } => committed(node, *from, *to, reason),
+        // Entry `at` is on a majority, but is from an older term. It commits only with the leader's
+        // own no-op, at index `own`.
         Kind::CommitWithheld { at, own } => t!(
             "event.commit_withheld",
             index = at.index,
@@ -165,8 +167,10 @@ pub(crate) fn describe_event(event: &Event) -> String {
             t!("event.configuration_committed", node, id = id.index)
         }
 
-        // A removed node requested votes, and the leader has (`told`) or has not notified it.
+        // A removed node has requested a vote, so the leader replicates the removal to that node.
         Kind::MetOutsider { peer } => t!("event.removed_candidate", peer, node),
+        // The leader stops replicating to a removed node. `told` is whether that node is known to
+        // have learned of its removal.
         Kind::Parted { peer, told: true } => t!("event.removal_known", peer, node),
         Kind::Parted { peer, told: false } => t!("event.removal_unknown", peer, node),
         Kind::Ignored { from, reason } => {
@@ -305,7 +309,8 @@ fn granted_vote(node: NodeId, to: NodeId, pre: bool, proposed: Term) -> String {
     }
 }
 
-/// Describes a rejected vote or, if `pre` is set, pre-vote. `proposed` is the term of the election.
+/// Describes why `node` denied its vote, or its pre-vote if `pre` is set, to the candidate `to`.
+/// `proposed` is the term of the election.
 fn refused_vote(
     node: NodeId,
     to: NodeId,
@@ -327,7 +332,7 @@ fn refused_vote(
         VoteRefusal::LogBehind { .. } => t!("reason.log_behind", to),
         VoteRefusal::Leading => t!("reason.leading", node),
         VoteRefusal::NoMembership => t!("reason.voter_unconfigured", node),
-        // The voter has promised not to vote for `left` more time, to protect a lease.
+        // A leader's lease may rely on this voter not voting. `left` is the remaining time.
         VoteRefusal::Silent { why, left } => reads::vote_embargo(node, why, left),
         VoteRefusal::Suspect => t!("reason.voter_corrupt", node),
     };

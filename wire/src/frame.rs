@@ -32,8 +32,8 @@ use std::fmt;
 /// The peer protocol version, which must match on both sides.
 pub const PROTOCOL: u8 = 4;
 
-/// The maximum frame size. An append holds one command, or 256 KiB of smaller ones. Up to feature
-/// level 5 the limit was 3 MiB, which fits every command of those request formats.
+/// The maximum frame size. An AppendEntries holds one large command, or 256 KiB of smaller ones.
+/// Versions up to feature level 5 accept only 3 MiB, which fits every command that they can read.
 pub const MAX_FRAME_BYTES: usize = MAX_COMMAND_BYTES + (1 << 20);
 
 /// The maximum number of entries per append: twice what 256 KiB of minimal entries needs.

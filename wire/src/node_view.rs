@@ -125,7 +125,8 @@ fn timer(deadline: Deadline) -> TimerView {
 fn votes(view: View<'_>, voters: &[u64]) -> Vec<VoteView> {
     let received_votes = view.votes();
 
-    // A candidate whose own vote still waits for the disk (`held`) has no votes yet, but is shown.
+    // A candidate counts its own vote only once that vote is on disk. Until then it has no votes,
+    // but its election is shown already, because the vote is listed in `held`.
     if received_votes.is_empty() && view.held().is_empty() {
         return Vec::new();
     }

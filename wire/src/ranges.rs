@@ -261,8 +261,9 @@ impl RangeMap {
         self.ranges.iter().find(|range| range.name == name)
     }
 
-    /// All Raft groups except `main`: those of the ranges, plus a migration's new target or emptied
-    /// source, which owns no keys.
+    /// All Raft groups except the default group, `main`. Besides the ranges (shards), a key
+    /// migration may have one group that owns no keys: the new range of a split before it takes
+    /// over its keys, or the old range of a merge after it has given them up.
     pub fn groups(&self) -> impl Iterator<Item = &KeyRange> {
         let unrouted = self
             .migration
@@ -283,7 +284,7 @@ impl RangeMap {
             .filter(move |range| range.replica_on(node).is_some())
     }
 
-    /// A node's label, or the default if it has none.
+    /// A node's placement attributes, such as its zone, or the defaults if the map has none.
     #[must_use]
     pub fn label(&self, node: u64) -> NodeLabel {
         let found = self.labels.iter().find(|label| label.node == node);
@@ -307,6 +308,11 @@ impl RangeMap {
 }
 
 impl KeyRange {
+    /// Whether one of the range's replicas is being added, removed or moved to another node.
+    fn is_moving(&self) -> bool {
+        self.moving > 0
+    }
+
     /// The range's replica on a node.
     #[must_use]
     pub fn replica_on(&self, node: u64) -> Option<&Replica> {
@@ -327,8 +333,9 @@ impl KeyRange {
         Some(self.replicas.iter().find(|replica| replica.id == id)?.node)
     }
 
-    /// Whether the replica with this ID was removed and may be destroyed. Being absent is not
-    /// enough, because an outdated map also lacks new replicas.
+    /// Whether the replica with this ID was removed and may be destroyed. An ID above
+    /// `last_replica` is absent too, but belongs to a replica that was added after this map was
+    /// written.
     #[must_use]
     pub fn has_retired(&self, id: u64) -> bool {
         id <= self.last_replica && self.node_of(id).is_none()

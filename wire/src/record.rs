@@ -13,16 +13,17 @@
 //! this one was written. If a later record reports a corrupt one as synced, acknowledged data was
 //! lost. Otherwise it may be a torn write.
 //!
-//! The records of one sync are a batch. The last of them is padded to the end of its block, and a
-//! [`Record::Seal`] in the next block repeats the terms and votes:
+//! The records that one fsync makes durable form a *batch*. The batch's last record is padded to
+//! the end of its disk block. The next block starts with a *seal* ([`Record::Seal`]), a record that
+//! repeats the terms and votes:
 //!
 //! ```text
 //! | start, batch 1, padding | seal 1, batch 2, padding | seal 2, zeros |
 //! ```
 //!
-//! A power failure may destroy the whole block being written. The next batch shares its first block
-//! only with a seal, so this cannot destroy acknowledged data. If a block is corrupted later, the
-//! following seal still has its votes. A seal counts as synced only with the next batch.
+//! A power failure may destroy the whole block being written. Writing batch 2 can thus destroy seal
+//! 1, but never the acknowledged batch 1. If batch 1 is corrupted later, seal 1 still has its terms
+//! and votes. Because it shares a block with batch 2, seal 1 counts as synced only once batch 2 is.
 //!
 //! **To change the format** ([`Record`], [`FileStart`], or the core types inside them, such as `Entry`,
 //! `EntryBody`, `Members` and `HardState`): postcard is positional and has no defaults, so any
@@ -43,14 +44,16 @@ use serde::{Deserialize, Serialize};
 /// Version of the log format.
 pub const FORMAT: u16 = 3;
 
-/// The first format in which all groups share one log. Readers compare with this, not with [`FORMAT`].
+/// The first format in which all Raft groups share one log. It stays the same when [`FORMAT`]
+/// rises.
 pub const SHARED_FORMAT: u16 = 3;
 
 /// Length of a header.
 pub const HEADER_BYTES: usize = 40;
 
 /// The maximum body size. A larger write is split into several records, and one entry always fits.
-/// Only an entry of request format 6 can exceed the 4 MiB that older versions read.
+/// Older versions read at most 4 MiB, which only entries that they cannot decode anyway exceed
+/// (request format 6 or later).
 pub const MAX_BODY_BYTES: usize = crate::entries::MAX_COMMAND_BYTES + (2 << 20);
 
 /// Padding is at most one block.
@@ -99,7 +102,7 @@ pub fn aligned(length: usize) -> usize {
     length.next_multiple_of(8)
 }
 
-/// Appends a record to `out`.
+/// Appends a record to `out`. `number` and `synced` are the fields of its [`Header`].
 ///
 /// # Panics
 ///
@@ -107,6 +110,7 @@ pub fn aligned(length: usize) -> usize {
 pub fn push<T: Serialize>(out: &mut Vec<u8>, kind: RecordKind, number: u64, synced: u64, body: &T) {
     let start = out.len();
     out.resize(start + HEADER_BYTES, 0);
+    // The header needs the body's length and checksum, so it is filled in afterward.
     let taken = std::mem::take(out);
     *out = postcard::to_extend(body, taken).expect("log records are always encodable");
     let length = out.len() - start - HEADER_BYTES;
@@ -313,9 +317,19 @@ mod tests {
         let mut good = Vec::new();
         push(&mut good, RecordKind::Change, 2, 1, &change());
         assert!(!Header::is_newer(&good));
-        // (offset, value): an unknown kind, a reserved byte, unaligned padding, too much padding,
-        // and an oversized body.
-        for (at, value) in [(4, 4), (6, 1), (8, 1), (11, 1), (14, 0xff)] {
+        // Each case overwrites the header byte at an offset with a value.
+        let unknown_kind = (4, 4);
+        let reserved_byte_set = (6, 1);
+        let unaligned_padding = (8, 1);
+        let too_much_padding = (11, 1);
+        let oversized_body = (14, 0xff);
+        for (at, value) in [
+            unknown_kind,
+            reserved_byte_set,
+            unaligned_padding,
+            too_much_padding,
+            oversized_body,
+        ] {
             let mut newer = good.clone();
             newer[at] = value;
             assert!(!Header::is_newer(&newer), "its checksum is wrong");

@@ -152,14 +152,15 @@ pub fn priority(kind: &Kind) -> EventPriority {
             was: Role::Leader | Role::Candidate,
             ..
         } => EventPriority::Milestone,
-        // Otherwise the voters of a new leader would still be shown in the old term.
+        // A follower that moves to a new term also reports `BecameFollower`. If that event were
+        // dropped, a replay would show the voters of a new leader in the old term.
         Kind::BecameFollower { .. } => EventPriority::Detail,
         Kind::Committed { .. }
         | Kind::CommitWithheld { .. }
         | Kind::AcceptedAppend { .. }
         | Kind::LeaseTaken { .. }
         | Kind::ReadFailed { .. } => EventPriority::Routine,
-        // Other events that the core marks as notable.
+        // Other events that the Raft core considers notable, such as a rejected vote.
         kind if kind.is_landmark() => EventPriority::Detail,
         _ => EventPriority::Routine,
     }
@@ -191,7 +192,8 @@ pub fn is_heartbeat(kind: &Kind) -> bool {
 }
 
 /// Applies an event to a node's view, limited to what a timeline shows: role, term, leader and
-/// members. Returns false if the event changes none of these.
+/// members. Returns false, and leaves the view unchanged, for kinds of events that a timeline
+/// ignores.
 pub fn update(view: &mut NodeView, event: &Event) -> bool {
     view.role = match &event.kind {
         Kind::BecameLeader { .. } => {
@@ -220,7 +222,8 @@ pub fn update(view: &mut NodeView, event: &Event) -> bool {
         }
         _ => return false,
     };
-    // A node that reaches a new term is participating, so it is no longer waiting for admission.
+    // `exclusion` says why a node does not participate in its cluster. A node that has reached a
+    // new term does participate.
     if event.term.0 > view.term {
         view.exclusion = None;
     }

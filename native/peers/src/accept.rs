@@ -87,7 +87,8 @@ pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket
     if let Err(reason) = accepted {
         log_rejection(peers, node, &reason);
         if peer_hello.initial_members_checksum != peers.hello.initial_members_checksum {
-            // Different initial members may mean that this node has lost its data.
+            // This node may be the one at fault: it may have been wiped, and restarted with other
+            // initial members. The peer can tell, so give it the chance to say so.
             await_rejection(peers, &peer_hello, &headers, &mut socket).await;
         }
         return close(&mut socket, close_code(&reason), &reason.to_string()).await;
@@ -105,8 +106,10 @@ pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket
     receive_frames(peers, &peer_hello, &headers, registration, &mut socket).await;
 }
 
-/// Logs why an incoming connection was rejected, once per reason. If the node with that ID is
-/// already connected, another process is using its ID, so the error is not attached to its link.
+/// Logs why an incoming connection from `node` was rejected, without repeating the same message.
+///
+/// The reason normally also becomes the error of the link to that node. But if that link is up, the
+/// node is fine, and the rejected connection came from another process that uses its ID.
 fn log_rejection(peers: &Peers, node: u64, reason: &HandshakeError) {
     let link = peers.links.find(node).filter(|link| !link.is_up());
     if let Some(link) = link {
@@ -130,9 +133,9 @@ fn log_rejection(peers: &Peers, node: u64, reason: &HandshakeError) {
     }
 }
 
-/// Sends this node's handshake to a peer with different initial members, and waits for its
-/// rejection. The close code may report that this node has lost its data, in which case it must not
-/// vote again.
+/// Sends this node's handshake to a peer with different initial members, and waits for the peer's
+/// rejection. If the peer remembers this node with another data directory, the close code says so,
+/// and this node must not vote again.
 async fn await_rejection(
     peers: &Arc<Peers>,
     peer_hello: &PeerHello,
@@ -177,13 +180,15 @@ async fn receive_frames(
         if let Ok(Some(Ok(Ws::Binary(bytes)))) = &received {
             peers.metrics.peer_received_bytes.inc_by(bytes.len() as u64);
         }
+        // The outer `Err` is the timeout, `None` ends the stream, and the inner `Err` is a
+        // WebSocket error.
         match received {
             Err(_) => break "silence".to_string(),
             Ok(None | Some(Err(_) | Ok(Ws::Close(None)))) => return,
             Ok(Some(Ok(Ws::Binary(bytes)))) => match read_frame(&bytes, peer_hello) {
                 Ok(PeerFrame::Message(frame)) => receiver.deliver(peers, node, frame),
                 // A node that is excluded from its cluster ignores snapshots and leader reports.
-                Ok(_) if !peers.records.is_open() => {}
+                Ok(_) if !peers.records.accepts_messages() => {}
                 Ok(PeerFrame::Leaders(reports)) => peers.groups.deliver_reports(node, reports),
                 Ok(PeerFrame::Chunk(chunk)) => peers.groups.deliver_chunk(node, *chunk),
                 Ok(PeerFrame::ChunkAck(ack)) => peers.transfers.on_ack(node, ack),
@@ -212,12 +217,14 @@ enum PeerFrame {
 
 /// Decodes a frame, and checks that it comes from the process that sent the handshake.
 fn read_frame(bytes: &[u8], peer_hello: &PeerHello) -> Result<PeerFrame, ProtocolError> {
-    // The checks below need each frame's group, or the highest group in a batch of reports.
+    // The checks below need each frame's Raft group, or the highest group in a batch of reports.
     let (group, received) = match frame::decode(bytes) {
         Ok(Incoming::Message(frame)) => (frame.group, PeerFrame::Message(frame)),
         Ok(Incoming::Chunk(chunk)) => (chunk.group, PeerFrame::Chunk(chunk)),
         Ok(Incoming::ChunkAck(ack)) => (ack.group, PeerFrame::ChunkAck(ack)),
         Ok(Incoming::Leaders(mut reports)) => {
+            // Only the leaders of ranges (shards) send reports. The default group, `MAIN`, has
+            // none.
             reports.retain(|report| report.group != MAIN);
             let highest = reports.iter().map(|report| report.group).max();
             (highest.unwrap_or(MAIN), PeerFrame::Leaders(reports))
@@ -228,8 +235,9 @@ fn read_frame(bytes: &[u8], peer_hello: &PeerHello) -> Result<PeerFrame, Protoco
     if group as usize > MAX_GROUPS {
         return Err(ProtocolError::UnknownGroup(group));
     }
-    // In `main`, the sender is a node ID. Ranges use replica IDs, so only the boot ID,
-    // which identifies the process, can be checked there.
+    // Every message must carry the random process ID (`boot`) from the handshake. `message.from`
+    // can be checked only in the default group, because in a range it is a replica ID, not a node
+    // ID.
     if let PeerFrame::Message(frame) = &received
         && ((group == MAIN && frame.message.from != peer_hello.node)
             || frame.boot != peer_hello.boot)
@@ -290,6 +298,7 @@ mod tests {
     };
     use raftwerk_kv::{Command, Request};
 
+    /// An AppendEntries from node 2 with two entries: an intact command, and then `command`.
     fn append(command: Vec<u8>) -> Box<Frame> {
         let intact = Request::from(Command::put("a", "1")).encode();
         let entries = [intact, command].into_iter().zip(2..);
@@ -327,6 +336,7 @@ mod tests {
         let reason = &HandshakeError::DiskChanged(2);
         log_rejection(&harness.peers, 2, reason);
         assert_eq!(harness.peers.connection_state(2), before);
+        // Once node 2 is disconnected, a rejection does become its connection error.
         let link = harness.peers.links.find(2).unwrap();
         harness.peers.links.on_disconnected(&link, "closed");
         log_rejection(&harness.peers, 2, reason);

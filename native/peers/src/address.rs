@@ -12,7 +12,7 @@
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::VecDeque;
 
-/// The maximum number of candidates per peer. A new one replaces the oldest.
+/// The maximum number of candidates per peer. A new one replaces the last in line.
 const MAX_CANDIDATES: usize = 4;
 
 /// The addresses of a peer.
@@ -87,7 +87,11 @@ mod tests {
     #[test]
     fn last_working_address_becomes_known() {
         let mut address = PeerAddress::new(url(1), None);
+        // The peer is known at port 1, and advertises the same address.
         assert!(!address.set_advertised(&url(1)) && address.next_after(&url(1)) == url(1));
+
+        // The peer advertises port 2, which becomes a candidate. Attempts alternate between the
+        // two.
         assert!(
             address.set_advertised(&url(2)) && !address.set_advertised(&url(2)),
             "an address is new only once"
@@ -101,11 +105,15 @@ mod tests {
             (address.next_after(&url(1)), address.next_after(&url(2))),
             (url(2), url(1))
         );
+
+        // Port 2 works, so the peer has moved there. Port 1 stays as a candidate.
         assert!(address.reached(&url(2)) && !address.reached(&url(2)));
         assert_eq!(
             (address.known.clone(), address.next_after(&url(2))),
             (url(2), url(1))
         );
+
+        // The peer confirms port 2 in its handshake, which drops the candidate.
         assert!(
             !address.set_advertised(&url(2)),
             "the known address is not new"
@@ -115,7 +123,11 @@ mod tests {
             url(2),
             "the old address should be dropped"
         );
+
+        // The peer moves back to port 1.
         assert!(address.set_advertised(&url(1)) && address.reached(&url(1)));
+
+        // An address that a previous run learned starts as a candidate.
         let mut learned = PeerAddress::new(url(1), Some(url(7)));
         assert_eq!(learned.next_after(&url(1)), url(7));
     }

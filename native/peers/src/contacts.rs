@@ -1,9 +1,9 @@
 //! Decides which nodes this node stays connected to, and which it forgets.
 //!
-//! IDs are never reused, so departed nodes would otherwise accumulate and be dialed forever. A link
-//! is kept while its node is *served*: it is a member, or this leader is still notifying it of its
-//! removal. When the event loop updates the served set (`Peers::serve_only`), all other nodes are
-//! no longer dialed, their connections are closed, and their addresses are dropped.
+//! IDs are never reused, so departed nodes would otherwise accumulate and be dialed forever. A node
+//! is *kept* while it is a member, or while this leader is still notifying it of its removal. When
+//! the event loop updates the set of kept nodes (`Peers::serve_only`), all other nodes are no
+//! longer dialed, their connections are closed, and their addresses are dropped.
 //!
 //! A forgotten node that reconnects is known until that connection closes, so that it can get
 //! responses. It may be about to join, or may have missed its removal and be requesting votes.
@@ -19,15 +19,15 @@ use tokio::time::{Instant, sleep};
 /// How long the connection of an exited process may still appear open.
 const STALE_CONNECTION_GRACE: Duration = Duration::from_millis(200);
 
-/// The nodes that are served, and the incoming connections that are open.
+/// The nodes that this node stays connected to, and the incoming connections that are open.
 #[derive(Default)]
 pub(crate) struct Contacts(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    /// The nodes whose connections and addresses are kept ("served"). `None` means all nodes, as is
-    /// the case until the members are known.
-    served: Option<BTreeSet<u64>>,
+    /// The nodes whose connections and addresses are kept: the members, and removed nodes that are
+    /// still being notified. `None` means all nodes, as is the case until the members are known.
+    kept: Option<BTreeSet<u64>>,
     /// Open incoming connections by node. Dropping an entry closes its connection.
     open: BTreeMap<u64, Vec<Incoming>>,
     /// The number of connections so far, which gives each a unique number.
@@ -37,33 +37,34 @@ struct State {
 /// An incoming connection that is open.
 struct Incoming {
     number: u64,
-    /// The peer process's boot ID, once its handshake is accepted.
+    /// The random ID of the peer's process, which is new on every start. Set once the handshake is
+    /// accepted.
     boot: Option<u64>,
     _close: oneshot::Sender<()>,
 }
 
 impl State {
-    fn serves(&self, node: u64) -> bool {
-        self.served.as_ref().is_none_or(|all| all.contains(&node))
+    fn keeps(&self, node: u64) -> bool {
+        self.kept.as_ref().is_none_or(|all| all.contains(&node))
     }
 }
 
 impl Contacts {
-    /// Whether a node is served.
-    pub fn serves(&self, node: u64) -> bool {
-        lock(&self.0).serves(node)
+    /// Whether this node keeps its connection to `node`, and remembers that node's address.
+    pub fn keeps(&self, node: u64) -> bool {
+        lock(&self.0).keeps(node)
     }
 
-    /// Serves only these nodes, and closes the connections of all others. Returns whether the
-    /// served nodes have changed.
-    pub fn serve_only(&self, nodes: BTreeSet<u64>) -> bool {
+    /// Keeps only these nodes, and closes the connections of all others. Returns whether the set of
+    /// kept nodes has changed.
+    pub fn keep_only(&self, nodes: BTreeSet<u64>) -> bool {
         let mut state = lock(&self.0);
         state.open.retain(|id, _| nodes.contains(id));
-        state.served.replace(nodes.clone()) != Some(nodes)
+        state.kept.replace(nodes.clone()) != Some(nodes)
     }
 
-    pub fn serve_all(&self) {
-        lock(&self.0).served = None;
+    pub fn keep_all(&self) {
+        lock(&self.0).kept = None;
     }
 
     /// Registers a connection that a node has opened, and returns its number. Dropping `close`
@@ -97,7 +98,8 @@ impl Contacts {
         open.any(|open| open.boot.is_some())
     }
 
-    /// Unregisters a closed connection. Returns whether its node should now be forgotten.
+    /// Unregisters a closed connection. Returns whether its node should now be forgotten, because
+    /// it is not kept as a member and has no other open connection.
     pub fn unregister(&self, node: u64, number: u64) -> bool {
         let mut state = lock(&self.0);
         if let Some(open) = state.open.get_mut(&node) {
@@ -106,7 +108,7 @@ impl Contacts {
                 state.open.remove(&node);
             }
         }
-        !state.serves(node) && !state.open.contains_key(&node)
+        !state.keeps(node) && !state.open.contains_key(&node)
     }
 
     /// Whether no other process is connected with this node ID. Waits briefly, because a restarted

@@ -46,21 +46,22 @@ struct Backoff {
     next: Duration,
     max: Duration,
     /// The next backoff after this node has rejected the peer.
-    rejected: Duration,
+    next_after_rejecting: Duration,
 }
 
 impl Backoff {
     fn new(timing: &Timing) -> Backoff {
         let max = duration(timing.heartbeat) * 2;
         let next = INITIAL_BACKOFF.min(max);
-        let rejected = PEER_REJECTED_BACKOFF.min(duration(timing.election_min) / 2);
+        let next_after_rejecting = PEER_REJECTED_BACKOFF.min(duration(timing.election_min) / 2);
         Backoff {
             next,
             max,
-            rejected,
+            next_after_rejecting,
         }
     }
 
+    /// Returns the next delay, and doubles the following one.
     fn take(&mut self) -> Duration {
         let pause = self.next;
         self.next = (pause * 2).min(self.max);
@@ -68,16 +69,19 @@ impl Backoff {
     }
 
     /// The delay before the next attempt. A rejection is likely to persist, so it gets a longer
-    /// delay. But a rejection at a candidate address says nothing about the known address, which is
-    /// tried next.
+    /// delay.
+    ///
+    /// Attempts alternate between the peer's known address and candidates that it may have moved
+    /// to. A rejection at a candidate gets only the normal delay, because it says nothing about the
+    /// known address, which is tried next.
     fn after(&mut self, disconnect: &Disconnect, is_known_address: bool) -> Duration {
         match disconnect {
             Disconnect::RejectedByPeer(..) | Disconnect::Incompatible(_) if is_known_address => {
                 PEER_REJECTED_BACKOFF
             }
-            Disconnect::Rejected(_) if is_known_address => {
-                let pause = self.rejected;
-                self.rejected = (pause * 2).min(MAX_REJECTED_BACKOFF);
+            Disconnect::RejectedByThisNode(_) if is_known_address => {
+                let pause = self.next_after_rejecting;
+                self.next_after_rejecting = (pause * 2).min(MAX_REJECTED_BACKOFF);
                 pause
             }
             _ => self.take(),
@@ -93,9 +97,9 @@ enum Disconnect {
     RejectedByPeer(u16, String),
     /// The peer is the wrong node, or its version is too old.
     Incompatible(String),
-    /// This node rejected the peer. Retries start fast, because a peer that returned with an empty
-    /// disk must learn that before it could become leader.
-    Rejected(String),
+    /// This node rejected the peer. The first retries are fast, because a peer that has lost its
+    /// data must learn of that from a rejection before it could become leader.
+    RejectedByThisNode(String),
 }
 
 impl Disconnect {
@@ -104,7 +108,7 @@ impl Disconnect {
             Disconnect::RejectedByPeer(_, reason) => format!("connection rejected: {reason}"),
             Disconnect::Lost(reason)
             | Disconnect::Incompatible(reason)
-            | Disconnect::Rejected(reason) => reason.clone(),
+            | Disconnect::RejectedByThisNode(reason) => reason.clone(),
         }
     }
 }
@@ -122,10 +126,13 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
     let mut url = link.url();
     // The last error that was logged for a candidate address.
     let mut last_candidate_error = String::new();
-    // Until this time, each failed reconnect gives the event loop a hint that the peer has stopped.
-    // The hint is repeated because a message from the peer that was still in flight cancels it. An
-    // attempt that times out ends after this time, so a slow network causes no hint.
-    let mut hint_until = Instant::now();
+    // If a reconnect fails right after a connection has ended, the peer has probably stopped.
+    // Reporting that lets the groups that it led fail over before their election timeout.
+    //
+    // The report is repeated until this deadline, because a message from the peer that was still in
+    // flight cancels it. An attempt that times out ends after the deadline, so a slow network is
+    // not mistaken for a stopped peer.
+    let mut report_stop_until = Instant::now();
     loop {
         let disconnect = match open(peers, link, &url, connect_timeout).await {
             Err(disconnect) => {
@@ -134,7 +141,7 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
                     // A peer whose own connection to this node is open is still running. Only the
                     // path to it is down, for example because its proxy restarts.
                     && !peers.contacts.is_connected(link.id);
-                if is_gone && Instant::now() < hint_until {
+                if is_gone && Instant::now() < report_stop_until {
                     peers.links.report_stopped(link);
                 }
                 disconnect
@@ -148,26 +155,28 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
                 backoff = Backoff::new(&peers.timing);
                 let disconnect = run_connection(peers, link, socket).await;
                 peers.links.on_disconnected(link, &disconnect.reason());
-                hint_until = Instant::now() + connect_timeout;
+                report_stop_until = Instant::now() + connect_timeout;
                 disconnect
             }
         };
         let is_known_address = url == link.url();
         let reason = disconnect.reason();
         if let Disconnect::RejectedByPeer(code, _) = &disconnect {
+            // The rejection may mean that this node has lost its data.
             handshake::handle_close(peers, link.id, *code, &HeaderMap::new());
         }
         if is_known_address {
             match &disconnect {
-                // A peer's feature level is recorded at the first successful handshake.
+                // A peer's feature level is recorded at its first handshake, so a peer without one
+                // has never connected.
                 Disconnect::Lost(reason) if peers.levels.of(link.id).is_none() => {
                     link.set_error(&format!("never connected: {reason}"));
                 }
                 _ => link.set_error(&reason),
             }
         } else if last_candidate_error != reason {
-            // Log each error once, even though the addresses fail alternately for different
-            // reasons.
+            // `url` is only a candidate address, to which the peer may have moved. Its error must
+            // not replace that of the known address, so it is merely logged, without repeats.
             warn!(parent: &peers.span, "node {} at {url}: {reason}", link.id);
             last_candidate_error = reason;
         }
@@ -184,7 +193,8 @@ async fn open(
     connect_timeout: Duration,
 ) -> Result<Socket, Disconnect> {
     let authority = url.authority.as_str();
-    // A slower lookup continues in the background, and its result is used by the next attempt.
+    // A DNS lookup that exceeds this timeout continues in the background, and the next attempt uses
+    // its result.
     let dns = PEER_CONNECT;
     let connect = connect_timeout;
     let stream = peers
@@ -205,6 +215,7 @@ async fn open(
         Ok(handshake) => admit(peers, link, url, handshake).await,
         Err(disconnect) => Err(disconnect),
     };
+    // The host name may have several IP addresses. After a failure, try the others first.
     if let (Err(_), Some(remote_address)) = (&handshake_result, remote_address) {
         connect::deprioritize(authority, remote_address);
     }
@@ -232,7 +243,7 @@ async fn admit(
             reason: truncate_reason(&message).into(),
         };
         let _ = timeout(PEER_CONNECT, handshake.socket.close(Some(reason))).await;
-        return Err(Disconnect::Rejected(message));
+        return Err(Disconnect::RejectedByThisNode(message));
     }
     let node = handshake.peer_hello.node.0;
     if node != link.id {
@@ -304,6 +315,7 @@ async fn run_connection(peers: &Peers, link: &Link, mut socket: Socket) -> Disco
                 Some(Ok(Ws::Ping(_))) => last_response = Instant::now(),
                 Some(Ok(Ws::Pong(echo))) => {
                     last_response = Instant::now();
+                    // A ping carries its send time in microseconds, which the pong echoes.
                     if let Ok(sent) = echo[..].try_into().map(u64::from_be_bytes) {
                         let round_trip = (last_response - started_at).saturating_sub(Duration::from_micros(sent));
                         peers.metrics.round_trips.add(round_trip);
@@ -330,21 +342,22 @@ async fn run_connection(peers: &Peers, link: &Link, mut socket: Socket) -> Disco
 /// Writes one batch of messages, and one snapshot chunk if no more messages are queued. It returns
 /// even if more is queued, so that pongs are read in between.
 async fn send_queued(peers: &Peers, link: &Link, socket: &mut Socket) -> Result<(), Disconnect> {
-    // Tokio runs a woken task next. Yielding lets other groups queue their messages for the same
+    // Tokio runs this task as soon as one Raft group has queued a message. With ranges (shards),
+    // other groups are often about to send too, so yield once to get their messages into the same
     // write.
     if link.queue().has_ranges() {
         tokio::task::yield_now().await;
     }
     let max_age = duration(peers.timing.election_min);
     let batch: Vec<Outgoing> = link.queue().take(PEER_WRITE_BATCH);
-    let has_more = batch.len() == PEER_WRITE_BATCH;
+    let is_batch_full = batch.len() == PEER_WRITE_BATCH;
     // Snapshot chunks have the lowest priority, so they wait while Raft messages are queued.
-    let (snapshot_chunk, has_more) = if has_more {
+    let (snapshot_chunk, has_more) = if is_batch_full {
         (None, true)
     } else {
         link.next_bulk()
     };
-    // The log's feature level may have risen since the handshake.
+    // Since the handshake, the log may have received entries that the peer's version cannot read.
     let level_check = lock(&peers.levels.known).check(link.id);
     level_check.map_err(|err| Disconnect::Incompatible(err.to_string()))?;
     if has_more {

@@ -42,6 +42,7 @@ pub(super) async fn run(peers: Arc<Peers>, join: Vec<String>) {
             backoff = POLL_INTERVAL;
             next_round = Instant::now() + POLL_INTERVAL;
         }
+        // The responses also list the node IDs that were ever used, which must not be reused.
         let should_query = !unreachable.is_empty() || peers.roster.awaits_id_reports();
         if should_query && Instant::now() >= next_round {
             let connected = peers.links.connected().map(|link| link.url().to_string());
@@ -70,8 +71,9 @@ async fn query(peers: &Arc<Peers>, url: &str, unreachable: &BTreeSet<u64>) {
     join_all(queries).await;
 }
 
-/// The URL at which a node responded. A host name that it does not advertise may resolve to other
-/// nodes too, so its IP address is used instead.
+/// The URL to record for the node that responded at `seed`. That is the seed's URL if the node
+/// advertises the same one. Any other host name may resolve to several nodes, so the IP address is
+/// used instead.
 fn url_of(seed: &Seed, status: &Status) -> String {
     let url = seed.url.to_string();
     let mut members = status.members.iter();
@@ -87,6 +89,7 @@ fn url_of(seed: &Seed, status: &Status) -> String {
 fn unreachable_members(peers: &Peers) -> BTreeSet<u64> {
     let me = peers.hello.node.0;
     let members = peers.roster.members();
+    // A node that is not a member has no need to find the members.
     if members.as_ref().is_some_and(|all| !all.contains(&me)) {
         return BTreeSet::new();
     }
@@ -108,7 +111,8 @@ fn learn_from(peers: &Arc<Peers>, url: &str, status: Status, unreachable: &BTree
         .merge_reported_ids(status.node, status.used_ids);
     let members = status.members.into_iter();
     let members = members.map(|member| (member.id, member.url));
-    // The address at which the node responded is known to work, whatever it advertises.
+    // Try the addresses that the status lists, and also the one at which the node has just
+    // responded.
     for (id, url) in members.chain([(status.node, url.to_string())]) {
         let Some(mut url) = PeerUrl::parse(&url)
             .ok()
@@ -119,6 +123,7 @@ fn learn_from(peers: &Arc<Peers>, url: &str, status: Status, unreachable: &BTree
         url.tls |= peers.requires_tls();
         match peers.links.find(id) {
             Some(link) => link.add_candidate(&url),
+            // Ignore the error if the peer limit is reached. A later round tries again.
             None => drop(peers.add_peer(id, &url)),
         }
     }
@@ -149,7 +154,7 @@ mod tests {
             learn_from(peers, "http://127.0.0.1:1", status, &BTreeSet::new());
             peers.roster.awaits_id_reports()
         };
-        // Used IDs are reported as inclusive ranges.
+        // Each member reports the node IDs that were ever used, as inclusive intervals.
         assert!(report(2, &[[1, 3]]));
         assert!(report(3, &[]), "an empty report does not count");
         assert!(!report(3, &[[1, 3], [5, 5]]));

@@ -38,10 +38,10 @@ pub struct Group {
 
 #[derive(Default)]
 struct GroupState {
-    replica: Option<Arc<LocalReplica>>,
+    local_replica: Option<Arc<LocalReplica>>,
     /// The newest replica ID on each node, learned from the range map or from messages, whichever
     /// comes first.
-    replicas: BTreeMap<u64, u64>,
+    replica_id_by_node: BTreeMap<u64, u64>,
 }
 
 /// A replica that runs on this node.
@@ -63,18 +63,20 @@ pub struct LocalReplica {
 impl Group {
     /// The replica on this node.
     pub fn replica(&self) -> Option<Arc<LocalReplica>> {
-        lock(&self.state).replica.clone()
+        lock(&self.state).local_replica.clone()
     }
 
     /// Replaces the replica on this node, and returns the previous one.
     pub fn set_replica(&self, replica: Option<Arc<LocalReplica>>) -> Option<Arc<LocalReplica>> {
-        std::mem::replace(&mut lock(&self.state).replica, replica)
+        std::mem::replace(&mut lock(&self.state).local_replica, replica)
     }
 
     /// Records which node hosts a replica.
     pub fn locate(&self, replica: u64, node: u64) {
         let mut state = lock(&self.state);
-        let newest = state.replicas.entry(node).or_default();
+        // Replica IDs only grow, so a lower one belongs to a replica that was removed from that
+        // node.
+        let newest = state.replica_id_by_node.entry(node).or_default();
         *newest = replica.max(*newest);
     }
 }
@@ -110,14 +112,15 @@ impl Groups {
         self.existing().filter_map(Group::replica)
     }
 
-    /// The node that hosts a group member, or 0 if it is unknown.
+    /// The node that hosts a group member, or 0 if it is unknown. Member IDs are node IDs in the
+    /// default group, `MAIN`, and replica IDs in a range's group.
     pub fn node_of(&self, group: u32, member: NodeId) -> u64 {
         if group == MAIN {
             return member.0;
         }
         let state = lock(&self.get(group).state);
         let found = state
-            .replicas
+            .replica_id_by_node
             .iter()
             .find(|(_, replica)| **replica == member.0);
         found.map_or(0, |(node, _)| *node)
@@ -136,6 +139,8 @@ impl Groups {
             return self.main.push_message(frame).is_ok();
         }
         let group = self.get(frame.group);
+        // In a range's group, `from` and `to` are replica IDs. Remember which node hosts the
+        // sender, so that a response can be routed back.
         group.locate(frame.message.from.0, node);
         let replica = group
             .replica()
@@ -168,7 +173,9 @@ impl Groups {
         self.main.push_event(event(NodeId(node)));
         for group in self.existing() {
             let state = lock(&group.state);
-            if let (Some(local), Some(peer)) = (&state.replica, state.replicas.get(&node)) {
+            if let (Some(local), Some(peer)) =
+                (&state.local_replica, state.replica_id_by_node.get(&node))
+            {
                 local.inbox.push_event(event(NodeId(*peer)));
             }
         }

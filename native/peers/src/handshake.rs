@@ -24,7 +24,8 @@ pub const CLOSE_OTHER_DISK: u16 = 4_002;
 /// The maximum length of a close reason. RFC 6455 allows 123 bytes.
 const MAX_REASON_BYTES: usize = 120;
 
-/// The header that a leader adds to its requests.
+/// Marks a connection request from the leader. An established node believes only the leader when it
+/// is told that it has lost its data.
 const LEADER_HEADER: &str = "raftwerk-leads";
 
 /// A peer sent a frame that the protocol does not allow.
@@ -56,7 +57,8 @@ pub async fn validate_response(
     peer_hello: &PeerHello,
 ) -> Result<(), HandshakeError> {
     validate_sender(peers, peer_hello).await?;
-    // The peer would have rejected this node if it remembered it with another disk ID.
+    // A peer that remembered this node with another data directory would have rejected it. So the
+    // response confirms that, as far as the peer knows, this node has lost no data.
     notify_node(peers, NodeInput::HandshakeAccepted(peer_hello.node.0));
     Ok(())
 }
@@ -68,7 +70,8 @@ pub async fn validate_sender(
 ) -> Result<(), HandshakeError> {
     let node = peer_hello.node.0;
     let mut url = check_handshake(&peers.hello, peer_hello)?;
-    // A peer with `--tls-migration` advertises `http://`, which stops working when it switches.
+    // While a peer migrates to TLS (`--tls-migration`), it still advertises `http://`, which will
+    // stop working afterward. So a node that uses TLS itself records the address as `https://`.
     url.tls |= peers.requires_tls();
     if !peers.contacts.is_sole_process(peer_hello).await {
         return Err(HandshakeError::AlreadyConnected(node));
@@ -92,16 +95,20 @@ pub async fn validate_sender(
     Ok(())
 }
 
-/// Checks a peer's disk ID against the recorded one. For a new peer, persists it before returning.
+/// Checks a peer's disk ID, the random ID of its data directory, against the recorded one. A
+/// mismatch means that the peer has lost its data. A new peer's disk ID is persisted before this
+/// returns.
 async fn record_disk_id(peers: Arc<Peers>, peer_hello: PeerHello) -> Result<(), HandshakeError> {
     let _guard = peers.records.admission_lock.lock().await;
-    let is_served = |id| peers.contacts.serves(id);
+    // The table of disk IDs is bounded. If it is full, a node that is not needed is evicted.
+    let is_needed = |id| peers.contacts.keeps(id);
     let Some(disk_ids) =
         peers
             .records
             .admission()
-            .check_peer(&peers.hello, &peer_hello, is_served)?
+            .check_peer(&peers.hello, &peer_hello, is_needed)?
     else {
+        // The peer's disk ID is already recorded.
         return Ok(());
     };
     // The write may be slow, and must not block other network tasks.
@@ -109,6 +116,8 @@ async fn record_disk_id(peers: Arc<Peers>, peer_hello: PeerHello) -> Result<(), 
     let saved = spawn_blocking(move || records.save_disk_ids(&disk_ids).map(|()| disk_ids)).await;
     let write_result = saved.map_err(|panic| HandshakeError::Failed(panic.to_string()))?;
     let saved = write_result.map_err(|err| HandshakeError::Failed(err.to_string()))?;
+    // Wait until the event loop has the new table, so that the next handshake is checked against
+    // it.
     let (reply, recorded) = oneshot::channel();
     notify_node(
         &peers,
@@ -134,10 +143,8 @@ pub fn add_leader_header(peers: &Peers, headers: &mut HeaderMap) {
 /// node with another disk ID, this node may have to stop participating.
 pub fn handle_close(peers: &Peers, peer: u64, code: u16, headers: &HeaderMap) {
     if code == CLOSE_OTHER_DISK {
-        notify_node(
-            peers,
-            NodeInput::DataLossReported(peer, headers.contains_key(LEADER_HEADER)),
-        );
+        let peer_is_leader = headers.contains_key(LEADER_HEADER);
+        notify_node(peers, NodeInput::DataLossReported(peer, peer_is_leader));
     }
 }
 
@@ -180,6 +187,7 @@ mod tests {
         let harness = harness();
         let mut headers = HeaderMap::new();
         headers.insert(LEADER_HEADER, HeaderValue::from(1));
+        // Node 2, the leader, rejects this node (node 1) for a reason other than data loss.
         handle_close(
             &harness.peers,
             2,
@@ -187,6 +195,7 @@ mod tests {
             &headers,
         );
         assert!(harness.inbox.take().events.is_empty());
+        // Now node 2 remembers this node with another data directory.
         handle_close(
             &harness.peers,
             2,
@@ -194,10 +203,11 @@ mod tests {
             &headers,
         );
         let event = harness.inbox.take().events.pop_front();
-        assert!(matches!(
-            event,
-            Some(PriorityEvent::Node(NodeInput::DataLossReported(2, true)))
-        ));
+        let Some(PriorityEvent::Node(NodeInput::DataLossReported(2, peer_is_leader))) = event
+        else {
+            panic!("the event loop should get node 2's report");
+        };
+        assert!(peer_is_leader);
     }
 
     /// A disk that hangs while a new peer is recorded must not block other tasks.
@@ -210,6 +220,7 @@ mod tests {
             url: "http://127.0.0.1:1".to_string(),
             ..harness.peers.hello.clone()
         };
+        // Simulate a hung disk: another thread holds the write lock until `unblock` is dropped.
         let (blocked_sender, blocked) = mpsc::channel();
         let (unblock, unblocked) = mpsc::channel::<()>();
         let disk = Arc::clone(&harness.peers);
@@ -228,6 +239,7 @@ mod tests {
             tokio::task::yield_now().await;
         }
         assert!(!handshake.is_finished());
+        // Release the disk, and play the event loop, which confirms that the new peer is recorded.
         drop(unblock);
         while !handshake.is_finished() {
             for event in harness.inbox.take().events {

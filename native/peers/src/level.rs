@@ -19,8 +19,8 @@ use tracing::{Span, info};
 /// The header that contains the level.
 const LEVEL_HEADER: &str = "raftwerk-level";
 
-/// While authentication is enabled, this header carries the settings revision. It keeps a new or
-/// lagging node from accepting unauthenticated requests before it has caught up.
+/// Sent only while authentication is enabled, with the revision of the cluster's settings. A new or
+/// lagging node thus learns that it must reject unauthenticated requests, before its log says so.
 const AUTH_HEADER: &str = "raftwerk-guarded";
 
 /// The feature level that a peer announces: the newest log entry format that it can read. The
@@ -58,7 +58,8 @@ impl PeerLevels {
     ) -> PeerLevels {
         let mut known = records.levels();
         known.retain(|id, _| links.find(*id).is_some());
-        // A directory's layout version is the feature level of its log entries.
+        // The data directory's format version (layout) is raised to the highest feature level among
+        // its log entries. Peers need at least that level to read this node's log.
         let log_level = u8::try_from(records.layout()).unwrap_or(LEVEL);
         PeerLevels {
             known: Mutex::new(Levels::new(me, LEVEL, known, log_level.max(MIN_PEER_LEVEL))),
@@ -70,7 +71,8 @@ impl PeerLevels {
         }
     }
 
-    /// Adds this node's level to the headers for a peer.
+    /// Adds two headers for a peer: this node's feature level, and whether authentication is
+    /// enabled.
     pub fn add_to(&self, headers: &mut HeaderMap) {
         headers.insert(LEVEL_HEADER, HeaderValue::from(u16::from(LEVEL)));
         let settings = self.settings.get();
@@ -79,7 +81,9 @@ impl PeerLevels {
         }
     }
 
-    /// Records the level of a peer that has just opened or accepted a connection.
+    /// Reads the headers of a peer that has just opened or accepted a connection. Records its
+    /// feature level (the newest log entry format that it can read), and whether it says that
+    /// authentication is enabled.
     ///
     /// # Errors
     /// The peer is too old for the entries in the log.
@@ -89,23 +93,28 @@ impl PeerLevels {
         headers: &HeaderMap,
     ) -> Result<(), HandshakeError> {
         let mut levels = lock(&self.known);
+        // The peer was forgotten during the handshake.
         if self.links.find(id).is_none() {
             return Ok(());
         }
         let auth_revision = headers
             .get(AUTH_HEADER)
             .and_then(|value| value.to_str().ok()?.parse().ok());
+        // Without the header, revision 0 has no effect.
         self.settings.on_auth_enabled(auth_revision.unwrap_or(0));
-        if levels.record_peer(id, announced_level(headers)) {
+        let has_changed = levels.record_peer(id, announced_level(headers));
+        if has_changed {
             let this = Arc::clone(self);
             let all = move || lock(&this.known).peers().clone();
-            self.tasks.record(|records| records.save_levels(all));
+            self.tasks
+                .save_in_background(|records| records.save_levels(all));
         }
         levels.check(id)
     }
 
-    /// Removes these nodes' levels and links. Returns the removed links.
-    pub(crate) fn forget(&self, ids: &[u64]) -> Vec<Arc<Link>> {
+    /// Removes these nodes' levels and links under one lock, so that a concurrent handshake cannot
+    /// record a level for a node without a link. Returns the removed links.
+    pub(crate) fn remove_with_links(&self, ids: &[u64]) -> Vec<Arc<Link>> {
         let mut levels = lock(&self.known);
         ids.iter().for_each(|id| levels.forget(*id));
         self.links.remove(ids)
@@ -131,7 +140,8 @@ impl PeerLevels {
         lock(&self.known).negotiate_format(request, members, store_format)
     }
 
-    /// Examines an applied command of a range, which may show that authentication is enabled.
+    /// Checks whether a command that a range (shard) has applied announces that authentication is
+    /// enabled. The default group, which stores that setting, may be lagging on this node.
     pub fn on_applied(&self, command: &[u8]) {
         self.settings.on_command(command);
     }
@@ -147,8 +157,9 @@ impl PeerLevels {
         lock(&self.known).check(node.0).is_err()
     }
 
-    /// Raises the data directory's format version to the level of these entries, so that older
-    /// versions cannot open it. Must be called before the entries are acknowledged.
+    /// Locks out versions that are too old to read these entries: they can no longer open the data
+    /// directory, whose format version (layout) is raised, or connect as peers. Must be called
+    /// before the entries are acknowledged.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -179,6 +190,7 @@ mod tests {
         let levels = &harness.peers.levels;
         assert_eq!(levels.of(2), None);
         let mut headers = HeaderMap::new();
+        // A peer without the level header runs the first release, which is too old.
         assert!(levels.on_handshake(2, &headers).is_err());
         // Level 5 is below the oldest supported level, so the error names a commit to upgrade to
         // first.
@@ -194,9 +206,13 @@ mod tests {
         // The old level stays recorded while the peer is down, and must not block writes.
         let members = Members::of_voters([1, 2, 3].map(NodeId));
         let put = Request::from(Command::put("x", "1")).encode();
-        let entry = levels.encode_for_members(put.into(), &members, 0).unwrap();
+        let store_format = 0;
+        let entry = levels
+            .encode_for_members(put.into(), &members, store_format)
+            .unwrap();
         assert_eq!(Request::version_of(&entry), MIN_PEER_LEVEL);
 
+        // The peer is upgraded to the oldest supported level, and then to this node's level.
         headers.insert(LEVEL_HEADER, 6.into());
         assert_eq!(levels.on_handshake(2, &headers), Ok(()));
         levels.add_to(&mut headers);
@@ -217,11 +233,15 @@ mod tests {
             initial_members: vec![1],
         };
         lock().write_identity(&identity).unwrap();
-        let request = Request::tagged(9, 1, Command::put("x", "1"));
+        // A session's request that selects its result detail needs feature level 3.
+        let session = 9;
+        let sequence = 1;
+        let request = Request::tagged(session, sequence, Command::put("x", "1"));
         let level = level_of(&[Entry {
             id: LogId::new(1, 2),
             body: EntryBody::Command(request.encode_with(Detail::Revisions).into()),
         }]);
+        // The directory's format version (layout) rises once, and stays raised after reopening.
         assert!(open().raise_layout(level.into()).unwrap());
         assert!(!open().raise_layout(level.into()).unwrap());
         assert_eq!(open().layout(), 3);

@@ -185,7 +185,8 @@ impl Peers {
         );
         Peers {
             client: config.client,
-            // The roster starts from the node IDs that earlier runs recorded as used.
+            // Node IDs are never reused, so the roster starts from those that earlier runs have
+            // seen.
             roster: Arc::new(Roster::new(me, records.used_ids(), settings, tasks.clone())),
             records,
             groups,
@@ -239,7 +240,7 @@ impl Peers {
         }
         self.dial(self.links.add(id, url)?);
         // Do not log or persist non-members, which may connect and disconnect indefinitely.
-        if self.contacts.serves(id) {
+        if self.contacts.keeps(id) {
             info!(parent: &self.span, "the address of node {id} is {url}");
             self.persist_addresses();
         }
@@ -251,17 +252,18 @@ impl Peers {
         self.hello.url.starts_with("https://")
     }
 
-    /// Persists the peers' reports that this node has lost its data. Those peers may be missing
-    /// from this node's membership, so from now on it keeps connections from all nodes.
+    /// Persists the peers' reports that this node has lost its data. After such a loss, those peers
+    /// may be missing from this node's membership, so this also keeps connections from all nodes.
     pub fn on_data_loss_reported(&self) {
-        self.contacts.serve_all();
-        self.tasks.record(PeerRecords::save_data_loss_reports);
+        self.contacts.keep_all();
+        self.tasks
+            .save_in_background(PeerRecords::save_data_loss_reports);
     }
 
     /// Keeps connections to only these nodes from now on, and forgets all others.
     pub fn serve_only(self: &Arc<Self>, nodes: BTreeSet<u64>) {
         let forgotten: Vec<u64> = self.links.ids().filter(|id| !nodes.contains(id)).collect();
-        let has_changed = self.contacts.serve_only(nodes);
+        let has_changed = self.contacts.keep_only(nodes);
         for removed in self.drop_links(&forgotten) {
             info!(parent: &self.span, "forgetting node {}, which is not a member", removed.id);
         }
@@ -270,9 +272,9 @@ impl Peers {
         }
     }
 
-    /// Stops dialing these nodes. Returns the links of those that were known.
+    /// Stops dialing these nodes, and forgets their links and feature levels. Returns the links.
     fn drop_links(&self, ids: &[u64]) -> Vec<Arc<Link>> {
-        let removed = self.levels.forget(ids);
+        let removed = self.levels.remove_with_links(ids);
         for link in &removed {
             self.tasks.abort_dialer(link.id);
             if link.is_up() {
@@ -286,20 +288,21 @@ impl Peers {
     fn persist_addresses(self: &Arc<Self>) {
         let peers = Arc::clone(self);
         self.tasks
-            .record(move |records| records.save_addresses(|| peers.addresses()));
+            .save_in_background(move |records| records.save_addresses(|| peers.addresses()));
     }
 
-    /// The addresses of served peers. Others are omitted, because nothing would remove them from
-    /// the file once their connections close.
+    /// The peer addresses to persist. A non-member that is known only through its open connection
+    /// is omitted, because nothing would remove it from the file once that connection closes.
     fn addresses(&self) -> Addresses {
         let learned = self.links.all().into_iter();
         learned
-            .filter(|link| self.contacts.serves(link.id))
+            .filter(|link| self.contacts.keeps(link.id))
             .map(|link| (link.id, link.url().to_string()))
             .collect()
     }
 
-    /// The members of the cluster, or all known nodes while this one has not learned them.
+    /// The members of the cluster, or all known nodes until this node has learned the members. All
+    /// are listed as voters, whatever their real role.
     #[must_use]
     pub fn nodes(&self) -> Members {
         let members = self.roster.members();
@@ -317,6 +320,8 @@ impl Peers {
         };
         let up = link.is_up();
         let error = lock(&link.error).clone();
+        // A peer's feature level is recorded at its first handshake, and survives a restart. So a
+        // known level means that the peer has connected before.
         let error = error.or_else(|| match (up, self.levels.of(id)) {
             (true, _) => link.flag_mismatch(),
             (false, Some(_)) => Some("not connected yet".to_string()),

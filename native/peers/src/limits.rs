@@ -29,16 +29,16 @@ pub(crate) const PEER_REJECTED_BACKOFF: Duration = Duration::from_millis(1_000);
 pub(crate) const SNAPSHOT_CHUNK_BYTES: usize = 128 << 10;
 
 /// The maximum number of chunks in flight to a peer. It is below the receiver's queue capacity.
-pub(crate) const SNAPSHOT_CHUNKS_SENT: usize = 6;
+pub(crate) const SNAPSHOT_MAX_CHUNKS_IN_FLIGHT: usize = 6;
 
 /// The minimum retransmission timeout for a chunk.
-pub(crate) const SNAPSHOT_RESEND: Duration = Duration::from_millis(500);
+pub(crate) const SNAPSHOT_MIN_ACK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A transfer fails if it makes no progress for this long.
 pub(crate) const SNAPSHOT_STALL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A transfer fails if the peer discards its data more often than this.
-pub(crate) const SNAPSHOT_RESTARTS: u32 = 3;
+pub(crate) const SNAPSHOT_MAX_RESTARTS: u32 = 3;
 
 /// The capacity of a link's low-priority queue, for snapshot chunks and their acknowledgments.
 pub(crate) const PEER_BULK_FRAMES: usize = 8;

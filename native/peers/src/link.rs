@@ -19,11 +19,12 @@ pub(crate) struct Link {
     pub id: u64,
     address: Mutex<PeerAddress>,
     queue: Mutex<Queue>,
-    /// Low-priority frames, which are sent only when no message is queued.
+    /// Snapshot chunks and their acknowledgments, which are sent only when no Raft message is
+    /// waiting.
     bulk: Mutex<VecDeque<Vec<u8>>>,
     /// Held during a snapshot transfer, because concurrent transfers would evict each other's
     /// chunks.
-    pub sending: tokio::sync::Mutex<()>,
+    pub snapshot_transfer_lock: tokio::sync::Mutex<()>,
     /// Notified when something is queued.
     pub wake_sender: Notify,
     pub up: AtomicBool,
@@ -44,7 +45,7 @@ impl Link {
             address: Mutex::new(address),
             queue: Mutex::default(),
             bulk: Mutex::default(),
-            sending: tokio::sync::Mutex::default(),
+            snapshot_transfer_lock: tokio::sync::Mutex::default(),
             wake_sender: Notify::new(),
             up: AtomicBool::new(false),
             error: Mutex::default(),

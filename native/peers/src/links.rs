@@ -180,8 +180,8 @@ impl Links {
 
     /// Hints to every group that a peer has stopped, so that the groups it led fail over early.
     pub(crate) fn report_stopped(&self, link: &Link) {
-        // A peer with different flags may serve lease reads although this node does not. If the hint
-        // is false, only the full election timeout protects its lease.
+        // A peer that was started with different flags may serve lease reads without this node
+        // knowing. If that peer is in fact still running, an early election would break its lease.
         if link.flag_mismatch().is_none() {
             self.groups.report_peer(link.id, PriorityEvent::PeerStopped);
         }
@@ -203,6 +203,7 @@ impl Links {
             }
         }
         info!(parent: &self.span, "chaos: dropping messages to {to:?}");
+        // Report the change both to the event recording and to live observers.
         self.observer.record(ReportKind::Cuts { to: to.clone() });
         self.observer.push_now(ReportKind::Cuts { to });
     }

@@ -5,7 +5,8 @@ use raftwerk_disk::identity::Levels;
 use raftwerk_node::admission::{FIRST_LEVEL, UsedIds};
 
 impl PeerRecords {
-    /// The first release did not record feature levels. Every peer that it knew had its own level.
+    /// The first release did not record feature levels. Every peer that it knew ran that release
+    /// too.
     pub(crate) fn unrecorded_levels(&self) -> Levels {
         self.admission()
             .known_peers()
@@ -14,8 +15,8 @@ impl PeerRecords {
     }
 
     /// The first release did not record used IDs, so they are taken to be the initial members and
-    /// all known peers. They are persisted immediately, because a node that connects later may
-    /// never become a member.
+    /// all known peers. The result is persisted immediately. Computing it again after a restart
+    /// would also count nodes that have connected since without ever becoming members.
     pub(crate) fn unrecorded_ids(&self) -> UsedIds {
         let mut ids = self.initial_members();
         ids.extend(self.admission().known_peers());
@@ -44,6 +45,7 @@ mod tests {
         );
         // `peers.json` maps node IDs to disk IDs, and used IDs are inclusive ranges.
         write("peers.json", r#"{"2":"5","4":"6"}"#);
+        // Nodes 1 to 3 are the initial members, and node 4 is a known peer.
         assert_eq!(open().used_ids().0, [[1, 4]]);
         assert_eq!(open().levels(), [(2, FIRST_LEVEL), (4, FIRST_LEVEL)].into());
         write("peers.json", r#"{"2":"5","4":"6","9":"7"}"#);

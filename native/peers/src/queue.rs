@@ -195,6 +195,8 @@ mod tests {
                     .is_empty()
             );
         }
+        // The queue is full. The next message evicts the oldest append (serial 2), not the older
+        // vote.
         let evicted = queue.push(Outgoing::new(MAIN, 1_000, append(10)));
         assert_eq!(
             evicted

@@ -15,17 +15,19 @@ use std::ops::Deref;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
-/// The peer metadata in the data directory, most importantly each peer's first disk ID
-/// (`peers.json`).
+/// The peer metadata in the data directory. The most important is each peer's disk ID
+/// (`peers.json`), a random ID of its data directory. If that ID changes, the peer has lost its
+/// data.
 #[derive(Debug)]
 pub struct PeerRecords {
     dir: DataDir,
     /// Held while a file is written.
     writing: Mutex<()>,
-    /// Held from admitting a new peer until the event loop has recorded it.
+    /// Held from checking a peer's disk ID until the event loop has recorded it, so that concurrent
+    /// handshakes do not overwrite each other's additions.
     pub(crate) admission_lock: tokio::sync::Mutex<()>,
-    /// The state that the event loop last published. Never locked during a write, which would block
-    /// that loop.
+    /// Whether this node may take part in its cluster, and which peers it knows, as last published
+    /// by the event loop. Never locked during a disk write, which would block that loop.
     admission: Mutex<Admission>,
     /// A copy of [`Admission::is_participating`], so that messages and requests usually need no lock.
     is_participating: AtomicBool,
@@ -56,8 +58,9 @@ impl PeerRecords {
         self.is_participating.load(SeqCst)
     }
 
-    /// Whether this node accepts Raft messages.
-    pub(crate) fn is_open(&self) -> bool {
+    /// Whether this node accepts Raft messages. A removed node still does, although it no longer
+    /// participates. A node that has lost its data, or still waits for its initial peers, does not.
+    pub(crate) fn accepts_messages(&self) -> bool {
         self.is_participating() || self.admission().is_open()
     }
 
@@ -98,8 +101,8 @@ impl PeerRecords {
         self.dir.unlock();
     }
 
-    /// Runs `write` under the write lock. It must read the state to persist only then, so that an
-    /// older state never overwrites a newer one.
+    /// Runs `write` under the write lock. Background writes may run out of order, so `write` should
+    /// fetch the current state itself. An older state then never overwrites a newer one.
     fn write_locked(
         &self,
         write: impl FnOnce(&DataDir) -> Result<(), DataError>,
@@ -113,14 +116,14 @@ impl PeerRecords {
         self.write_locked(|dir| dir.write("addresses.json", &urls()))
     }
 
-    /// Version of the directory's layout.
+    /// The data directory's format version.
     #[must_use]
     pub fn layout(&self) -> u32 {
         let identity = lock(&self.identity);
         identity.as_ref().map_or(FORMAT, |identity| identity.format)
     }
 
-    /// Raises the layout of the directory to this version; returns whether it was lower.
+    /// Raises the data directory's format version to `to`. Returns whether it was lower.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -201,8 +204,8 @@ mod tests {
     fn largest_records_survive_restart() {
         let temp = tempfile::tempdir().unwrap();
         let open = || PeerRecords::new(DataDir::lock(temp.path()).unwrap()).unwrap();
-        // The largest valid node IDs have the most digits. With gaps, they cannot merge into
-        // ranges.
+        // The largest valid node IDs, just below 2^53, have the most digits. Consecutive used IDs
+        // are stored as one interval, so skip every second ID to make the file large.
         let ids = ((1 << 53) - 4_000..1 << 53).step_by(2);
         let disk_ids = ids
             .clone()

@@ -56,19 +56,19 @@ impl Roster {
         self.members().is_some_and(|all| all.contains(&self.me))
     }
 
-    /// Records the newest committed membership. It is persisted in case the log is found corrupt at
-    /// startup.
+    /// Records the newest committed membership. It is also saved outside the log, so that the node
+    /// still knows the members if its log is found corrupt at startup.
     pub fn set_membership(&self, membership: Membership) {
         let ids = membership.members.all().into_iter().map(|node| node.0);
         lock(&self.known).members = Some(ids.collect());
         self.tasks
-            .record(move |records| records.save_membership(&membership));
+            .save_in_background(move |records| records.save_membership(&membership));
     }
 
     /// Persists whether this node was removed from the cluster.
     pub fn set_removed(&self, removed: bool) {
         self.tasks
-            .record(move |records| records.save_removed(removed));
+            .save_in_background(move |records| records.save_removed(removed));
     }
 
     /// All node IDs that were ever used.
@@ -97,18 +97,19 @@ impl Roster {
         if lock(&self.known).used.add(ranges) {
             let this = Arc::clone(self);
             self.tasks
-                .record(move |records| records.save_used_ids(|| this.used_ids()));
+                .save_in_background(move |records| records.save_used_ids(|| this.used_ids()));
         }
     }
 
-    /// Records that this node may have missed membership changes, so that it asks all members for
-    /// their used IDs again.
+    /// Makes this node ask all members for their used IDs again. Call it when this node may have
+    /// missed membership changes.
     pub fn reset_id_reports(&self) {
         lock(&self.known).reported.clear();
     }
 
-    /// Whether another member still has to report which IDs were used. Each may know one that the
-    /// others missed.
+    /// Whether another member still has to report which node IDs were ever used. All members are
+    /// asked, because each may know of a former member that the others missed. A node that is not a
+    /// member itself waits for no reports.
     pub(crate) fn awaits_id_reports(&self) -> bool {
         let me = self.me;
         let known = lock(&self.known);

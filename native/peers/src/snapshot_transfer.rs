@@ -8,7 +8,7 @@
 mod window;
 
 use crate::groups::Groups;
-use crate::limits::{SNAPSHOT_RESTARTS, SNAPSHOT_STALL_TIMEOUT};
+use crate::limits::{SNAPSHOT_MAX_RESTARTS, SNAPSHOT_STALL_TIMEOUT};
 use crate::tasks::Tasks;
 use crate::{Links, lock};
 use raftwerk_channels::inbox::PriorityEvent;
@@ -50,7 +50,8 @@ pub struct SnapshotTransfers {
 
 /// A running transfer. Dropping it aborts the transfer without a report.
 struct RunningTransfer {
-    /// The leader's replication session with the peer. Acknowledgments of other sessions are ignored.
+    /// The leader's replication session with the peer.
+    /// Acknowledgments of other sessions are ignored.
     lane: Lane,
     acks: Sender<ChunkAck>,
     task: JoinHandle<()>,
@@ -117,8 +118,11 @@ impl SnapshotTransfers {
         }
     }
 
-    /// Starts sending a snapshot to a member, aborting any earlier transfer to it. The file is at
-    /// one of `paths`. The group's event loop receives the outcome.
+    /// Starts sending a snapshot to a member of a Raft group, aborting any earlier transfer to it.
+    /// The group's event loop receives the outcome.
+    ///
+    /// `lane` identifies the leader's replication session with that member. The file is at one of
+    /// `paths`: its final path, or the temporary one that it has while it is being installed.
     pub fn start(
         self: &Arc<Self>,
         group: u32,
@@ -154,17 +158,19 @@ impl SnapshotTransfers {
         lock(&self.transfers).clear();
     }
 
-    /// Passes a peer's acknowledgment to its transfer.
+    /// Passes a peer's acknowledgment to its transfer, unless it belongs to another replication
+    /// session (`lane`).
     pub(crate) fn on_ack(&self, from: u64, ack: ChunkAck) {
         if let Some(running) = lock(&self.transfers).get(&(ack.group, from))
             && running.lane == ack.lane
         {
-            // If the queue is full, a later acknowledgment replaces this one.
+            // If the queue is full, drop it. Acknowledgments are cumulative.
             let _ = running.acks.try_send(ack);
         }
     }
 
-    /// Runs one transfer: waits for the link, verifies the file, sends it, and reports the outcome.
+    /// Runs one transfer: waits for other groups' transfers to the same node, verifies the file,
+    /// sends it, and reports the outcome.
     async fn send_all(
         self: Arc<Self>,
         transfer: Transfer,
@@ -182,7 +188,7 @@ impl SnapshotTransfers {
             range.map_or_else(String::new, |range| format!(" of range {}", range.name));
         let link = self.links.find(to);
         let _exclusive = match &link {
-            Some(link) => Some(link.sending.lock().await),
+            Some(link) => Some(link.snapshot_transfer_lock.lock().await),
             None => None,
         };
         let opened = spawn_blocking(move || SnapshotFile::open(&paths, &meta)).await;
@@ -247,7 +253,7 @@ impl SnapshotTransfers {
                 Progress::Forward => {}
                 Progress::Back => restarts += 1,
             }
-            if restarts > SNAPSHOT_RESTARTS {
+            if restarts > SNAPSHOT_MAX_RESTARTS {
                 return Err(TransferError::TooManyRestarts);
             }
             last_progress = Instant::now();
@@ -293,6 +299,7 @@ impl SnapshotFile {
             .map_err(failed)?
             .ok_or(TransferError::Replaced)?;
         let mut head = Vec::new();
+        // The extra bytes cover the magic number, length and checksum that precede the header.
         let max_head_bytes = MAX_HEADER_BYTES as u64 + 64;
         file.by_ref()
             .take(max_head_bytes)

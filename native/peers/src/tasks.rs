@@ -70,7 +70,7 @@ impl Tasks {
 
     /// Writes to the data directory in the background. Only for records that can be rebuilt if they
     /// are lost.
-    pub fn record(
+    pub fn save_in_background(
         &self,
         write: impl FnOnce(&PeerRecords) -> Result<(), DataError> + Send + 'static,
     ) {

@@ -85,7 +85,8 @@ fn raised_by(node: Option<u64>) -> String {
 }
 
 impl HealthProblem {
-    /// The problems of a node whose event loop does not respond. Its earlier ones are not known to be resolved.
+    /// The problems of a node whose event loop does not respond: that fact, and all `earlier`
+    /// problems, because the node cannot report whether they are resolved.
     #[must_use]
     pub fn while_unresponsive(node: u64, earlier: &[HealthProblem]) -> Vec<HealthProblem> {
         let message = "its event loop does not respond";
@@ -154,8 +155,8 @@ impl fmt::Display for HealthProblem {
 }
 
 impl Status {
-    /// `problems` and those that the other fields imply, most severe first. Older nodes send only
-    /// those fields.
+    /// All of the node's problems, most severe first. An older node does not send the `problems`
+    /// list, so problems are also derived from status fields such as `disk_full`.
     #[must_use]
     pub fn all_problems(&self) -> Vec<HealthProblem> {
         let local = self
@@ -170,8 +171,9 @@ impl Status {
         problems
     }
 
-    /// This node's problem with another member. Every link counts, because any two voters may have to form
-    /// the next quorum, and any two members may share a range.
+    /// This node's problem with another member, if any. A broken link between two followers counts
+    /// too, because any two voters may have to form the next quorum, and any two members may share
+    /// a range.
     #[must_use]
     pub fn peer_problem(&self, member: &MemberStatus) -> Option<HealthProblem> {
         let is_participating = self.exclusion.is_none() && !self.removed;

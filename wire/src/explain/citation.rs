@@ -14,7 +14,8 @@ pub(super) fn of(kind: &Kind) -> String {
         _ if is_raftwerk_specific(kind) => section(&format!("Raftwerk, {sections}")),
         // Waiting for an entry of the leader's term is a later correction to the thesis.
         Kind::ChangeStarted { .. } => section("T4.1, raft-dev 2015"),
-        // The paper does not state that changes happen one at a time.
+        // Cite section 4.1 of the thesis (`T`), because the paper does not state that membership
+        // changes happen one at a time.
         Kind::MembershipCommitted { .. } => section("T4.1"),
         // A lease relies on voters denying votes, which the thesis introduces for another purpose.
         Kind::LeaseTaken { .. }
@@ -36,7 +37,8 @@ fn is_raftwerk_specific(kind: &Kind) -> bool {
                 | FollowerReason::DiskStalled { .. }
                 | FollowerReason::InstallsSnapshot
         ),
-        // The voter has no membership, has promised not to vote for a lease, or has a corrupt log.
+        // The voter has no membership, must not vote while a leader lease may be valid (`Silent`),
+        // or has a corrupt log (`Suspect`).
         Kind::RefusedVote { reason, .. } => matches!(
             reason,
             VoteRefusal::NoMembership | VoteRefusal::Silent { .. } | VoteRefusal::Suspect
@@ -46,17 +48,20 @@ fn is_raftwerk_specific(kind: &Kind) -> bool {
         Kind::ReadFellBack { why, .. } => *why != FallBack::NoLease,
         // Of the reasons to halt, only data loss comes from the thesis.
         Kind::Fenced { why } => !matches!(why, Fence::Forgot),
-        // The remaining rules of Raftwerk's own concern probing a follower's log, postponing an
-        // election for a lease, the autopilot, notifying removed nodes, retrying snapshots, and
-        // recovering from log corruption.
+        // Probing a follower's log.
         Kind::ChangedPace {
             pace: Pace::Probe, ..
         }
+        // Postponing an election while a leader lease may be valid.
         | Kind::ElectionPutOff { .. }
+        // The autopilot's membership changes.
         | Kind::Decided { .. }
+        // Notifying a node of its removal.
         | Kind::MetOutsider { .. }
         | Kind::Parted { .. }
+        // Retrying a snapshot transfer.
         | Kind::SnapshotUnsent { .. }
+        // Detecting log corruption, and recovering from it.
         | Kind::FoundRot { .. }
         | Kind::ElectionForgone { .. }
         | Kind::Trusted { .. }

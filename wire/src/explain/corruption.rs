@@ -19,9 +19,11 @@ pub fn suspicion(lost: Suspicion) -> String {
     }
 }
 
-/// Describes a corruption event: a node finds its log corrupt (`FoundRot`), skips an election or
-/// recovers (`Trusted`), or a leader learns the same about a peer. Returns an empty string for any
-/// other kind.
+/// Describes a corruption event, or returns an empty string for any other kind.
+///
+/// A node finds its log corrupt (`FoundRot`), skips elections (`ElectionForgone`), and finally has
+/// its entries back (`Trusted`). Its leader sees the start and end of this as `PeerSuspect` and
+/// `PeerTrusted`.
 pub(super) fn describe(node: NodeId, kind: &Kind) -> String {
     match kind {
         Kind::FoundRot {
@@ -59,7 +61,9 @@ pub(super) fn compared(kind: &Kind) -> Option<String> {
     match kind {
         Kind::FoundRot { suspicion, .. } => Some(t!("compared.detected", term = suspicion.since)),
         Kind::Trusted { reason, durable } => Some(match reason {
+            // The log again reaches `to`, the last index that the node may have acknowledged.
             TrustReason::Covered { to } => t!("compared.recovered", durable, to),
+            // The log has an entry from after term `since`, in which the corruption was found.
             TrustReason::NewerTerm { since } => t!("compared.recovered_term", durable, since),
         }),
         // `promised` is the peer's `matchIndex` before the corruption.

@@ -83,6 +83,7 @@ pub(super) fn fence(reason: Fence) -> &'static str {
         Fence::TwoLeaders => t!("reason.saw_two_leaders_one"),
         Fence::Overflow => t!("reason.number_overflowed"),
         Fence::CommittedCut => t!("reason.committed_cut"),
+        // The node has lost its votes and log.
         Fence::Forgot => t!("reason.wiped"),
     }
 }
@@ -145,6 +146,7 @@ pub(super) fn ignored(reason: IgnoreReason) -> String {
         IgnoreReason::WrongAddress => t!("reason.wrong_address").into(),
         IgnoreReason::NotMember => t!("reason.not_member").into(),
         IgnoreReason::TermJump { theirs } => t!("reason.term_jump", theirs),
+        // The sender rejected an entry that it had acknowledged before.
         IgnoreReason::BrokenPromise => t!("reason.lost_ack").into(),
         IgnoreReason::TooLate => t!("reason.too_late").into(),
         IgnoreReason::Malformed => t!("reason.malformed").into(),

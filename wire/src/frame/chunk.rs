@@ -16,7 +16,8 @@ pub const MAX_CHUNK_BYTES: usize = 256 << 10;
 pub struct Chunk {
     /// Raft group.
     pub group: u32,
-    /// The replication session.
+    /// The leader's replication session with the receiver. The acknowledgement echoes it, so that
+    /// the leader can ignore those of an earlier session.
     pub lane: Lane,
     /// The snapshot.
     pub meta: SnapshotMeta,

@@ -96,11 +96,11 @@ fn limits_hold() {
         Err(FrameError::TooLong { .. })
     ));
     // A 2 MiB command fits in a frame.
-    let largest = Entry {
+    let fitting = Entry {
         id: LogId::new(1, 1),
         body: EntryBody::Command(vec![0; 2 << 20].into()),
     };
-    assert!(encode(GROUP, SERIAL, BOOT, &append(vec![largest])).is_ok());
+    assert!(encode(GROUP, SERIAL, BOOT, &append(vec![fitting])).is_ok());
     let many = vec![
         Entry {
             id: LogId::new(1, 1),

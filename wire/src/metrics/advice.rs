@@ -16,7 +16,7 @@ pub const LARGE_MIGRATION_BYTES: u64 = 200 << 20;
 /// Formats a size with two or three significant digits.
 #[must_use]
 pub fn format_size(bytes: u64) -> String {
-    // The unit is the largest power of 1,024 that fits. Below 10 units, show one decimal.
+    // The unit is the largest power of 1,024 that fits.
     let power = (bytes.max(1).ilog2() / 10).min(4);
     let unit = ["B", "KiB", "MiB", "GiB", "TiB"][power as usize];
     // Compute tenths of the unit. A value below 10 is shown with one decimal, except for bytes.
@@ -43,8 +43,9 @@ impl ClusterMetrics {
         let limit = quotas.filter(|quota| *quota > 0).fold(max_bytes, u64::min);
         let writes = self.ranges.iter().map(|range| range.writes);
         let writes = writes.fold(0, u64::saturating_add);
-        // Each node's load if writes were spread evenly. With no more nodes than replicas, that is
-        // every write, and a split gains nothing.
+        // The writes per second that each node would apply if the load were spread evenly. A range
+        // is hot only above this rate. With three nodes or fewer, no range exceeds it: every node
+        // applies every write, so a split would gain nothing.
         let even_share = writes.saturating_mul(REPLICAS as u64) / self.nodes.len().max(1) as u64;
         for range in &mut self.ranges {
             let name = &range.name;
@@ -74,9 +75,12 @@ impl ClusterMetrics {
             } else {
                 continue;
             };
-            // A split moves half of the data, and 5 seconds copy about `LARGE_MIGRATION_BYTES`.
-            if !range.stopped && range.bytes / 2 > LARGE_MIGRATION_BYTES {
-                let seconds = (range.bytes / 2).div_ceil(LARGE_MIGRATION_BYTES / 5);
+            // The advice is to split, unless the range is unavailable. A split blocks the keys that
+            // it moves, so warn if copying them takes longer than the 5 seconds that requests wait.
+            let moved_bytes = range.bytes / 2;
+            if !range.stopped && moved_bytes > LARGE_MIGRATION_BYTES {
+                let bytes_per_second = LARGE_MIGRATION_BYTES / 5;
+                let seconds = moved_bytes.div_ceil(bytes_per_second);
                 range.problem_summary = format!(
                     "{} A split in the middle may pause half of its keys for {seconds} seconds.",
                     range.problem_summary
@@ -91,7 +95,7 @@ impl RangeMetrics {
     /// `main`, whose outages the web UI detects by itself.
     fn unavailability(&self, view: &RangesView) -> Option<(String, String)> {
         let advice = view.advice(view.map.named(&self.name)?).unwrap_or_default();
-        // The advice has two sentences: the problem, and then the remedy.
+        // Any advice has the form "range NAME has a problem. Remedy".
         if let Some((problem, remedy)) = advice.split_once(". ") {
             return Some((format!("The {problem}."), remedy.replace('`', "")));
         }
@@ -131,7 +135,8 @@ mod tests {
             nodes: vec![node; nodes],
             ..ClusterMetrics::default()
         };
-        metrics.advise(view, 10_000);
+        let max_store_bytes = 10_000;
+        metrics.advise(view, max_store_bytes);
         assert_eq!(metrics.ranges[0].problem_summary, "");
         metrics.ranges.remove(1)
     }
@@ -140,14 +145,17 @@ mod tests {
     /// more than its share of a high write rate.
     #[test]
     fn split_is_advised_for_full_or_hot_range() {
-        // The hard limit is 10,000 bytes. An empty `expected` means that there is no advice.
+        // The hard limit is 10,000 bytes, and a `quota` of 0 sets no lower one. Another group takes
+        // 1,000 writes per second. An empty `expected` means that there is no advice.
         for (nodes, quota, bytes, writes, expected) in [
             // Around the size threshold of 80%, with the default limit and with a quota.
             (5, 0, 8_000, 1_999, ""),
             (5, 0, 8_001, 9_000, "of its 9.7 KiB limit"),
-            (3, 0, 6_400 << 20, 0, "half of its keys for 80 seconds."),
             (3, 1_000, 801, 0, "uses 801 B of its 1000 B limit"),
-            // A split spreads the load only if there are enough nodes.
+            // Splitting 6,400 MiB copies 3,200 MiB, at an estimated 40 MiB per second.
+            (3, 0, 6_400 << 20, 0, "half of its keys for 80 seconds."),
+            // Each write goes to 3 replicas, so an even load is 1,800 writes on 5 nodes, and 2,250
+            // on 4 nodes. On 3 nodes, every node applies every write, and no range is hot.
             (5, 0, 0, 2_000, "is hot: it receives 2000 of 3000"),
             (4, 0, 0, 2_000, ""),
             (3, 0, 0, 50_000, ""),

@@ -11,28 +11,33 @@ impl RangeMap {
         (state.phase == MigrationPhase::Switched && state.target == group).then_some(state)
     }
 
-    /// The key bounds within which a saved copy of this range's store is complete, or `None` if
-    /// there are none. The copy has finished the key migrations up to ID `last_finished`, and lacks
-    /// the keys of later ones.
+    /// The part of a range's interval for which a backup of its store has all keys, or `None` if
+    /// no part is known to be complete.
     #[must_use]
     pub fn complete_bounds(
         &self,
         range: &KeyRange,
         last_finished: u64,
     ) -> Option<(String, String)> {
-        // The saved store has missed a completed migration, whose bounds are no longer known.
+        // The backup has finished the key migrations up to ID `last_finished`, and lacks the keys
+        // that later migrations brought in. `range.received` is the last migration into the range
+        // that has ended. If the backup has missed it, any key may be missing, because the map does
+        // not keep the bounds of a migration that has ended.
         if last_finished < range.received {
             return None;
         }
-        let unfinished = self
+        // The backup may also have missed the migration in progress. For example, the range `b..m`
+        // has just grown to `b..x` by a merge. A backup from before is complete only for `b..m`.
+        let missed_migration = self
             .incoming_migration(range.group)
             .filter(|migration| migration.id > last_finished);
-        let (from, to) = match unfinished {
+        let (from, to) = match missed_migration {
             None => (&range.from, &range.to),
-            // Exclude the incoming interval, which is at the range's upper or lower end.
-            Some(state) if state.from != range.from => (&range.from, &state.from),
-            Some(state) if state.to != range.to => (&state.to, &range.to),
-            // The incoming interval covers the whole range.
+            // The missing keys are at the range's upper end.
+            Some(missed) if missed.from != range.from => (&range.from, &missed.from),
+            // The missing keys are at the range's lower end.
+            Some(missed) if missed.to != range.to => (&missed.to, &range.to),
+            // The migration brings in all keys of the range.
             Some(_) => return None,
         };
         Some((from.clone(), to.clone()))

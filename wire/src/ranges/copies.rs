@@ -48,9 +48,11 @@ impl CopySearch {
         self.groups.get(self.queried_count).copied()
     }
 
-    /// Handles the response of the group that [`Self::next_group`] returned. `lease` is that
-    /// group's lease with the requested ID, if it has one. A copy of the lease points to the other
-    /// copies with anchors, which are keys that their groups own. Those groups are queried too.
+    /// Handles the response of the Raft group that [`Self::next_group`] returned.
+    ///
+    /// `lease` is that group's lease with the requested ID, if any. It may be a copy that a key
+    /// migration has made of the client's lease, or an unrelated lease with the same ID. A copy
+    /// lists *anchor* keys: the group that owns an anchor has a copy too, and is queried later.
     pub fn on_response(&mut self, map: &RangeMap, lease: Option<&Lease>) {
         let clients_group = self.groups[0];
         let group = self.groups[self.queried_count];
@@ -79,8 +81,8 @@ impl CopySearch {
         self.enqueue_new(anchored);
     }
 
-    /// Skips the current group, which is unavailable. Its copy could have anchors in any group, so
-    /// all are queried.
+    /// Skips the current Raft group, which is unavailable. Its copy of the lease could point to
+    /// further copies in any other group, so the search now has to query all groups.
     pub fn skip(&mut self, map: &RangeMap) {
         self.queried_count += 1;
         self.enqueue_new(
@@ -122,8 +124,8 @@ impl CopySearch {
             .any(|group| self.should_have_copy.contains(group))
     }
 
-    /// Whether a key migration involves a queried group, and so may have created a copy of the
-    /// lease that is not active yet.
+    /// Whether a queried group is the source or target of the key migration in progress. A
+    /// migration copies leases along with their keys, so the search may have missed a new copy.
     #[must_use]
     pub fn overlaps_migration(&self, map: &RangeMap) -> bool {
         self.lease.is_some()
@@ -132,8 +134,10 @@ impl CopySearch {
             })
     }
 
-    /// Whether a queried group is the target of a key migration and already owns the keys according
-    /// to the map. It may have responded before it activated its copy of the lease.
+    /// Whether a queried group may have responded too early to renew its copy of the lease.
+    ///
+    /// The target of a key migration becomes the keys' owner in the range map first, and activates
+    /// the migrated keys and leases only afterward. A renewal in between misses the target's copy.
     #[must_use]
     pub fn awaits_activation(&self, map: &RangeMap) -> bool {
         self.lease.is_some()
@@ -150,7 +154,7 @@ mod tests {
     use crate::ranges::{KeyMigration, KeyRange, MAIN_GROUP};
     use raftwerk_kv::Copies;
 
-    /// Group 1 owns `b..c`, and group 2 owns `c..`.
+    /// `main` (group 0) owns the keys below "b", group 1 owns `b..c`, and group 2 owns `c..`.
     fn map() -> RangeMap {
         let range = |group, from: &str, to: &str| KeyRange {
             group,
@@ -164,23 +168,32 @@ mod tests {
         }
     }
 
-    /// The mark that all copies of the lease under test share.
-    const MARK: u64 = 5;
+    const LEASE_ID: i64 = 7;
+    const TTL_SECONDS: u64 = 9;
 
-    /// A copy of lease 7. Leases with the same `mark` are copies of each other. Each anchor is a key
-    /// of a group that has a copy: "a" points to `main`, "b" to group 1, and "c" to group 2.
-    fn copy(mark: u64, anchors: &[&str]) -> Option<Lease> {
-        let anchors = anchors.iter().map(|key| key.as_bytes().into()).collect();
+    /// A copy of the lease under test, which says that these groups have a copy.
+    fn copy_pointing_to(groups: &[usize]) -> Option<Lease> {
+        // A copy points to a group by listing one of that group's keys (an anchor).
+        let key_by_group = ["a", "b", "c"];
+        let keys = groups.iter().map(|group| key_by_group[*group]);
+        let copies = Copies {
+            // Identical in all copies of one lease.
+            mark: 5,
+            anchors: keys.map(|key| key.as_bytes().into()).collect(),
+        };
         Some(Lease {
-            copies: Some(Copies { mark, anchors }.into()),
-            ..Lease::new(7, 9)
+            copies: Some(copies.into()),
+            ..Lease::new(LEASE_ID, TTL_SECONDS)
         })
     }
 
-    /// Searches from `main`, which knows only of group 1. `last` is group 2's lease with the same
-    /// ID.
-    fn search(last: Option<Lease>) -> CopySearch {
-        let leases = [copy(MARK, &["a", "b"]), copy(MARK, &["a", "b", "c"]), last];
+    /// Searches from `main` (group 0). Its copy points to group 1, whose copy points to group 2.
+    fn search_with(lease_in_group_2: Option<Lease>) -> CopySearch {
+        let leases = [
+            copy_pointing_to(&[0, 1]),
+            copy_pointing_to(&[0, 1, 2]),
+            lease_in_group_2,
+        ];
         let mut search = CopySearch::new(MAIN_GROUP);
         while let Some(group) = search.next_group() {
             search.on_response(&map(), leases[group as usize].as_ref());
@@ -188,14 +201,18 @@ mod tests {
         search
     }
 
-    /// The search follows copies from group to group. A lease that only has the same ID is not a
-    /// copy, and leaves a gap.
+    /// The search follows the copies of a lease from group to group, and reports a *gap* if a group
+    /// that a copy points to has no copy. An unrelated lease with the same ID is not a copy.
     #[test]
     fn finds_transitive_copies_but_not_unrelated_leases() {
-        let complete = search(copy(MARK, &["b", "c"]));
+        let complete = search_with(copy_pointing_to(&[1, 2]));
         assert!(complete.found() == [0, 1, 2] && !complete.has_gap());
-        for other in [None, Some(Lease::new(7, 9)), copy(MARK + 1, &["b", "c"])] {
-            let search = search(other);
+        let never_copied = Lease::new(LEASE_ID, TTL_SECONDS);
+        // The copies of another lease have another `mark`.
+        let mut copy_of_other_lease = copy_pointing_to(&[1, 2]).unwrap();
+        std::sync::Arc::make_mut(copy_of_other_lease.copies.as_mut().unwrap()).mark += 1;
+        for not_a_copy in [None, Some(never_copied), Some(copy_of_other_lease)] {
+            let search = search_with(not_a_copy);
             assert!(search.found() == [0, 1] && search.has_gap());
         }
     }
@@ -204,16 +221,16 @@ mod tests {
     /// every group.
     #[test]
     fn finds_copies_behind_unavailable_group() {
-        let leases = [copy(MARK, &["a", "b"]), None, copy(MARK, &["b", "c"])];
-        for (first, found) in [(0, [0, 2]), (1, [2, 0])] {
-            let mut search = CopySearch::new(first);
+        let leases = [copy_pointing_to(&[0, 1]), None, copy_pointing_to(&[1, 2])];
+        for (start_group, groups_with_copy) in [(0, [0, 2]), (1, [2, 0])] {
+            let mut search = CopySearch::new(start_group);
             while let Some(group) = search.next_group() {
                 match group {
                     1 => search.skip(&map()),
                     _ => search.on_response(&map(), leases[group as usize].as_ref()),
                 }
             }
-            assert!(search.found() == found && !search.has_gap());
+            assert!(search.found() == groups_with_copy && !search.has_gap());
         }
     }
 
@@ -222,7 +239,7 @@ mod tests {
     #[test]
     fn a_missing_copy_does_not_widen_the_search() {
         let mut search = CopySearch::new(MAIN_GROUP);
-        search.on_response(&map(), copy(MARK, &["a", "b"]).as_ref());
+        search.on_response(&map(), copy_pointing_to(&[0, 1]).as_ref());
         search.on_response(&map(), None);
         assert!(search.has_gap() && search.next_group().is_none());
     }
@@ -231,41 +248,40 @@ mod tests {
     /// to group 2.
     #[test]
     fn an_unavailable_group_neither_hides_a_gap_nor_causes_one() {
-        for (anchors, has_gap) in [(&["a", "b"][..], false), (&["a", "b", "c"], true)] {
+        for (pointed_to, has_gap) in [(&[0, 1][..], false), (&[0, 1, 2], true)] {
             let mut search = CopySearch::new(MAIN_GROUP);
-            search.on_response(&map(), copy(MARK, anchors).as_ref());
+            search.on_response(&map(), copy_pointing_to(pointed_to).as_ref());
             search.skip(&map());
             search.on_response(&map(), None);
             assert_eq!((search.has_gap(), search.next_group()), (has_gap, None));
         }
     }
 
-    /// A lease renewal waits for a key migration only if the search reached its target after the
-    /// range map switched.
+    /// A lease renewal has to wait for a key migration only if the search has queried the
+    /// migration's target, and the range map already gives the keys to that target.
     #[test]
     fn a_renewal_waits_only_for_a_target_that_has_the_interval() {
-        // Returns (awaits activation, overlaps the migration) for a search that visited groups 0 to
-        // 2.
-        let waits = |source, target, phase| {
-            let state = KeyMigration {
+        let search = search_with(None);
+        let migrating = |source, target, phase| {
+            let migration = KeyMigration {
                 source,
                 target,
                 phase,
                 ..KeyMigration::default()
             };
             let mut map = map();
-            let search = search(None);
-            map.migration = Some(state.into());
-            (
-                search.awaits_activation(&map),
-                search.overlaps_migration(&map),
-            )
+            map.migration = Some(migration.into());
+            map
         };
-        // The search visited the target, which owns the keys by now.
-        assert_eq!(waits(1, 2, MigrationPhase::Switched), (true, true));
-        // The search visited only the source.
-        assert_eq!(waits(2, 3, MigrationPhase::Copying), (false, true));
-        // The search visited neither group.
-        assert_eq!(waits(3, 4, MigrationPhase::Switched), (false, false));
+        // The search has queried groups 0, 1 and 2. Group 2 is the target, and owns the keys by
+        // now.
+        let map = migrating(1, 2, MigrationPhase::Switched);
+        assert!(search.awaits_activation(&map) && search.overlaps_migration(&map));
+        // The search has queried only the source, group 2.
+        let map = migrating(2, 3, MigrationPhase::Copying);
+        assert!(!search.awaits_activation(&map) && search.overlaps_migration(&map));
+        // The search has queried neither the source nor the target.
+        let map = migrating(3, 4, MigrationPhase::Switched);
+        assert!(!search.awaits_activation(&map) && !search.overlaps_migration(&map));
     }
 }

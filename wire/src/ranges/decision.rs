@@ -55,6 +55,8 @@ pub enum Action {
 }
 
 impl Action {
+    /// Makes a decision. The result is always `Some`, because the placement rules return `None` to
+    /// mean that there is nothing to do.
     pub(super) fn with_reason(self, reason: Reason) -> Option<Decision> {
         Some(Decision {
             action: self,
@@ -64,15 +66,17 @@ impl Action {
 }
 
 impl RangeMap {
-    /// Applies a decision that was made for this generation, and increments the generation.
+    /// Applies a decision that was made for this version (generation) of the map, and increments
+    /// the generation.
     pub fn apply(&mut self, decision: &Decision) {
         self.generation += 1;
         let generation = self.generation;
         self.log(&decision.reason);
         match decision.action {
             Action::Add(ref new) => {
-                // Only a migration can remove a range. Until the first one, the number of ranges is
-                // also the highest group ID, so `last_group` is not maintained.
+                // `last_group`, the highest Raft group ID ever used, is needed only once a range
+                // may have been removed, which takes a key migration. Until then, that ID equals
+                // the number of ranges.
                 if self.migration_count > 0 {
                     self.last_group = self.last_group.max(new.group);
                 }
@@ -80,7 +84,8 @@ impl RangeMap {
             }
             Action::Migrate(ref progress) => self.advance(progress),
             // Mark the old replica as leaving and the new one as arriving. The range's leader then
-            // changes its membership to match. `pinned` exempts the range from load balancing.
+            // changes its membership to match. `range.moving` records the map generation in which
+            // the move starts, and `pinned` exempts the range from load balancing.
             Action::Move {
                 group,
                 from,
@@ -104,9 +109,10 @@ impl RangeMap {
                 }
             }
             Action::CancelMove(group) => {
+                // Canceling starts the reverse move: the arriving replica now leaves, and the
+                // leaving replica stays.
                 let range = self.range_mut(group);
                 range.moving = generation;
-                // The arriving replica now leaves, and the leaving replica stays.
                 for replica in &mut range.replicas {
                     replica.leaving = std::mem::take(&mut replica.arriving);
                 }
@@ -129,7 +135,8 @@ impl RangeMap {
                 range.leader_pinned = pinned;
             }
             Action::Label(ref label) => {
-                // The map stores only labels that differ from the default.
+                // A label holds a node's placement attributes, such as its zone. The map stores
+                // only labels that differ from the default.
                 self.labels.retain(|old| old.node != label.node);
                 let default = NodeLabel {
                     node: label.node,

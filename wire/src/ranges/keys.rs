@@ -16,10 +16,11 @@ impl KeyRange {
         interval(&self.from, &self.to)
     }
 
-    /// The keys that have migrated out of the range, and that its store now rejects. A split gives
-    /// away only the upper end, and a merge adds only adjacent keys, so they are contiguous.
+    /// The keys that have migrated out of the range, and that its store now rejects.
     #[must_use]
     pub fn fenced_keys(&self) -> Vec<Keys> {
+        // A split gives away only the upper end: splitting `b..x` at "m" leaves `b..m`, with
+        // `former_to` set to "x". An empty `to` means that the range has no upper bound.
         match &self.former_to {
             Some(end) if !self.to.is_empty() => range_keys(&self.to, end),
             _ => Vec::new(),
@@ -37,7 +38,8 @@ impl KeyRange {
             });
             read.map_or(0, |found| found.count)
         };
-        count(self.keys()) > self.keys().overlap(&dns()).map_or(0, count)
+        let dns_key_count = self.keys().overlap(&dns()).map_or(0, count);
+        count(self.keys()) > dns_key_count
     }
 }
 
@@ -79,11 +81,11 @@ impl RangeMap {
             Keys::Between(first, end) => (first, Some(&end[..])),
             Keys::From(first) => (first, None),
         };
-        // Walk the ranges in key order. Keys in a gap between ranges belong to `main`, and so do
-        // the keys of DNS records. `covered_until` becomes `None` after a range without an upper
-        // bound.
+        // Walk the ranges in key order. The default group, `main`, owns the keys that no range
+        // covers, and always owns the keys of DNS records.
         let mut owners = Vec::new();
-        let mut has_gap = keys.overlap(&dns()).is_some();
+        let mut main_owns_some = keys.overlap(&dns()).is_some();
+        // Where the previous owner ends, or `None` if it has no upper bound.
         let mut covered_until = Some(&first[..]);
         for range in &self.ranges {
             let overlap = range.keys().overlap(keys);
@@ -91,16 +93,16 @@ impl RangeMap {
             // Skip a range whose share of the keys is empty, or consists only of DNS keys.
             let is_only_dns = |share: &Keys| share.overlap(&dns()).as_ref() == Some(share);
             if overlap.is_some_and(|share| !is_only_dns(&share)) {
-                // There is a gap if this range starts after the end of the previous one.
-                has_gap |= covered_until < Some(range.from.as_bytes());
+                // `main` owns any keys between the previous owner and this range.
+                main_owns_some |= covered_until < Some(range.from.as_bytes());
                 covered_until = Some(range.to.as_bytes()).filter(|to| !to.is_empty());
                 owners.push(range.name.as_str());
             }
         }
-        // There is also a gap if the keys extend beyond the last range.
-        has_gap |=
+        // `main` also owns any keys after the last owner.
+        main_owns_some |=
             covered_until.is_some_and(|covered_until| end.is_none_or(|end| covered_until < end));
-        if has_gap || owners.is_empty() {
+        if main_owns_some || owners.is_empty() {
             owners.insert(0, MAIN);
         }
         owners

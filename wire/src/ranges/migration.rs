@@ -94,7 +94,7 @@ impl KeyMigration {
         range_keys(&self.from, &self.to)
     }
 
-    /// The interval's current owner, and the other group.
+    /// The source and target group IDs, ordered so that the interval's current owner comes first.
     #[must_use]
     pub fn owner_and_other(&self) -> (u32, u32) {
         match self.phase {
@@ -119,8 +119,8 @@ impl RangeMap {
         self.group(group).map_or(MAIN, |range| &range.name)
     }
 
-    /// Whether a group was permanently removed. Being absent is not enough, because the map may be
-    /// stale.
+    /// Whether a group was permanently removed. An ID above `last_group` is absent too, but may
+    /// belong to a group that was created after this map was written.
     #[must_use]
     pub fn is_retired(&self, group: u32) -> bool {
         (1..=self.last_group).contains(&group) && self.group(group).is_none()
@@ -134,7 +134,8 @@ impl RangeMap {
             _ => self.migration.as_ref()?,
         };
 
-        // A new target or an emptied source owns no keys, so it is not among the map's ranges.
+        // The new range of a split is not in the map yet when the migration begins, so take its
+        // name from the migration. `unrouted_range` is the source or target while it owns no keys.
         let name = |group| match &migration.unrouted_range {
             Some(unrouted) if unrouted.group == group => &unrouted.name,
             _ => self.name_of(group),
@@ -171,8 +172,8 @@ impl RangeMap {
         Action::Migrate(progress).with_reason(reason)
     }
 
-    /// Why the last aborted migration was aborted. `None` if an older version has dropped the
-    /// [`reasons`](Self::reasons) since.
+    /// Why the last aborted migration was aborted, if that is among the recent
+    /// [`reasons`](Self::reasons). An older version drops that field when it rewrites the map.
     #[must_use]
     pub fn last_abort(&self) -> Option<&Reason> {
         self.reasons
@@ -184,6 +185,8 @@ impl RangeMap {
     /// the new group another range's keys.
     #[must_use]
     pub fn next_group(&self) -> u32 {
+        // `last_group` is 0 until the first migration. No range has been removed by then, so the
+        // IDs in use are 1 to the number of ranges.
         self.last_group.max(self.ranges.len() as u32) + 1
     }
 
@@ -194,7 +197,9 @@ impl RangeMap {
             MigrationEvent::Begin(ref new) => {
                 migration = new.clone();
                 self.migration_count = migration.id;
-                self.last_group = migration.target.max(self.next_group() - 1);
+                // A migration may remove a range, so remember the highest group ID ever used.
+                let highest_before = self.next_group() - 1;
+                self.last_group = migration.target.max(highest_before);
             }
             MigrationEvent::Copied { copied, keys } => {
                 migration.copied = copied;
@@ -210,7 +215,8 @@ impl RangeMap {
                 self.switch(&mut migration);
             }
             MigrationEvent::Abort(_) => migration.phase = MigrationPhase::Aborting,
-            // The migration leaves the map. After a switch, the target records it as completed.
+            // Remove the migration from the map. Unless it was aborted, record its ID as the last
+            // migration whose keys the target has received.
             MigrationEvent::End => {
                 let target = self
                     .ranges
@@ -226,8 +232,10 @@ impl RangeMap {
         self.migration = Some(migration);
     }
 
-    /// Moves the interval to the target. A split gives it to the new range, and a merge leaves the
-    /// source without an interval.
+    /// Makes the target the owner of the migrated key interval.
+    ///
+    /// `migration.unrouted_range` holds a range while it owns no keys: the new range of a split
+    /// until now, and the source of a merge from now on.
     fn switch(&mut self, migration: &mut KeyMigration) {
         let source = self
             .ranges
@@ -238,8 +246,8 @@ impl RangeMap {
             if let Some(at) = source {
                 let source = &mut self.ranges[at];
 
-                // Remember the original end, so that the source keeps rejecting the keys it gave
-                // away.
+                // Remember the source's end key, so that it keeps rejecting the keys it gave away.
+                // If it still rejects keys from an earlier split, `former_to` is already higher.
                 if source.fenced_keys().is_empty() {
                     source.former_to = Some(migration.to.clone());
                 }
@@ -247,7 +255,8 @@ impl RangeMap {
             }
             return self.insert(new);
         }
-        // A merge: the source leaves the map, and the adjacent target grows. `main` has no entry.
+        // A merge: the source leaves the map, and the adjacent target grows. If the target is the
+        // default group, `main`, it has no bounds to update.
         self.merge_spans(migration.source, migration.target);
         migration.unrouted_range = source.map(|at| self.ranges.remove(at));
         match self
@@ -263,7 +272,8 @@ impl RangeMap {
 }
 
 impl RangesView {
-    /// Migrates a group's keys from `at` onward to a new range.
+    /// Migrates the keys of range `name`, from key `at` onward, to a new range named `new`. Only a
+    /// split of the default group, `main`, may have an end key (`to`).
     pub(super) fn split(
         &self,
         name: &str,
@@ -271,6 +281,7 @@ impl RangesView {
         to: Option<&str>,
         new: &str,
     ) -> Result<Option<Decision>, RangeChangeError> {
+        // If this split has already been made, there is nothing to do.
         if self
             .map
             .named(new)
@@ -305,7 +316,8 @@ impl RangesView {
             None => return Err(RangeChangeError::NoSuchRange(name.into())),
         };
 
-        // The new range is not routed to until the keys are copied.
+        // `add` only returns a decision, which is not applied. The new range waits in the
+        // migration, and enters the map once its keys are copied.
         let Some(Action::Add(new_range)) =
             after.add(new, at, &end)?.map(|decision| decision.action)
         else {
@@ -331,8 +343,8 @@ impl RangesView {
             // A merge removes the range from the map before it has finished. If this request
             // repeats such a merge, there is nothing to do.
             return match self.map.migration.as_ref() {
-                Some(state)
-                    if state.source != MAIN_GROUP && self.map.name_of(state.source) == name =>
+                Some(running)
+                    if running.source != MAIN_GROUP && self.map.name_of(running.source) == name =>
                 {
                     Ok(None)
                 }
@@ -375,7 +387,9 @@ impl RangesView {
         }
     }
 
-    /// Rejects a change of bounds during a migration, unless it repeats the migration in progress.
+    /// Rejects a decision that changes range bounds while a key migration is running. Returns
+    /// `None` if the decision only repeats that migration, and otherwise passes the decision
+    /// through.
     pub(super) fn check_no_migration(
         &self,
         decision: Decision,
@@ -388,7 +402,9 @@ impl RangesView {
         let (target, from, to) = match &decision.action {
             Action::Add(new) => (&*new.name, &new.from, &new.to),
             Action::Migrate(MigrationEvent::Begin(next)) => match &next.unrouted_range {
+                // A split, whose target is not in the map yet.
                 Some(new) => (&*new.name, &next.from, &next.to),
+                // A merge.
                 None => (self.map.name_of(next.target), &next.from, &next.to),
             },
             _ => return Ok(Some(decision)),
@@ -404,9 +420,10 @@ impl RangesView {
         })
     }
 
-    fn begin(&self, mut state: KeyMigration) -> Option<Decision> {
-        state.id = self.map.migration_count + 1;
+    /// The decision that starts this migration under the next migration ID.
+    fn begin(&self, mut migration: KeyMigration) -> Option<Decision> {
+        migration.id = self.map.migration_count + 1;
         self.map
-            .migration_decision(MigrationEvent::Begin(Box::new(state)))
+            .migration_decision(MigrationEvent::Begin(Box::new(migration)))
     }
 }

@@ -1,15 +1,15 @@
 //! Decides where replicas and leaders belong. The first rule that applies to any range is used:
 //!
-//! | rule           | when                                                   |
-//! |----------------|--------------------------------------------------------|
-//! | follow         | a move is complete, or cannot be completed             |
-//! | trim           | a range has too many replicas                          |
-//! | evacuate       | a replica is on a node that is dead, or being drained  |
-//! | replenish      | a range has too few replicas                           |
-//! | secure quorum  | two replicas are on preemptible nodes                  |
-//! | separate       | two replicas share a zone, and another zone has none   |
-//! | balance        | a node holds two replicas more than another            |
-//! | spread leaders | a node leads two ranges more than another              |
+//! | rule                    | when                                                   |
+//! |-------------------------|--------------------------------------------------------|
+//! | `finish_or_cancel_move` | a move is complete, or cannot be completed             |
+//! | `remove_excess_replica` | a range has too many replicas                          |
+//! | `evacuate`              | a replica is on a node that is dead, or being drained  |
+//! | `replenish`             | a range has too few replicas                           |
+//! | `move_off_preemptible`  | two replicas are on preemptible nodes                  |
+//! | `separate_zones`        | two replicas share a zone, and another zone has none   |
+//! | `balance`               | a node holds two replicas more than another            |
+//! | `spread_leaders`        | a node leads two ranges more than another              |
 //!
 //! Only one move runs at a time, not counting a range that has lost its majority. A majority of a
 //! range's replicas is alive after each move. In a stable cluster, the decisions terminate.
@@ -22,19 +22,22 @@ pub(super) struct NodeLoad {
     pub label: NodeLabel,
     health: Health,
     pub is_voter: bool,
+    /// The number of ranges that have a replica on the node.
     replicas: usize,
     /// The number of ranges that the node leads.
     pub leader_count: usize,
 }
 
-/// A view with each node's load, in the same order as its nodes.
+/// Applies the placement rules to one view of the cluster.
 pub(super) struct Planner<'a> {
     view: &'a RangesView,
+    /// Each node's load, in the order of `view.nodes`.
     hosts: Vec<NodeLoad>,
 }
 
 impl RangesView {
-    /// The next decision of `main`'s leader. With `min_nodes` (the minimum cluster size), the voter
+    /// What the leader of the default group, `main`, should do next: change that group's members,
+    /// or else the placement of a range. With `min_nodes` (the minimum cluster size), the voter
     /// count adapts to the available nodes, and dead nodes are removed down to that size.
     #[must_use]
     pub fn decide(&self, min_nodes: Option<usize>) -> Option<Decision> {
@@ -60,14 +63,14 @@ impl RangesView {
             Planner::remove_excess_replica,
             Planner::evacuate,
             Planner::replenish,
-            Planner::secure_quorum,
+            Planner::move_off_preemptible,
             Planner::separate_zones,
             Planner::balance,
             Planner::spread_leaders,
         ];
 
         // A range is eligible if it is not moving and its leader has reported recently.
-        let is_ready = |range: &&KeyRange| range.moving == 0 && self.report(range.group).is_some();
+        let is_ready = |range: &&KeyRange| !range.is_moving() && self.report(range.group).is_some();
         // Ranges with the most replicas on departing nodes come first. Among equals, the range with
         // the fewest past moves (the lowest `last_replica`) comes first, so that the disruption is
         // spread over all ranges.
@@ -83,22 +86,25 @@ impl RangesView {
             .find_map(|rule| ready.iter().find_map(|range| rule(&planner, range)))
     }
 
-    /// The range whose replica move blocks other moves. A range without a leader and with a dead
-    /// replica does not count, because its move may never finish.
+    /// The range whose replica move makes all other moves wait. A range without a leader and with a
+    /// dead replica does not count, because its move may never finish.
     #[must_use]
     pub fn move_in_progress(&self) -> Option<&KeyRange> {
         self.map.ranges.iter().find(|range| {
             let mut replicas = range.replicas.iter();
-            range.moving > 0
-                && (self.report(range.group).is_some()
-                    || replicas.all(|replica| self.health(replica.node) != Health::Dead))
+            // A range's leader sends reports regularly.
+            let has_leader = self.report(range.group).is_some();
+            range.is_moving()
+                && (has_leader || replicas.all(|replica| self.health(replica.node) != Health::Dead))
         })
     }
 }
 
 impl KeyRange {
-    /// The decision that keeps leadership on a node after an operator's transfer, or `None` if the
-    /// map already does. It is `pinned` if the operator chose the node.
+    /// The decision that makes `node` the range's preferred leader, so that an operator's
+    /// leadership transfer is not undone. Returns `None` if nothing changes, or the node has no
+    /// replica. `pinned` means that the operator chose the node, so load balancing must not replace
+    /// it.
     #[must_use]
     pub fn prefer_leader_on(&self, node: u64, pinned: bool) -> Option<Decision> {
         let group = self.group;
@@ -144,21 +150,23 @@ impl<'a> Planner<'a> {
     }
 
     /// Finishes a replica move once the range's leader reports the new membership, or cancels a
-    /// move that depends on a dead node. `range.moving` is the map generation in which the move
-    /// started, or 0.
+    /// move that depends on a dead node.
     fn finish_or_cancel_move(&self, range: &KeyRange) -> Option<Decision> {
         let view = self.view;
         let name = &range.name;
-        let report = view.report(range.group).filter(|_| range.moving > 0)?;
-        if report.generation >= range.moving && range.matches(report) {
+        let report = view.report(range.group).filter(|_| range.is_moving())?;
+        // `range.moving` is the version (generation) of the range map in which the move started.
+        let leader_knows_of_move = report.generation >= range.moving;
+        if leader_knows_of_move && range.matches(report) {
             return Action::FinishMove(range.group).with_reason(reason!("placement.moved", name));
         }
         let staying = range.replicas.iter().filter(|replica| !replica.leaving);
         let nodes: Vec<u64> = staying.clone().map(|replica| replica.node).collect();
         // Look for a dead node that blocks the move. A new replica always has to be alive. The
         // other replicas that stay matter only if too few of them are alive for a majority.
-        let mut needed = staying.filter(|replica| replica.arriving || !view.has_majority(&nodes));
-        let dead = needed
+        let mut must_be_alive =
+            staying.filter(|replica| replica.arriving || !view.has_majority(&nodes));
+        let dead = must_be_alive
             .find(|replica| view.health(replica.node) == Health::Dead)?
             .node;
         // If no replica is being added or removed, there is nothing to cancel.
@@ -173,8 +181,8 @@ impl<'a> Planner<'a> {
         ))
     }
 
-    /// Removes the least healthy replica of a range that has too many. That happens when both a
-    /// move and its reversal are canceled.
+    /// Removes the least healthy replica of a range that has too many. Canceling a move starts the
+    /// reverse move. If that is canceled too, both the old and the new replica stay.
     fn remove_excess_replica(&self, range: &KeyRange) -> Option<Decision> {
         if range.replicas.len() <= REPLICAS {
             return None;
@@ -209,21 +217,22 @@ impl<'a> Planner<'a> {
                 Some(host) if host.health == Health::Dead => reason!("placement.dead", node = from),
                 Some(_) => return None,
             };
+            // A dead node that is neither draining nor leaving may come back with its replica.
             let may_return = host.is_some_and(|host| host.label.accepts_replicas());
             let to = self.best_target(range, Some(from), Health::Alive);
-            // With two replicas on preemptible nodes, the range would stop when those are taken
-            // away. Waiting for the dead node is safer.
+            // Preemptible nodes may be taken away without notice, and a range with replicas on two
+            // of them would then lose its quorum. Waiting for the dead node is safer.
             let to =
                 to.filter(|to| !(may_return && self.is_second_preemptible(range, Some(from), to)));
-            // Without a live target, the replica could only be dropped. Wait instead if its node is
-            // merely dead and may return, or if a node that is currently unreachable could take it.
+            // Without a live target, the replica can only be dropped. Wait instead if its node may
+            // come back, or if a briefly unresponsive (`Silent`) node could take the replica later.
             let unreachable_target = || self.best_target(range, Some(from), Health::Silent);
             let should_wait = may_return || unreachable_target().is_some();
             if to.is_none() && should_wait {
                 return None;
             }
-            // A range's only replica cannot be dropped. If its node is leaving the cluster, even a
-            // node that is being drained may take the replica, or the first node could never leave.
+            // A node cannot leave the cluster while it has a range's only replica. As a last
+            // resort, that replica therefore moves even to a node that is being drained.
             let blocks_leaving =
                 range.replicas.len() == 1 && host.is_some_and(|host| host.label.leaving);
             let is_last_resort = |other: &&NodeLoad| {
@@ -257,9 +266,11 @@ impl<'a> Planner<'a> {
         self.hosts.iter().filter(eligible).take(REPLICAS).count() == REPLICAS
     }
 
-    /// Moves a replica to a permanent node if two are on preemptible nodes, even in a pinned range.
-    /// That happens when no other node was available, or a node became preemptible later.
-    fn secure_quorum(&self, range: &KeyRange) -> Option<Decision> {
+    /// If two of a range's replicas are on preemptible nodes, which may be taken away without
+    /// notice, moves the less healthy one to a permanent node. This overrides an operator's
+    /// placement. Two end up there when no other node was available, or a node became preemptible
+    /// later.
+    fn move_off_preemptible(&self, range: &KeyRange) -> Option<Decision> {
         let surplus = self
             .hosts_of(range)
             .filter(|host| self.is_second_preemptible(range, Some(host.label.node), host));
@@ -297,10 +308,10 @@ impl<'a> Planner<'a> {
         let pairs = self.movable_hosts(range)?.into_iter().filter_map(|host| {
             let from = Some(host.label.node);
             let to = self.best_target(range, from, Health::Steady)?;
-            let as_safe = self.same_zone_count(range, from, to)
+            let is_as_safe = self.same_zone_count(range, from, to)
                 <= self.same_zone_count(range, from, host)
                 && !self.is_second_preemptible(range, from, to);
-            (as_safe && host.replicas >= to.replicas + 2).then_some((host, to))
+            (is_as_safe && host.replicas >= to.replicas + 2).then_some((host, to))
         });
         let (from, to) = pairs.max_by_key(|(from, to)| from.replicas - to.replicas)?;
         let cause = reason!(
@@ -316,6 +327,7 @@ impl<'a> Planner<'a> {
     /// Moves a range's leadership to the node that leads the fewest ranges, if the current leader's
     /// node leads at least two more.
     fn spread_leaders(&self, range: &KeyRange) -> Option<Decision> {
+        // Keep a leader that an operator chose, as long as its replica exists.
         if range.leader_pinned && range.node_of(range.preferred).is_some() {
             return None;
         }
@@ -376,33 +388,37 @@ impl<'a> Planner<'a> {
         .with_reason(summary.due_to(cause))
     }
 
-    /// The best node for a new replica, assuming that the one on `from` is removed.
+    /// The best node for a new replica of a range, assuming that the replica on node `from` is
+    /// removed. Only nodes that are at least as healthy as `worst_health` qualify.
     pub fn best_target(
         &self,
         range: &KeyRange,
         from: Option<u64>,
         worst_health: Health,
     ) -> Option<&NodeLoad> {
-        let is_enough = self.has_enough_nodes(worst_health);
-        let free = self.hosts.iter().filter(|host| {
+        let are_nodes_scarce = !self.has_enough_nodes(worst_health);
+        let candidates = self.hosts.iter().filter(|host| {
             host.health <= worst_health
                 && host.label.accepts_replicas()
                 && range.replica_on(host.label.node).is_none()
         });
-        // In order of priority: at most one preemptible node, free disk space, a different zone, a
-        // voter of `main` if nodes are scarce, and the fewest replicas.
-        free.min_by_key(|host| {
+        // Each tuple field is a drawback, the most serious first: a second preemptible node for
+        // this range, a full disk, a shared zone, not being a voter of the default group (`main`)
+        // while nodes are scarce, and many replicas.
+        candidates.min_by_key(|host| {
             (
                 self.is_second_preemptible(range, from, host),
                 host.label.full,
                 self.same_zone_count(range, from, host),
-                !is_enough && !host.is_voter,
+                are_nodes_scarce && !host.is_voter,
                 host.replicas,
             )
         })
     }
 
-    /// Whether a node is preemptible, and so is the node of a replica other than the one on `from`.
+    /// Whether a replica on `host` would be the range's second one on a preemptible node, which may
+    /// be taken away without notice. The replica on node `from` is about to leave and does not
+    /// count.
     fn is_second_preemptible(&self, range: &KeyRange, from: Option<u64>, host: &NodeLoad) -> bool {
         host.label.preemptible
             && self
@@ -410,7 +426,8 @@ impl<'a> Planner<'a> {
                 .any(|other| other.label.preemptible && Some(other.label.node) != from)
     }
 
-    /// The number of replicas in a node's zone, excluding the one on `from`.
+    /// The number of the range's replicas in the zone of `host`, not counting the one on node
+    /// `from`.
     fn same_zone_count(&self, range: &KeyRange, from: Option<u64>, host: &NodeLoad) -> usize {
         if host.label.zone.is_empty() {
             return 0;
@@ -423,15 +440,17 @@ impl<'a> Planner<'a> {
             .count()
     }
 
-    /// A range's nodes, if it may be moved just for balance: all have been healthy for a while, and
-    /// no operator has pinned it. A single replica is replenished first.
+    /// The nodes that host a range, or `None` if its replicas must not move merely for a better
+    /// distribution. They may move only if all their nodes have been healthy for a while, no
+    /// operator has placed (pinned) them, and there is more than one.
     fn movable_hosts(&self, range: &KeyRange) -> Option<Vec<&NodeLoad>> {
         let hosts: Vec<&NodeLoad> = self.hosts_of(range).collect();
         let steady = hosts.iter().all(|host| host.health == Health::Steady);
         (steady && !range.pinned && hosts.len() > 1).then_some(hosts)
     }
 
-    /// The node that leads a range, or is about to.
+    /// The node that leads a range or is about to: the preferred leader if it is alive, and
+    /// otherwise the leader that has last reported.
     fn leader(&self, range: &KeyRange) -> Option<u64> {
         let preferred = range.node_of(range.preferred);
         let preferred = preferred.filter(|node| self.view.health(*node).is_alive());

@@ -50,7 +50,7 @@ impl Migration {
 }
 
 impl RangesView {
-    /// The migration that a change would start, without its size.
+    /// A dry run of a change: the key migration that it would start, if any. `size` is left empty.
     ///
     /// # Errors
     /// Why the change is not possible.

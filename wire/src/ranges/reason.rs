@@ -7,13 +7,17 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 
-/// The stored wording, where it differs from the catalog. Released Ranges links hash these sentences.
+/// The English template for the sentence that is stored in the range map.
+///
+/// A few keep an older wording than the message catalog, because shared links to a simulation
+/// run contain a hash of its log, which includes these sentences.
 fn stored_template(key: &str) -> Option<&'static str> {
     Some(match key {
         "placement.move_canceled" => "The move of {name} is called off: {node} is gone",
         "placement.migration_started" => {
             "The hand-over of {interval} from {source} to {target} begins"
         }
+        // "Hand-over" is the older term for a key migration. It is stored, so it must not change.
         "placement.migration_copied" => {
             "The hand-over of {interval} from {source} to {target} has copied {copied} of {keys} keys"
         }
@@ -79,6 +83,8 @@ impl Reason {
         self.render(text::find, "S")
     }
 
+    /// Joins the clauses into a sentence of the form "Decision: cause." Returns `None` if a
+    /// template is missing.
     fn render(&self, templates: Templates, node_prefix: &str) -> Option<String> {
         let clauses = self
             .clauses
@@ -133,6 +139,7 @@ mod tests {
     use super::*;
     use crate::ranges::{Action, RangeMap};
 
+    /// Adds a reason to the map's history, with an action that changes nothing else in the map.
     fn record(map: &mut RangeMap, reason: Reason) {
         map.apply(&Action::TransferLeadership(1).with_reason(reason).unwrap());
     }
@@ -159,8 +166,8 @@ mod tests {
         );
     }
 
-    /// A decision without a message key, or with an unknown one, is shown as stored. The map keeps
-    /// the last 24.
+    /// An older version stores only the English sentence, and a newer one may use an unknown
+    /// message key. Both are shown as stored. The map keeps the last 24 decisions.
     #[test]
     fn decisions_of_other_versions_fall_back_to_the_stored_sentence() {
         let old = r#"{"generation":1,"ranges":[],"labels":[],"decisions":["Old."]}"#;

@@ -16,21 +16,24 @@ use raftwerk_kv::{Command, ImportStep, MigrationStep, Request};
 const TERMS_PER_RECOVERY: u64 = 10_000_000;
 
 impl KeyRange {
-    /// A replica's initial log. All initial members share it, and later replicas get theirs from
-    /// the leader.
+    /// The log with which the replica with this ID starts. The group's initial members all start
+    /// with the same entries. A replica that is added later starts empty, and catches up from the
+    /// leader.
     #[must_use]
     pub fn initial_entries(&self, replica: u64) -> Vec<Entry> {
         if replica > self.last_initial_replica {
             return Vec::new();
         }
+        // A recovery replaces a group that has lost its majority with a new, empty group. Replica
+        // IDs are never reused, so the new group's IDs continue after `last_lost_replica`.
         let initial_members = Members::of_voters(
             (self.last_lost_replica + 1..=self.last_initial_replica).map(NodeId),
         );
         let mut entries = Durable::bootstrap(&initial_members).entries;
 
-        // The log of a recovered group starts with the first step of a backup import, so the group
-        // serves no client until its keys are restored. The entry follows the initial membership,
-        // which has index 1. Its high term outranks any leader of the replaced group.
+        // A recovered group must serve no client until its keys are restored from a backup. So
+        // entry 2, after the initial membership, begins an import with a placeholder ID. The
+        // entry's high term makes the new group's leaders outrank those of the replaced group.
         if self.recoveries > 0 {
             let step = ImportStep::Begin;
             let begin = Request::from(Command::Import { id: u64::MAX, step });
@@ -42,7 +45,7 @@ impl KeyRange {
         entries
     }
 
-    /// The same range with a new group on these nodes.
+    /// The same range after a recovery: it has new replicas, with unused IDs, on these nodes.
     fn with_new_group(&self, nodes: &[u64]) -> KeyRange {
         let replicas = (self.last_replica + 1..).zip(nodes);
         let replicas = replicas.map(|(id, node)| Replica {
@@ -77,8 +80,11 @@ impl KeyRange {
 }
 
 impl RangeMap {
-    /// The command that a recovered range must apply before its keys are restored, if any. It tells
-    /// the empty store which migrations have happened and which keys have moved away.
+    /// The command that a recovered range must apply before its keys are restored.
+    ///
+    /// Recovery gives the range an empty store. The command tells that store the ID of the last key
+    /// migration, and which keys to reject because they have migrated to other ranges. Returns
+    /// `None` if the range was never recovered, or the cluster has had no migration.
     #[must_use]
     pub fn after_recovery(&self, range: &KeyRange) -> Option<Command> {
         let id = self.migration_count;
@@ -87,8 +93,10 @@ impl RangeMap {
         (range.recoveries > 0 && id > 0).then_some(Command::Migration { id, step })
     }
 
-    /// Gives every range a new group on the only node of a recovered cluster.
+    /// Rewrites the map for a cluster that is recovered onto a single node: every range gets one
+    /// new replica there, and the node attributes and decision history are cleared.
     pub fn recover_all_on(&mut self, node: u64) {
+        // A key migration may have one more range, which owns no keys at the moment.
         let unrouted = self
             .migration
             .as_mut()
@@ -113,10 +121,13 @@ impl RangesView {
             let voters = range.replicas.iter().filter(|replica| is_voter(replica));
             !self.has_majority(&Vec::from_iter(voters.map(|replica| replica.node)))
         };
-        !self.nodes.is_empty()
-            && self.report(range.group).is_none()
-            && (lacks_majority(|replica| !replica.arriving)
-                || lacks_majority(|replica| !replica.leaving))
+        let is_old_voter = |replica: &Replica| !replica.arriving;
+        let is_new_voter = |replica: &Replica| !replica.leaving;
+        let are_members_known = !self.nodes.is_empty();
+        let has_leader = self.report(range.group).is_some();
+        are_members_known
+            && !has_leader
+            && (lacks_majority(is_old_voter) || lacks_majority(is_new_voter))
     }
 
     /// Whether a recovered range has no keys yet. An empty store is at revision 1.
@@ -133,12 +144,13 @@ impl RangesView {
         if self.awaits_keys(range) {
             return Some(KeyRange::awaiting_keys(name));
         }
-        // If `main` has no leader, the whole cluster needs recovery instead.
+        // `self.leader` leads the default group, `main`. Without it, no range can be recovered.
         if self.leader.is_none() || !self.has_lost_majority(range) {
             return None;
         }
         let remedy = match (self.map.migration.as_ref(), self.awaited_target(range)) {
-            // The range owns no keys: it is a migration's new target or emptied source.
+            // The range owns no keys, so there is nothing to recover. It is the new range of an
+            // unfinished split, or the old range of a merge.
             (Some(state), _) if state.is_unrouted(range.group) => match state.phase {
                 MigrationPhase::Copying => "`raftwerk range abort`".to_string(),
                 // The migration can finish without this range.
@@ -168,8 +180,10 @@ impl RangesView {
         groups.find_map(|group| self.advice(self.map.group(group)?))
     }
 
-    /// The name of the migration target that may still need this source range's keys: the map has
-    /// switched, but the target is unavailable or empty.
+    /// If `source` may hold the only copy of keys that it has migrated away, returns the name of
+    /// the migration's target. That is the case if the target already owns the keys (`Switched`),
+    /// but has no leader or is still empty after its own recovery. Recovering `source` would erase
+    /// them.
     fn awaited_target(&self, source: &KeyRange) -> Option<&str> {
         let state = self.map.migration.as_ref()?;
         let target = self.map.group(state.target)?;
@@ -197,6 +211,7 @@ impl RangesView {
         let Some(Action::Add(placed)) = added.map(|decision| decision.action) else {
             unreachable!("a range that the map lacks is added")
         };
+        // Take only the nodes from that placement. The range keeps its group ID.
         let nodes = Vec::from_iter(placed.replicas.iter().map(|replica| replica.node));
         let mut reason = reason!("placement.recovered", name = range.name);
 

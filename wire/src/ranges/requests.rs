@@ -61,7 +61,8 @@ impl RangesView {
         }
     }
 
-    /// [`RangeChange::Add`] without the limit on the number of ranges.
+    /// Plans a new range for the keys `from..to`, where an empty `to` means no upper bound. Returns
+    /// `None` if that range already exists. The caller checks the limit on the number of ranges.
     ///
     /// # Errors
     /// Why it is not possible.
@@ -77,6 +78,7 @@ impl RangesView {
         }
         match self.map.named(name) {
             Some(existing) if existing.from == from && existing.to == to => return Ok(None),
+            // The name is free. The default group, `main`, is not listed in the map.
             None if name != MAIN => {}
             _ => return Err(RangeChangeError::NameTaken(name.into())),
         }
@@ -101,19 +103,20 @@ impl RangesView {
         let planner = Planner::new(self);
         let mut fewest_leaders = usize::MAX;
 
-        // A range normally gets more than one replica only if three nodes are alive. The exception
-        // is a cluster whose third node is down or drained: there, the range gets two replicas on
-        // voters of `main`, the default group. With a single replica, its keys would be on fewer
-        // disks than they were in `main`.
+        // A range with two replicas stops when either fails, so it normally gets three or one.
+        //
+        // The exception is a cluster that has three members, of which one is down or drained.
+        // There, a voter of the default group, `main`, may take a second replica. With a single
+        // replica, the keys would be on fewer disks than they were in `main`.
         let labels = self.nodes.iter().map(|node| self.map.label(node.id));
-        let has_third = labels.filter(|label| !label.leaving).count() >= REPLICAS;
-        let may_join = |host: &NodeLoad| {
-            (host.is_voter && has_third) || planner.has_enough_nodes(Health::Alive)
+        let has_three_members = labels.filter(|label| !label.leaving).count() >= REPLICAS;
+        let may_host_further_replica = |host: &NodeLoad| {
+            (host.is_voter && has_three_members) || planner.has_enough_nodes(Health::Alive)
         };
         // Place one replica at a time, and prefer as leader the node that leads the fewest ranges.
         while range.replicas.len() < REPLICAS
             && let Some(host) = planner.best_target(&range, None, Health::Alive)
-            && (range.replicas.is_empty() || may_join(host))
+            && (range.replicas.is_empty() || may_host_further_replica(host))
         {
             let id = range.last_initial_replica + 1;
             range.last_initial_replica = id;
@@ -135,7 +138,8 @@ impl RangesView {
         Ok(Action::Add(range).with_reason(reason!("placement.added", name)))
     }
 
-    /// An operator's replica move. It pins the range, so that balancing does not undo it.
+    /// Plans an operator's move of a replica from node `from` to node `to`. The move pins the
+    /// range, which exempts it from load balancing.
     fn move_replica(
         &self,
         name: &str,
@@ -155,9 +159,11 @@ impl RangesView {
         if has_replica(to) && !has_replica(from) {
             return Ok(None);
         }
+        // Only one move runs at a time. `move_in_progress` ignores a move that is stuck, but such a
+        // move still blocks its own range.
         if let Some(busy) = self
             .move_in_progress()
-            .or((range.moving > 0).then_some(range))
+            .or(range.is_moving().then_some(range))
         {
             return Err(RangeChangeError::MoveInProgress(busy.name.clone()));
         }
@@ -171,6 +177,8 @@ impl RangesView {
         if !self.health(to).is_alive() || !self.map.label(to).accepts_replicas() {
             return Err(RangeChangeError::UnusableNode(to));
         }
+        // Preemptible nodes may be taken away without notice, so the replicas on permanent nodes
+        // must remain a majority.
         let is_preemptible = |node: u64| self.map.label(node).preemptible;
         let nodes = range.replicas.iter().map(|replica| replica.node);
         let permanent = nodes.filter(|node| *node != from && !is_preemptible(*node));
@@ -203,7 +211,9 @@ impl RangesView {
             .nodes
             .iter()
             .filter(|other| other.id != node && self.map.label(other.id).accepts_replicas());
-        // Draining must not reduce replication. A range's only replica can move to any other node.
+        // Draining must not reduce the number of working replicas. If this node is alive and shares
+        // a range with other nodes, the others must be able to host a full replica set. Otherwise
+        // one other node is enough.
         let mut hosted_ranges = self.map.groups_on(node);
         let has_replicated_range =
             self.health(node).is_alive() && hosted_ranges.any(|range| range.replicas.len() > 1);

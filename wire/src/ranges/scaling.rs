@@ -14,11 +14,13 @@ use crate::reason;
 const MAX_VOTERS: usize = 7;
 
 impl RangesView {
-    /// The next membership decision. Without `min_nodes`, the minimum cluster size, only nodes that
-    /// ask to leave are removed.
+    /// The next decision about the members or leader of the default group, `main`.
+    ///
+    /// Setting `min_nodes`, the minimum cluster size, enables autoscaling. Without it, no node is
+    /// promoted or demoted, and only nodes that ask to leave are removed.
     pub(super) fn scale(&self, min_nodes: Option<usize>) -> Option<Decision> {
         self.transfer_from_departing()
-            .or_else(|| min_nodes.and_then(|_| self.outvote_preemptible()))
+            .or_else(|| min_nodes.and_then(|_| self.promote_permanent_learner()))
             .or_else(|| self.adjust_voters(min_nodes?))
             .or_else(|| self.remove(min_nodes))
             .or_else(|| self.remove_stale_label())
@@ -47,16 +49,19 @@ impl RangesView {
             .with_reason(summary.due_to(reason!("placement.draining", node = leader)))
     }
 
-    /// Transfers leadership of `main` away from a node with a full disk, if there are ranges. It
-    /// goes to the next voter by ID, so that it passes each other full disk only once.
+    /// Transfers leadership of `main` away from a node whose disk is full, because that node cannot
+    /// write the range map. Does nothing in a cluster without ranges.
+    ///
+    /// Other disks may be full too, without the map saying so. Leadership therefore goes to the
+    /// next voter by ID, and reaches every voter before it returns to this one.
     #[must_use]
-    pub fn transfer_from_full_disk(&self, full: u64) -> Option<Decision> {
-        if self.leader != Some(full) || self.map.ranges.is_empty() {
+    pub fn transfer_from_full_disk(&self, full_node: u64) -> Option<Decision> {
+        if self.leader != Some(full_node) || self.map.ranges.is_empty() {
             return None;
         }
         let eligible = self.nodes.iter().filter(|node| {
             let label = self.map.label(node.id);
-            node.id != full
+            node.id != full_node
                 && node.voter
                 && node.health.is_alive()
                 && label.accepts_replicas()
@@ -64,18 +69,19 @@ impl RangesView {
         });
         // Nodes are sorted by ID and `false` sorts first, so this picks the next higher ID, and
         // otherwise wraps around to the lowest one.
-        let to = eligible.min_by_key(|node| node.id < full)?.id;
+        let to = eligible.min_by_key(|node| node.id < full_node)?.id;
         let summary = reason!("placement.leader", node = to, name = MAIN);
         Action::TransferLeadership(to)
-            .with_reason(summary.due_to(reason!("placement.disk_full", node = full)))
+            .with_reason(summary.due_to(reason!("placement.disk_full", node = full_node)))
     }
 
-    /// Promotes a permanent learner while the quorum depends on preemptible voters. This may exceed
-    /// the wanted voter count, because no voter can be demoted safely until then.
-    fn outvote_preemptible(&self) -> Option<Decision> {
+    /// While the quorum depends on preemptible voters, which may be taken away without notice,
+    /// promotes a learner that is not preemptible. This may exceed the wanted voter count, because
+    /// a permanent voter cannot be demoted safely until the others form a majority.
+    fn promote_permanent_learner(&self) -> Option<Decision> {
         let voters = self.voters().len();
-        let has_majority = 2 * self.reliable_voters().count() > voters;
-        if self.preemptible_voters() == 0 || has_majority || voters > MAX_VOTERS {
+        let has_reliable_majority = 2 * self.reliable_voters().count() > voters;
+        if self.preemptible_voters() == 0 || has_reliable_majority || voters > MAX_VOTERS {
             return None;
         }
         let id = self
@@ -101,7 +107,8 @@ impl RangesView {
             .filter(|node| self.is_preemptible(node.id))
             .count();
         let permanent = counted().count() - preemptible;
-        // Preemptible nodes count only as far as they remain a minority.
+        // Preemptible nodes may be taken away without notice, so they must remain a minority of the
+        // voters. For example, 2 permanent and 3 preemptible nodes count as 3 nodes.
         let present = permanent + preemptible.min(permanent.saturating_sub(1));
         // `min_nodes` keeps the number of voters from shrinking while nodes are missing.
         let possible = present.max(min_nodes).clamp(1, MAX_VOTERS);
@@ -150,16 +157,19 @@ impl RangesView {
         Action::Members(change).with_reason(reason!("placement.promote", node = id).due_to(cause))
     }
 
-    /// False if promoting this learner would make the quorum depend on preemptible nodes. Any
-    /// voters above the `wanted` count are demoted next.
+    /// Whether this learner may become a voter. A permanent node always may. A preemptible node,
+    /// which can be taken away without notice, may only if the quorum will not depend on it.
     fn may_promote(&self, id: u64, wanted: usize) -> bool {
         let voters_after = self.voters().len() + 1;
-        let is_minority = 2 * (self.preemptible_voters() + 1) < voters_after;
-        let keeps_quorum = 2 * self.reliable_voters().count() > voters_after.min(wanted);
-        !self.is_preemptible(id) || (is_minority && keeps_quorum)
+        let preemptible_stay_minority = 2 * (self.preemptible_voters() + 1) < voters_after;
+        // Any voters beyond the `wanted` count are demoted next, so they do not count here.
+        let final_voters = voters_after.min(wanted);
+        let has_reliable_majority = 2 * self.reliable_voters().count() > final_voters;
+        !self.is_preemptible(id) || (preemptible_stay_minority && has_reliable_majority)
     }
 
-    /// False if the quorum would depend on preemptible nodes after demoting this voter.
+    /// Whether this voter may become a learner. While some voters are preemptible, a permanent
+    /// voter may only if the reliable voters are still a majority afterward.
     fn may_demote(&self, id: u64) -> bool {
         let voters_after = self.voters().len() - 1;
         let reliable = self.reliable_voters().filter(|node| node.id != id).count();
@@ -194,10 +204,11 @@ impl RangesView {
             } else {
                 return None;
             };
-            // With a minimum cluster size, voters are managed automatically, so wait until this one
-            // has been demoted.
+            // With a minimum cluster size, `adjust_voters` decides when a voter can be spared, so
+            // wait until it has demoted this node.
             let awaits_demotion = node.voter && min_nodes.is_some();
-            let is_needed = awaits_demotion || self.map.groups_on(id).next().is_some();
+            let hosts_replica = self.map.groups_on(id).next().is_some();
+            let is_needed = awaits_demotion || hosts_replica;
             let change = (!is_needed && self.keeps_majority_without(id))
                 .then_some(MemberChange::Remove { id })?;
             Action::Members(change).with_reason(cause)

@@ -1,7 +1,8 @@
 //! The keys that a range rejects because they belong to the other side of a split.
 //!
-//! A selected range acts as a separate store, and accepts keys outside its bounds. Within the interval
-//! that it was split from, its *span*, such a key would be a hidden duplicate of a sibling's key.
+//! A client that selects a range by name may use it as a separate store, even for keys outside its
+//! bounds. The exception is the range's *span*, the interval that it was split from. There, such a
+//! key would be a hidden duplicate of a key in another range from the same split (a *sibling*).
 //!
 //! A range gets its span when it is created, and extends it in a merge. Keys that
 //! it gives away later are rejected by its store instead ([`KeyRange::fenced_keys`]).
@@ -15,34 +16,39 @@ impl RangeMap {
     #[must_use]
     pub fn span_of(&self, range: &KeyRange) -> [String; 2] {
         if let Some(span) = &range.span {
-            return hull(span.clone(), extent(range));
+            return enclosing_interval(span.clone(), bounds_before_splits(range));
         }
 
-        // Older versions (feature level 6) stored no span, and recorded a split only in the range
-        // that was split. Look for that range among the lower neighbors that adjoin this range
-        // without a gap: it is older, and has given away this range's start key. A range behind a
-        // gap did not come from the split.
-        let mut span = extent(range);
-        let mut border = &range.from;
+        // Older versions (feature level 6) did not store the interval that a range was split from
+        // (its span), so infer it. For example, splitting `a..t` at "g" left the old range as
+        // `a..g`, with a record that it gave away `g..t`. The span of the new range `g..t` is then
+        // `a..t`.
+        //
+        // Later splits may have put more ranges between the two, but never a gap. So walk down
+        // through the adjoining ranges, and look for an older one that gave away this range's
+        // start.
+        let mut span = bounds_before_splits(range);
+        let mut lower_border = &range.from;
         let has_start = |keys: &Keys| keys.contains(range.from.as_bytes());
         for other in self.ranges.iter().rev() {
-            if other.from < *border && other.to == *border {
-                border = &other.from;
-                if other.group < range.group && other.fenced_keys().iter().any(has_start) {
-                    span = hull(span, extent(other));
+            if other.from < *lower_border && other.to == *lower_border {
+                lower_border = &other.from;
+                let is_older = other.group < range.group;
+                if is_older && other.fenced_keys().iter().any(has_start) {
+                    span = enclosing_interval(span, bounds_before_splits(other));
                 }
             }
         }
         span
     }
 
-    /// Prepares a merge: extends the target's span (the interval that it was split from) by the
-    /// source's span, because the source's clients will use the target.
+    /// Before a merge, extends the target's span by the source's span, if the source has stored
+    /// one. The source's clients will use the target, which must reject the same sibling keys.
     pub(super) fn merge_spans(&mut self, source: u32, target: u32) {
         let source = self.group(source).filter(|range| range.span.is_some());
         let at = self.ranges.iter().position(|range| range.group == target);
         if let Some((source, at)) = source.zip(at) {
-            let span = hull(self.span_of(source), self.span_of(&self.ranges[at]));
+            let span = enclosing_interval(self.span_of(source), self.span_of(&self.ranges[at]));
             self.ranges[at].span = Some(span);
         }
     }
@@ -53,20 +59,20 @@ impl RangeMap {
     #[must_use]
     pub fn sibling_keys(&self, range: &KeyRange) -> Vec<Keys> {
         let [start, end] = self.span_of(range);
-        let [from, to] = extent(range);
+        let [from, to] = bounds_before_splits(range);
         subtract(&range_keys(&start, &end), &range_keys(&from, &to))
     }
 }
 
-/// The bounds of a range, including what it has given away.
-fn extent(range: &KeyRange) -> [String; 2] {
+/// The bounds of a range, extended by the keys that it has given away in splits.
+fn bounds_before_splits(range: &KeyRange) -> [String; 2] {
     let up_to = |end: &String| [range.from.clone(), end.clone()];
     let former = range.former_to.as_ref().unwrap_or(&range.to);
-    hull(up_to(&range.to), up_to(former))
+    enclosing_interval(up_to(&range.to), up_to(former))
 }
 
 /// The smallest interval that contains both. An empty end is unbounded.
-fn hull([from, to]: [String; 2], [start, end]: [String; 2]) -> [String; 2] {
+fn enclosing_interval([from, to]: [String; 2], [start, end]: [String; 2]) -> [String; 2] {
     let is_bounded = !to.is_empty() && !end.is_empty();
     let to = if is_bounded {
         to.max(end)
@@ -92,19 +98,24 @@ mod tests {
             ranges: vec![range(1, "a", "g"), range(2, "g", "m"), range(3, "p", "")],
             ..RangeMap::default()
         };
-        // Range 1 once reached up to "t". Range 2 adjoins it and so came from a split; range 3 does
-        // not.
+        // The first range covered `a..t` before it was split. That interval is its *span*.
         map.ranges[0].former_to = Some("t".into());
-        let siblings = |map: &RangeMap, at: usize| map.sibling_keys(&map.ranges[at]);
         assert_eq!(map.span_of(&map.ranges[0]), ["a", "t"]);
+
+        // `g..m` adjoins the first range, so it counts as split from it. It must reject the rest of
+        // `a..t`, which belongs to its siblings from that split.
         assert_eq!(
-            siblings(&map, 1),
+            map.sibling_keys(&map.ranges[1]),
             [range_keys("a", "g"), range_keys("m", "t")].concat()
         );
-        assert!(siblings(&map, 0).is_empty() && siblings(&map, 2).is_empty());
+        // The store of the first range already rejects the keys that it gave away.
+        assert!(map.sibling_keys(&map.ranges[0]).is_empty());
+        // `p..` lies behind a gap, so it did not come from the split.
+        assert!(map.sibling_keys(&map.ranges[2]).is_empty());
 
-        // A recorded span takes precedence over the inferred one.
+        // A recorded span, here `g..` without an upper bound, takes precedence over the inferred
+        // one.
         map.ranges[1].span = Some(["g".into(), String::new()]);
-        assert_eq!(siblings(&map, 1), range_keys("m", ""));
+        assert_eq!(map.sibling_keys(&map.ranges[1]), range_keys("m", ""));
     }
 }

@@ -39,7 +39,8 @@ pub struct LeaderReport {
     pub keys: u64,
 }
 
-/// A request from a range's leader to its core. If rejected, it is retried later.
+/// What a range's leader asks its Raft core to do, so that the group matches the range map. A
+/// rejected step is retried later.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReconfigureStep {
     /// Change to these members.
@@ -57,8 +58,8 @@ impl LeaderReport {
         let members = &membership.members;
         let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
 
-        // A peer is behind if its log is corrupt, it is not being replicated to normally, or it
-        // lags too far.
+        // Leadership is never transferred to a peer that is behind: its log is corrupt (`suspect`),
+        // the leader is probing it or sending it a snapshot, or it lags too far.
         let min_match = view.commit().0.saturating_sub(MAX_LAG_ENTRIES);
         let peers = view.peers().into_iter();
         // After a failed transfer, the target is in probe mode. Counting it as behind prevents
@@ -96,8 +97,9 @@ impl KeyRange {
 }
 
 impl RangesView {
-    /// The next step for the leader that sent this report. Confirm the map first, because acting on
-    /// a stale one could undo a move.
+    /// The next step by which a range's leader, whose state is `report`, brings its group in line
+    /// with the range map. The caller must confirm that the map is current before it takes the
+    /// step, because a stale map could undo a replica move.
     #[must_use]
     pub fn next_step(&self, report: &LeaderReport) -> Option<ReconfigureStep> {
         let range = self.map.group(report.group)?;
@@ -108,6 +110,7 @@ impl RangesView {
         if !report.settled || members.any(|id| *id > range.last_replica) {
             return None;
         }
+        // From here on, all IDs are replica IDs, and `report.replica` is the leader's.
         let target = range.target_voters();
         let health = |id: u64| {
             range
@@ -120,7 +123,8 @@ impl RangesView {
         // The membership is right, so at most the leader has to change: away from a full disk, or
         // to the preferred replica.
         if range.matches(report) {
-            if self.map.label(range.node_of(report.replica)?).full {
+            let is_leader_disk_full = self.map.label(range.node_of(report.replica)?).full;
+            if is_leader_disk_full {
                 let mut others = target.into_iter();
                 return others
                     .find(|id| may_lead(*id) && health(*id) == Health::Steady)

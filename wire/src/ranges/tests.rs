@@ -16,6 +16,7 @@ fn cluster(nodes: u64) -> RangesView {
     view
 }
 
+/// Adds a healthy voter with the next node ID.
 fn join(view: &mut RangesView) {
     let id = view.nodes.len() as u64 + 1;
     view.nodes.push(NodeState {
@@ -25,6 +26,7 @@ fn join(view: &mut RangesView) {
     });
 }
 
+/// Applies a change unless it is rejected, and checks that repeating it has no effect.
 fn apply_request(view: &mut RangesView, change: &RangeChange) {
     if let Ok(Some(decision)) = view.request(change) {
         view.map.apply(&decision);
@@ -65,7 +67,7 @@ fn the_name_of_a_range_is_not_taken_for_an_abort() {
     assert_eq!(view.map.last_abort(), abort.as_ref());
 }
 
-/// Aborts a split, repeats it, and merges the halves. Each new range gets a fresh group ID.
+/// Aborts a split, repeats it, and merges the halves. Each new range gets a fresh Raft group ID.
 #[test]
 fn migration_changes_bounds_once_and_retires_groups() {
     let mut view = cluster(3);
@@ -78,13 +80,15 @@ fn migration_changes_bounds_once_and_retires_groups() {
         keys: 1,
         revision: 9,
     };
+    // Lists each range as "GROUP FROM..TO".
     let bounds = |view: &RangesView| {
         let ranges = view.map.ranges.iter();
         Vec::from_iter(ranges.map(|range| format!("{} {}..{}", range.group, range.from, range.to)))
     };
     add(&mut view, "b", "");
     let split = change(r#"{"do":"split","name":"r0","at":"m","new":"top"}"#);
-    // Abort a split: group 2 is retired, and the bounds are unchanged.
+    // Start the split, which blocks other changes, and abort it. The new group 2 is removed for
+    // good (retired), and the bounds are unchanged.
     apply_request(&mut view, &split);
     assert!(
         view.request(&change(r#"{"do":"remove","name":"r0"}"#))
@@ -94,7 +98,8 @@ fn migration_changes_bounds_once_and_retires_groups() {
     record(&mut view, MigrationEvent::End);
     assert!(view.map.is_retired(2) && bounds(&view) == ["1 b.."]);
 
-    // Repeat it: the upper half becomes group 3, and the switch cannot be aborted.
+    // Repeat the split. Once the map has switched the upper half to group 3, it is too late to
+    // abort.
     apply_request(&mut view, &split);
     record(&mut view, switch.clone());
     assert!(view.request(&RangeChange::Abort {}).is_err());
@@ -133,7 +138,7 @@ fn run_placement(view: &mut RangesView) {
             view.map
                 .ranges
                 .iter()
-                .filter(|range| range.moving > 0)
+                .filter(|range| range.is_moving())
                 .count()
                 <= 1
         );
@@ -143,8 +148,9 @@ fn run_placement(view: &mut RangesView) {
 
 #[test]
 fn only_pinned_leaders_resist_balancing() {
-    // Put all three leaders on node 2, and count how many stay there after balancing.
-    for (pinned, kept) in [(true, 3), (false, 1)] {
+    // Put all three leaders on node 2, and count how many stay there after balancing. A leader is
+    // pinned if an operator chose it.
+    for (pinned, leaders_kept) in [(true, 3), (false, 1)] {
         let mut view = cluster(3);
         for (at, (from, to)) in [("a", "b"), ("b", "c"), ("c", "d")].into_iter().enumerate() {
             add(&mut view, from, to);
@@ -154,7 +160,7 @@ fn only_pinned_leaders_resist_balancing() {
         }
         run_placement(&mut view);
         let stays = |range: &&KeyRange| range.node_of(range.preferred) == Some(2);
-        assert_eq!(view.map.ranges.iter().filter(stays).count(), kept);
+        assert_eq!(view.map.ranges.iter().filter(stays).count(), leaders_kept);
     }
 }
 
@@ -163,10 +169,12 @@ fn the_last_replica_of_a_leaving_node_goes_to_a_drained_one() {
     let mut view = cluster(2);
     apply_request(&mut view, &RangeChange::Drain { node: 1 });
     add(&mut view, "a", "b");
-    // Node 2 hosts the only replica and leaves. The minimum cluster size is 1.
-    view.map.apply(&view.leave(2, 1).unwrap());
+    // Node 2 hosts the only replica and leaves.
+    let min_nodes = 1;
+    view.map.apply(&view.leave(2, min_nodes).unwrap());
     run_placement(&mut view);
-    assert_eq!([1, 2].map(|node| view.map.groups_on(node).count()), [1, 0]);
+    assert_eq!(view.map.groups_on(1).count(), 1);
+    assert_eq!(view.map.groups_on(2).count(), 0);
 }
 
 /// With only a drained node to take over, a leader that is leaving still transfers leadership. A
@@ -175,16 +183,17 @@ fn the_last_replica_of_a_leaving_node_goes_to_a_drained_one() {
 fn only_leaving_leader_transfers_to_drained_node() {
     let mut view = cluster(2);
     apply_request(&mut view, &RangeChange::Drain { node: 1 });
-    // Node 2 leaves. Here and in `decide`, the minimum cluster size is 1.
-    view.map.apply(&view.leave(2, 1).unwrap());
+    let min_nodes = 1;
+    view.map.apply(&view.leave(2, min_nodes).unwrap());
     view.leader = Some(2);
     assert_eq!(
-        view.decide(Some(1)).unwrap().action,
+        view.decide(Some(min_nodes)).unwrap().action,
         Action::TransferLeadership(1)
     );
+    // As the leader, the drained node 1 stays in office, and goes on to demote node 2.
     view.leader = Some(1);
     assert!(matches!(
-        view.decide(Some(1)).unwrap().action,
+        view.decide(Some(min_nodes)).unwrap().action,
         Action::Members(_)
     ));
 }
@@ -221,18 +230,19 @@ fn a_drained_node_gives_the_only_replica_to_the_second_node() {
     add(&mut view, "b", "c");
     apply_request(&mut view, &RangeChange::Drain { node: 1 });
     run_placement(&mut view);
-    assert_eq!([1, 2].map(|node| view.map.groups_on(node).count()), [0, 2]);
+    assert_eq!(view.map.groups_on(1).count(), 0);
+    assert_eq!(view.map.groups_on(2).count(), 2);
 }
 
 /// The second replica is placed only on a voter of `main`.
 #[test]
 fn new_range_has_two_replicas_if_third_node_is_down() {
-    for (voter, size) in [(true, 2), (false, 1)] {
+    for (is_node_2_voter, replica_count) in [(true, 2), (false, 1)] {
         let mut view = cluster(3);
-        view.nodes[1].voter = voter;
+        view.nodes[1].voter = is_node_2_voter;
         view.nodes[2].health = Health::Dead;
         add(&mut view, "a", "b");
-        assert_eq!(replica_counts(&view), [size]);
+        assert_eq!(replica_counts(&view), [replica_count]);
     }
 }
 
@@ -253,7 +263,8 @@ fn ranges_take_turns_in_moving() {
     }
     (0..2).for_each(|_| join(&mut view));
     run_placement(&mut view);
-    // Each range has made exactly one move, which used replica ID 4.
+    // A range starts with replica IDs 1 to 3, and each move uses a new ID. So each range moved
+    // once.
     assert!(view.map.ranges.iter().all(|range| range.last_replica == 4));
 }
 
@@ -273,17 +284,17 @@ fn leaders_are_spread_over_the_nodes() {
         ..LeaderReport::default()
     };
     view.reports = view.map.ranges.iter().map(report).collect();
-    // As if node 1 had won all elections.
+    // Without a preferred leader, placement goes by the reports, in which node 1 leads every range.
     for range in &mut view.map.ranges {
         let no_preference = 0;
         range.preferred = no_preference;
     }
-    // The number of ranges that each node leads.
-    let mut leads = [6, 0, 0];
+    let mut leaders_per_node = [6, 0, 0];
     for _ in 0..10 {
         let Some(decision) = view.place() else { break };
         view.map.apply(&decision);
         if let Action::PreferLeader { group, replica, .. } = decision.action {
+            // Carry out the transfer from node 1 to the preferred replica. IDs start at 1.
             let at = group as usize - 1;
             let mut replicas = view.map.ranges[at].replicas.iter();
             let node = replicas
@@ -291,11 +302,12 @@ fn leaders_are_spread_over_the_nodes() {
                 .unwrap()
                 .node;
             view.reports[at].replica = replica;
-            leads[0] -= 1;
-            leads[node as usize - 1] += 1;
+            leaders_per_node[0] -= 1;
+            leaders_per_node[node as usize - 1] += 1;
         }
     }
-    assert_eq!((leads, view.place()), ([2, 2, 2], None));
+    assert_eq!(leaders_per_node, [2, 2, 2]);
+    assert_eq!(view.place(), None);
 }
 
 /// Canceling a move and then its reversal leaves four replicas. Placement removes the one on the
@@ -313,10 +325,13 @@ fn twice_cancelled_move_leaves_three_replicas() {
             to: 4,
         },
     );
-    let cancel = Action::CancelMove(1)
+    // The first cancellation starts the reverse move, and the second cancels that too.
+    let group = 1;
+    let cancel = Action::CancelMove(group)
         .with_reason(String::new().into())
         .unwrap();
     (0..2).for_each(|_| view.map.apply(&cancel));
+    // Node 2 stops responding, so its replica is the one to remove.
     view.nodes[1].health = Health::Silent;
     run_placement(&mut view);
     assert_eq!(view.map.ranges[0].target_voters(), [1, 3, 4]);

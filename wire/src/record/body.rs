@@ -24,16 +24,19 @@ pub struct FileStart {
     pub identity: FileIdentity,
     /// This file restarts the log after a repair or conversion, and supersedes all earlier files.
     pub replaces: bool,
-    /// Each group's state when the file was created.
+    /// Each Raft group's term, vote and last index when the file was created.
     pub heads: Vec<GroupState>,
 }
 
 /// The replica of a group that a node hosts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replica {
-    /// The replica ID. 0 in `main`, which uses the node ID.
+    /// The replica ID. It is 0 in the default group, `main`, whose members are identified by node
+    /// ID.
     pub id: u64,
-    /// A tombstone, which keeps a stale map from recreating the replica without its vote.
+    /// The replica was removed and its data deleted. Remembering that keeps the node from
+    /// recreating the replica from an outdated range map, after which it could vote twice in one
+    /// term.
     pub destroyed: bool,
 }
 
@@ -66,11 +69,12 @@ pub enum Record {
         /// The log change.
         change: Change,
     },
-    /// Creates or destroys a replica, or updates its record of corruption, atomically with a log change.
+    /// Creates or destroys a replica, or updates which entries it has lost to corruption. A log
+    /// change takes effect atomically with it.
     Replica {
         /// The group.
         group: u32,
-        /// If it differs from the previous replica, it starts empty.
+        /// The group's replica on this node from now on. A new replica starts with an empty log.
         replica: Replica,
         /// The entries that it has lost to corruption, if any.
         suspicion: Option<Suspicion>,
@@ -86,9 +90,9 @@ pub enum Record {
     },
     /// Ends the records of one fsync. It repeats the groups' state in case earlier records are corrupted.
     Seal {
-        /// A record number. `heads` has every group that this record or a later one has changed.
+        /// The number of the first record that this seal covers.
         from: u64,
-        /// The state of those groups.
+        /// The term, vote and last index of every group that the covered records have changed.
         heads: Vec<GroupState>,
     },
 }

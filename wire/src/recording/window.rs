@@ -14,13 +14,11 @@ pub struct Window {
 }
 
 impl Window {
-    /// Keeps the items in the window, and those that describe each node at its start: its last
-    /// state sample and cut links, and the events since that sample. The first sample after the
-    /// window is kept too, because it describes the new log entries. `items` must be ordered oldest
-    /// first.
+    /// Drops the items of a recording that a replay of this time window does not need. `items` must
+    /// be ordered oldest first.
     pub fn apply(self, items: &mut Vec<RecordingItem>) {
         // Drop the items that are newer than the window, except for each node's first state sample
-        // (`View`).
+        // (`View`), which shows the log entries that were appended during the window.
         let mut has_later_state = BTreeSet::new();
         items.retain(|item| match &item.item {
             _ if item.age >= self.min_age => true,
@@ -33,17 +31,18 @@ impl Window {
         // Of the items that are older than the window, keep what describes the cluster at its
         // start: each node's last state sample, the events after that sample, its last set of cut
         // links, and the last list of processes. The items are visited newest first.
-        let mut states = BTreeSet::new();
-        let mut cuts = BTreeSet::new();
+        // `insert` returns true only for a node's first, and thus newest, item of each kind.
+        let mut nodes_with_state = BTreeSet::new();
+        let mut nodes_with_cuts = BTreeSet::new();
         let mut has_processes = false;
         items.reverse();
         items.retain(|item| match &item.item {
             _ if item.age <= self.max_age => true,
             SupervisorEvent::Node(report) => match &report.kind {
-                ReportKind::View(_) => states.insert(report.node),
-                ReportKind::Cuts { .. } => cuts.insert(report.node),
+                ReportKind::View(_) => nodes_with_state.insert(report.node),
+                ReportKind::Cuts { .. } => nodes_with_cuts.insert(report.node),
                 ReportKind::Event(view) => {
-                    !states.contains(&report.node) && !is_heartbeat(&view.event.kind)
+                    !nodes_with_state.contains(&report.node) && !is_heartbeat(&view.event.kind)
                 }
                 _ => false,
             },
@@ -88,6 +87,7 @@ mod tests {
         };
         window.apply(&mut items);
         let ages = Vec::from_iter(items.iter().map(|item| item.age));
+        // Ages 45 to 43 are in the window, and 50 and 40 are the state samples around it.
         assert_eq!(ages, [50, 45, 44, 43, 40]);
     }
 }

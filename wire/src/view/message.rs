@@ -28,7 +28,8 @@ pub struct InFlightMessage {
     pub content: MessageView,
 }
 
-/// A client request or response (`content.reply`) in flight. It is drawn like a [`InFlightMessage`].
+/// A client request or response (`content.reply`) in flight. It is drawn like an
+/// [`InFlightMessage`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct InFlightClientMessage {
     /// Its ID, which no [`InFlightMessage`] of the run shares.

@@ -87,13 +87,15 @@ pub struct NodeView {
     /// The end of the leader lease on the node's clock, which may have passed.
     #[serde(default)]
     pub lease: Option<u64>,
-    /// With leases enabled, the time until which it must not vote, which may have passed.
+    /// The time until which this node must not vote, because a leader's lease may rely on that. Set
+    /// only with lease reads enabled, and may be in the past.
     #[serde(default)]
     #[serde(rename = "quiet")]
     pub no_vote_until: Option<u64>,
     /// Descriptions of the actions that wait for an fsync.
     pub held: Vec<String>,
-    /// The messages that `held` describes, in the same order. Releases up to 0.4.0 do not report them.
+    /// The votes and acknowledgements that `held` describes, in the same order.
+    /// Releases up to 0.4.0 do not report them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub held_messages: Vec<Held>,
     /// Why it has halted permanently.
@@ -202,7 +204,7 @@ pub struct PeerView {
     pub matched: u64,
     /// The number of unacknowledged appends.
     pub in_flight: usize,
-    /// Whether the window is full.
+    /// Whether the limit on unacknowledged appends is reached.
     pub full: bool,
     /// The highest heartbeat round that it has acknowledged.
     pub round: u64,

@@ -13,7 +13,8 @@ pub const SHOWN_ENTRIES: usize = 64;
 pub const SHOWN_CHARS: usize = 48;
 /// The maximum length of a write's label.
 const LABEL_CHARS: usize = 24;
-/// A label names a longer key by its last path segment, because such keys usually share their start.
+/// In a log entry's label, a key longer than this is shortened to its last path segment, because
+/// long keys usually share a prefix.
 const LABEL_KEY_BYTES: usize = 12;
 /// Larger commands are not decoded for a node's view.
 const MAX_DECODED_BYTES: usize = 32 << 10;
@@ -70,6 +71,7 @@ impl CommandView {
             }
             Command::Put { key, value } => pair(key, value),
             Command::Delete { key } => format!("del {}", short_key(key)),
+            // A `value` of `None` is a conditional delete, which has no short form.
             Command::CompareAndSet { key, value, .. } => pair(key, value.as_ref()?) + "?",
             Command::Transaction(transaction) if transaction.compares.is_empty() => {
                 match &transaction.success[..] {

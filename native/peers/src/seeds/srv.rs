@@ -72,7 +72,7 @@ fn system_servers() -> Vec<SocketAddr> {
 /// Returns all targets regardless of priority, because a new node must see every other node.
 pub async fn targets(text: &str, tls: bool) -> Result<Vec<Target>, SeedError> {
     let SrvName { name, server } = SrvName::parse(text, tls)?;
-    // The lowest bit of a generated ID is always set, so it is not random.
+    // The DNS query ID must be random. `generate_id` always sets the lowest bit, so shift that out.
     let mut query = Message::new(
         (generate_id()? >> 1) as u16,
         MessageType::Query,

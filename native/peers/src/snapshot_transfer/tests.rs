@@ -75,7 +75,8 @@ fn lane() -> Lane {
 }
 
 impl Harness {
-    /// Writes a staged snapshot of `length` bytes. Returns its metadata, state and candidate paths.
+    /// Writes a snapshot file with `length` bytes of state. Returns its metadata, the state, and
+    /// the two paths at which a transfer looks for it. Only the second path exists.
     fn file(&self, length: usize) -> (SnapshotMeta, Vec<u8>, [PathBuf; 2]) {
         let state: Vec<u8> = (0..length).map(|index| (index / 7) as u8).collect();
         let mut meta = SnapshotMeta {
@@ -105,8 +106,8 @@ impl Harness {
         }
     }
 
-    /// Acknowledges `received_bytes` bytes of the snapshot ending at `last`. `staged` means that it is
-    /// complete.
+    /// Acknowledges `received_bytes` bytes of the snapshot ending at `last`. `staged` means that
+    /// the peer has stored the whole snapshot.
     fn acknowledge(&self, last: LogId, received_bytes: u64, staged: bool) {
         let ack = ChunkAck {
             group: MAIN,
@@ -192,7 +193,7 @@ async fn transfer_fails_after_too_many_restarts() {
     harness.next().await;
     harness.acknowledge(meta.last, 0, INCOMPLETE);
     // In each round, the peer acknowledges 500 bytes and then reports that it has discarded them.
-    for _ in 0..=SNAPSHOT_RESTARTS {
+    for _ in 0..=SNAPSHOT_MAX_RESTARTS {
         harness.next().await;
         harness.acknowledge(meta.last, 500, INCOMPLETE);
         harness.next().await;

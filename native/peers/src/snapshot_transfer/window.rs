@@ -4,7 +4,9 @@
 //! network buffers and delay heartbeats. So the window grows while round trips stay close to the
 //! minimum, and shrinks when they are much longer.
 
-use crate::limits::{SNAPSHOT_CHUNK_BYTES, SNAPSHOT_CHUNKS_SENT, SNAPSHOT_RESEND};
+use crate::limits::{
+    SNAPSHOT_CHUNK_BYTES, SNAPSHOT_MAX_CHUNKS_IN_FLIGHT, SNAPSHOT_MIN_ACK_TIMEOUT,
+};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
@@ -79,6 +81,8 @@ impl Window {
         if received_bytes == acked {
             return Progress::Unchanged;
         }
+        // Find the chunk that ends at the acknowledged offset. It and all earlier ones have
+        // arrived.
         match self
             .in_flight
             .iter()
@@ -101,7 +105,7 @@ impl Window {
     }
 
     /// Grows the window after a full window of fast round trips, and shrinks it after a very slow
-    /// one.
+    /// one. A round trip well above the minimum means that chunks are queuing in the network.
     fn adapt(&mut self, rtt: Duration) {
         self.min_rtt = self.min_rtt.min(rtt);
         if rtt > self.min_rtt * 3 / 2 + RTT_NOISE {
@@ -113,7 +117,7 @@ impl Window {
         }
         self.fast_acks += 1;
         if self.fast_acks >= self.size {
-            self.size = (self.size + 1).min(SNAPSHOT_CHUNKS_SENT);
+            self.size = (self.size + 1).min(SNAPSHOT_MAX_CHUNKS_IN_FLIGHT);
             self.fast_acks = 0;
         }
     }
@@ -135,8 +139,8 @@ impl Window {
     /// How long to wait for an acknowledgment.
     pub fn ack_timeout(&self) -> Duration {
         match self.min_rtt {
-            Duration::MAX => SNAPSHOT_RESEND,
-            min_rtt => SNAPSHOT_RESEND.max(min_rtt * 4),
+            Duration::MAX => SNAPSHOT_MIN_ACK_TIMEOUT,
+            min_rtt => SNAPSHOT_MIN_ACK_TIMEOUT.max(min_rtt * 4),
         }
     }
 }
@@ -181,7 +185,7 @@ mod tests {
         let ms = Duration::from_millis;
         // On a fast link with a long round trip, the window grows to its maximum.
         let (took, peak) = send(100, ms(160), ms(1));
-        assert_eq!(peak, SNAPSHOT_CHUNKS_SENT);
+        assert_eq!(peak, SNAPSHOT_MAX_CHUNKS_IN_FLIGHT);
         assert!(took < ms(100 * 160 / 4), "{took:?}");
         // On a slow link with a short round trip, it stays small.
         let (_, peak) = send(100, ms(1), ms(130));
@@ -194,6 +198,8 @@ mod tests {
         let now = Instant::now();
         let chunk = SNAPSHOT_CHUNK_BYTES as u64;
         let total = 9 * chunk;
+        // `next_chunk` returns (offset, length). A probe is an empty chunk that asks for the peer's
+        // offset.
         assert_eq!(
             window.next_chunk(total),
             Some((0, 0)),
@@ -207,10 +213,15 @@ mod tests {
             Some((0, 0)),
             "the probe is repeated"
         );
+
+        // The peer already has the first chunk. The second is sent, and acknowledged after a
+        // duplicate acknowledgment of the first.
         assert_eq!(window.on_ack(chunk, now), Progress::Forward);
         window.on_sent(SNAPSHOT_CHUNK_BYTES, now);
         assert_eq!(window.on_ack(chunk, now), Progress::Unchanged);
         assert_eq!(window.on_ack(2 * chunk, now), Progress::Forward);
+
+        // Everything sent next is lost, so sending resumes at the acknowledged offset.
         while let Some((_, length)) = window.next_chunk(total) {
             window.on_sent(length, now);
         }
@@ -219,6 +230,8 @@ mod tests {
             window.next_chunk(total).map(|chunk| chunk.0),
             Some(2 * chunk)
         );
+
+        // The peer discards what it had, so sending starts over.
         assert_eq!(window.on_ack(0, now), Progress::Back);
         assert_eq!(window.next_chunk(total).map(|chunk| chunk.0), Some(0));
     }

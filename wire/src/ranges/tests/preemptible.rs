@@ -37,10 +37,13 @@ fn member(view: &mut RangesView, id: u64) -> &mut NodeState {
     view.nodes.iter_mut().find(|node| node.id == id).unwrap()
 }
 
-/// Applies promotions and demotions as under `--expect`, and returns the resulting voters.
-fn settled_voters(view: &mut RangesView, expect: usize) -> Vec<u64> {
+/// The minimum cluster size (`--expect`) in most tests.
+const MIN_NODES: usize = 3;
+
+/// Applies automatic promotions and demotions until there are none. Returns the resulting voters.
+fn settled_voters(view: &mut RangesView, min_nodes: usize) -> Vec<u64> {
     for _ in 0..20 {
-        match view.decide(Some(expect)).map(|decision| decision.action) {
+        match view.decide(Some(min_nodes)).map(|decision| decision.action) {
             Some(Action::Members(MemberChange::Promote { id })) => member(view, id).voter = true,
             Some(Action::Members(MemberChange::Demote { id })) => member(view, id).voter = false,
             _ => {
@@ -52,6 +55,8 @@ fn settled_voters(view: &mut RangesView, expect: usize) -> Vec<u64> {
     panic!("the voters do not converge: {:?}", view.nodes);
 }
 
+/// The cluster starts with five voters. Nodes 4 and 5 are preemptible, which means that they may be
+/// taken away without notice, so at most one of three voters may be such a node.
 #[test]
 fn dead_voter_is_demoted_only_after_a_preemptible_one() {
     let voters_after = |leader: u64, dead: &[u64]| {
@@ -60,12 +65,15 @@ fn dead_voter_is_demoted_only_after_a_preemptible_one() {
         for id in dead {
             member(&mut view, *id).health = Health::Dead;
         }
-        settled_voters(&mut view, 3)
+        settled_voters(&mut view, MIN_NODES)
     };
+    // Node 2 is dead. One preemptible node is demoted with it, but never the leader (node 1 or 5).
     assert_eq!(voters_after(1, &[2]), [1, 3, 4]);
     assert_eq!(voters_after(5, &[2]), [1, 3, 5]);
+    // Dead preemptible nodes are demoted first.
     assert_eq!(voters_after(1, &[2, 5]), [1, 3, 4]);
     assert_eq!(voters_after(1, &[4, 5]), [1, 2, 3]);
+    // With two permanent nodes dead, no demotion is safe.
     assert_eq!(voters_after(4, &[2, 3]), [1, 2, 3, 4, 5]);
 }
 
@@ -83,7 +91,8 @@ fn zone_name_does_not_make_a_node_preemptible() {
     for id in [2, 3] {
         member(&mut view, id).health = Health::Dead;
     }
-    assert_eq!(settled_voters(&mut view, 3), [1, 4, 5]);
+    // Nodes 4 and 5 count as permanent whatever their zone is called, so both stay voters.
+    assert_eq!(settled_voters(&mut view, MIN_NODES), [1, 4, 5]);
 }
 
 #[test]
@@ -94,58 +103,66 @@ fn label_without_the_flag_keeps_its_released_form() {
     assert_eq!(serde_json::to_string(&label).unwrap(), json);
 }
 
+/// Nodes 4 and 5 are preemptible (may be taken away without notice), so they must stay a minority
+/// of the voters.
 #[test]
 fn second_preemptible_learner_does_not_replace_a_dead_voter() {
     let mut view = mixed_cluster(5);
     member(&mut view, 2).health = Health::Dead;
-    assert_eq!(settled_voters(&mut view, 3), [1, 3, 4]);
+    assert_eq!(settled_voters(&mut view, MIN_NODES), [1, 3, 4]);
+
+    // Node 3 dies too. Node 5 must not replace it, because node 4 is already a voter.
     member(&mut view, 3).health = Health::Dead;
-    assert_eq!(settled_voters(&mut view, 3), [1, 3, 4]);
+    assert_eq!(settled_voters(&mut view, MIN_NODES), [1, 3, 4]);
 
     // Node 2 is not preemptible, so it can replace node 3.
     member(&mut view, 2).health = Health::Steady;
-    assert_eq!(settled_voters(&mut view, 3), [1, 2, 4]);
+    assert_eq!(settled_voters(&mut view, MIN_NODES), [1, 2, 4]);
     member(&mut view, 3).health = Health::Steady;
-    assert_eq!(settled_voters(&mut view, 3), [1, 2, 3, 4, 5]);
+    assert_eq!(settled_voters(&mut view, MIN_NODES), [1, 2, 3, 4, 5]);
 }
 
+/// Three permanent nodes outnumber at most two of the preemptible nodes 4 to 7.
 #[test]
 fn surplus_preemptible_nodes_stay_learners() {
     let mut view = mixed_cluster(7);
     for id in 4..=7 {
         member(&mut view, id).voter = false;
     }
-    assert_eq!(settled_voters(&mut view, 3), [1, 2, 3, 4, 5]);
+    assert_eq!(settled_voters(&mut view, MIN_NODES), [1, 2, 3, 4, 5]);
 }
 
-/// Node 3 is down, and node 2 returns without its data as node 6. The leader cannot tell which of
-/// the two old members is lost, yet nodes 1, 3 and 6 must have a quorum without nodes 4 and 5.
+/// Node 3 is down, and the machine of node 2 is wiped and rejoins as node 6. The leader cannot tell
+/// whether node 2 or node 3 is gone for good, so both stay voters. Node 6 replaces a preemptible
+/// voter instead, so that nodes 1, 3 and 6 will have a quorum without nodes 4 and 5.
 #[test]
 fn wiped_node_is_replaced_while_another_is_down() {
-    for expect in [3, 5] {
+    for min_nodes in [3, 5] {
         for wiped_health in [Health::Silent, Health::Dead] {
             let mut view = mixed_cluster(5);
             member(&mut view, 3).health = Health::Dead;
             member(&mut view, 2).health = wiped_health;
             join(&mut view);
             member(&mut view, 6).voter = false;
-            assert_eq!(settled_voters(&mut view, expect), [1, 2, 3, 4, 6]);
+            assert_eq!(settled_voters(&mut view, min_nodes), [1, 2, 3, 4, 6]);
             member(&mut view, 2).health = Health::Dead;
-            assert_eq!(settled_voters(&mut view, expect), [1, 2, 3, 4, 6]);
+            assert_eq!(settled_voters(&mut view, min_nodes), [1, 2, 3, 4, 6]);
 
-            // Once node 3 is back, the lost member is demoted at either size.
+            // Once node 3 is back, the wiped node 2 is demoted.
             member(&mut view, 3).health = Health::Steady;
-            let mut shrunk = view.clone();
-            assert_eq!(settled_voters(&mut view, expect), [1, 3, 4, 5, 6]);
+            let mut preempted = view.clone();
+            assert_eq!(settled_voters(&mut view, min_nodes), [1, 3, 4, 5, 6]);
+            // It is also demoted if the preemptible nodes 4 and 5 are taken away at that moment.
             for id in [4, 5] {
-                member(&mut shrunk, id).health = Health::Dead;
+                member(&mut preempted, id).health = Health::Dead;
             }
-            assert_eq!(settled_voters(&mut shrunk, 3), [1, 3, 6]);
+            assert_eq!(settled_voters(&mut preempted, MIN_NODES), [1, 3, 6]);
         }
     }
 }
 
-/// Nodes 2 and 3 die in turn. Only the first one's replica may move to node 4 or 5.
+/// Nodes 2 and 3 die in turn. Node 2's replica moves to the preemptible node 4. Node 3's replica
+/// stays, because the only free node, 5, is preemptible too.
 #[test]
 fn range_gets_at_most_one_preemptible_replica() {
     let mut view = mixed_cluster(5);
@@ -157,7 +174,8 @@ fn range_gets_at_most_one_preemptible_replica() {
     assert_eq!(hosts(&view), [1, 3, 4]);
 }
 
-/// Nodes 4 and 5 are the least loaded, and the only ones outside the zone of the others.
+/// The preemptible nodes 4 and 5 are the best targets, because they join empty and are outside zone
+/// "a". Still, each range gets a replica on only one of them.
 #[test]
 fn spreading_and_balancing_use_one_preemptible_node_per_range() {
     let mut view = cluster(3);

@@ -5,8 +5,8 @@ use super::*;
 const SPLIT: &str = r#"{"do":"split","name":"r0","at":"m","new":"top"}"#;
 const MERGE: &str = r#"{"do":"merge","name":"top","into":"r0"}"#;
 
-/// The range `r0` over `b..x` after these changes, of which the last has only started. No range has
-/// a leader.
+/// A cluster that starts with the range `r0` over `b..x`, and then makes these changes. The key
+/// migration of the last change is still copying. No range has a leader.
 fn view_after(changes: &[&str]) -> RangesView {
     let mut view = cluster(5);
     view.leader = Some(1);
@@ -21,6 +21,7 @@ fn view_after(changes: &[&str]) -> RangesView {
     view
 }
 
+/// Records a step of the key migration in the range map.
 fn record(view: &mut RangesView, progress: MigrationEvent) {
     let decision = view.map.migration_decision(progress).unwrap();
     view.map.apply(&decision);
@@ -38,8 +39,8 @@ fn range(view: &RangesView, name: &str) -> KeyRange {
     groups.find(|range| range.name == name).unwrap().clone()
 }
 
-/// The advice for a range after two of its nodes have died.
-fn advice(view: &RangesView, name: &str) -> Option<String> {
+/// The advice for the operator after two of a range's three nodes have died.
+fn advice_without_majority(view: &RangesView, name: &str) -> Option<String> {
     let range = range(view, name);
     let mut view = view.clone();
     for replica in &range.replicas[..2] {
@@ -65,18 +66,27 @@ fn before_the_switch_the_keys_stay_with_the_source() {
         phase_after_recovery(&split, "r0"),
         Ok(MigrationPhase::Aborting)
     );
-    assert!(advice(&split, "top").unwrap().ends_with("range abort`"));
+    // The new range `top` owns no keys yet, so it needs no recovery.
+    assert!(
+        advice_without_majority(&split, "top")
+            .unwrap()
+            .ends_with("range abort`")
+    );
 
     let mut merge = view_after(&[SPLIT, MERGE]);
-    // The first pass runs in the `Copying` phase, and the second after the abort.
-    for _ in ["copying", "aborting"] {
+    // In a merge, either range can be recovered, both before and after the migration is aborted.
+    for _phase in ["copying", "aborting"] {
         for name in ["r0", "top"] {
             assert_eq!(
                 phase_after_recovery(&merge, name),
                 Ok(MigrationPhase::Aborting)
             );
             let remedy = format!("`raftwerk range recover {name}`");
-            assert!(advice(&merge, name).unwrap().ends_with(&remedy));
+            assert!(
+                advice_without_majority(&merge, name)
+                    .unwrap()
+                    .ends_with(&remedy)
+            );
         }
         record(&mut merge, MigrationEvent::Abort(String::new().into()));
     }
@@ -85,23 +95,23 @@ fn before_the_switch_the_keys_stay_with_the_source() {
     assert_eq!(range(&merge, "r0").received, 0);
 }
 
-/// After the map has switched, the source may hold the only copy of the migrated keys. It cannot be
-/// recovered, which would erase them, until the target has data.
+/// The range `r0` is split, and the map has just switched the upper keys to the new range `top`.
+/// Then both ranges lose their majority. Recovering a range erases its replicas, and `r0` may hold
+/// the only copy of those keys, so it cannot be recovered until `top` has data.
 #[test]
 fn after_the_switch_the_source_is_kept_until_the_target_works() {
     let mut view = view_after(&[SPLIT]);
     switch(&mut view);
     assert!(
-        advice(&view, "r0")
+        advice_without_majority(&view, "r0")
             .unwrap()
             .ends_with("once top is available")
     );
     view.map = view.recover(&range(&view, "top")).unwrap();
-    // At revision 1 the recovered target is still empty, so the source has the only copy of its
-    // keys.
+    // The new leader of `top` reports its store revision. An empty store is at revision 1.
     for (revision, is_possible) in [(1, false), (99, true)] {
         view.reports = vec![LeaderReport {
-            group: 2,
+            group: range(&view, "top").group,
             revision,
             ..LeaderReport::default()
         }];
@@ -115,7 +125,7 @@ fn after_the_switch_the_source_is_kept_until_the_target_works() {
     // target does not abort the migration.
     let mut merge = view_after(&[SPLIT, MERGE]);
     switch(&mut merge);
-    assert_eq!(advice(&merge, "top"), None);
+    assert_eq!(advice_without_majority(&merge, "top"), None);
     assert_eq!(
         phase_after_recovery(&merge, "r0"),
         Ok(MigrationPhase::Switched)
@@ -130,7 +140,8 @@ fn map_tracks_fenced_and_missing_keys() {
     let merge_back = r#"{"do":"merge","name":"mid","into":"r0"}"#;
     let bounds = |from: &str, to: &str| Some((from.to_string(), to.to_string()));
     let changes = [SPLIT, lower_split, merge_back, MERGE];
-    // After each change, `r0` ends at `to`, and rejects the keys from there to its original end.
+    // `r0` starts as `b..x`, shrinks twice, and grows twice. After each change, it ends at `to`,
+    // and rejects (fences) the keys from there to "x".
     for (count, to) in (1..).zip(["m", "g", "m", "x"]) {
         let mut view = view_after(&changes[..count]);
         switch(&mut view);
@@ -143,10 +154,12 @@ fn map_tracks_fenced_and_missing_keys() {
     }
     let mut view = view_after(&changes);
     switch(&mut view);
-    // The bounds within which a store that has finished this many migrations has all keys.
+    // Migration 3 has extended `r0` to `b..m`, and migration 4 is extending it to `b..x`.
+    // `complete` returns the bounds within which a backup of `r0` has all keys, given its last
+    // migration.
     let complete = |last_finished| view.map.complete_bounds(&range(&view, "r0"), last_finished);
-    assert_eq!(
-        [2, 3, 4].map(complete),
-        [None, bounds("b", "m"), bounds("b", "x")]
-    );
+    // The map no longer knows which keys migration 3 brought in, so any of them may be missing.
+    assert_eq!(complete(2), None);
+    assert_eq!(complete(3), bounds("b", "m"));
+    assert_eq!(complete(4), bounds("b", "x"));
 }

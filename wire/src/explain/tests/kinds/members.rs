@@ -43,8 +43,9 @@ pub fn membership_kinds() -> Vec<Kind> {
             why: Abort::CalledOff(peer),
         },
         Kind::MembershipCommitted { id: id(4, 9) },
-        // A removed node requests votes, and the leader notifies it (`told`) or gives up.
+        // A removed node requests a vote, so the leader replicates the removal to that node.
         Kind::MetOutsider { peer },
+        // The leader stops doing so, whether or not the node has learned of its removal (`told`).
         Kind::Parted { peer, told: true },
         Kind::Parted { peer, told: false },
     ];
@@ -62,8 +63,8 @@ pub fn membership_kinds() -> Vec<Kind> {
     kinds
 }
 
-/// One event for each autopilot rule. A node is `silent` while unreachable, and `steady` while it
-/// keeps up.
+/// One event for each autopilot rule. `silent` is how long a node has been unreachable, and
+/// `steady` is how long a learner has kept up with the leader.
 fn decisions() -> Vec<Kind> {
     let learner = NodeId(4);
     let dead = NodeId(2);
