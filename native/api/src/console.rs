@@ -45,7 +45,8 @@ pub(crate) fn credentials(group: &GroupHandle, caller: &Caller, request: &Header
     match caller {
         Caller::Anonymous => HeaderMap::new(),
         Caller::User(..) => proxy_headers(request),
-        // Only this node knows that the supervisor is root.
+        // The supervisor (`raftwerk play`) is root on this node, but its key is not passed on. So
+        // present a token for the root user instead.
         Caller::Supervisor => {
             let token = group.proxy_token(&group.node.settings().access.root());
             HeaderMap::from_iter(token.map(|token| (header::AUTHORIZATION, token)))

@@ -357,7 +357,8 @@ impl listener::Protocols for Api {
 #[derive(Clone)]
 struct HttpCall {
     caller: Caller,
-    /// See [`group::RequestContext::unconfirmed_settings`].
+    /// The revision of the settings (users and roles) that identified the caller, if they may be
+    /// outdated.
     unconfirmed: Option<u64>,
     /// Set if the request was authenticated by a lease token.
     lease_token: Option<lease_token::LeaseToken>,
@@ -385,7 +386,7 @@ impl HttpCall {
             remote: parts.extensions.remove(),
             unconfirmed: parts
                 .extensions
-                .get::<checks::Unconfirmed>()
+                .get::<checks::UnconfirmedSettings>()
                 .map(|unconfirmed| unconfirmed.0),
             method: parts.method,
             target,
@@ -446,6 +447,7 @@ async fn peer(
             () = reached(main.node.phases.clone(), ShutdownPhase::Stopped) => {}
         }
     });
+    // Tell the peer this node's feature level, and whether authentication is enabled.
     peers.levels.add_to(response.headers_mut());
     Ok(response)
 }
@@ -486,7 +488,8 @@ fn json<T: serde::Serialize>(status: StatusCode, value: &T) -> Response<Body> {
     encoded_json(status, serde_json::to_vec(value))
 }
 
-/// A JSON response whose size is known only after encoding. The caller must limit its concurrency.
+/// A JSON response that may be large. Its memory is reserved only after encoding, when the size is
+/// known, so the caller must limit how many run at once.
 async fn large_json(value: impl serde::Serialize) -> HttpResult {
     let text = serde_json::to_vec(&value);
     let bytes = text.as_ref().map_or(0, Vec::len);

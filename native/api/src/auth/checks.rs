@@ -1,11 +1,12 @@
 //! Authenticates HTTP requests, and decides who may use each route.
 //! Routes not listed in [`required_access`] require root.
 //!
-//! Settings must be current. Single-key requests and transactions confirm that as they execute
-//! (`service`), and other requests first read `main` ([`settings_path`]). Only stale reads, and diagnostics
-//! at a node that cannot reach `main`, use the local settings, unless newer ones are known to exist.
-//! A node that has not yet learned that authentication is enabled admits everybody, so reads are checked
-//! afterwards and the leader rejects anonymous writes.
+//! The settings, which hold the users and roles, must be current. Single-key requests and
+//! transactions confirm that as they execute (`service`), and other requests first read `main`
+//! ([`settings_read_path`]). Only stale reads, and diagnostics at a node that cannot reach `main`,
+//! use the local settings, unless newer ones are known to exist. A node that has not yet learned
+//! that authentication is enabled admits everybody, so reads are checked afterwards and the leader
+//! rejects anonymous writes.
 
 use crate::auth::login::{Authenticator, Credentials, supervisor};
 use crate::service::group::{GroupHandle, RequestContext};
@@ -64,26 +65,30 @@ fn required_access(path: &str, remote: Option<&Remote>) -> RequiredAccess {
     }
 }
 
-/// A request extension: see [`RequestContext::unconfirmed_settings`](crate::service::group::RequestContext::unconfirmed_settings).
+/// A request extension that holds the revision of the settings (users and roles) by which this node
+/// identified the caller. Those settings may be outdated, so the request checks the revision as it
+/// executes.
 #[derive(Clone, Copy)]
-pub(crate) struct Unconfirmed(pub u64);
+pub(crate) struct UnconfirmedSettings(pub u64);
 
-/// Whether the request's own read or write will detect that this node's users and roles are
-/// outdated, which saves a quorum read beforehand. A session write is excluded because it is
-/// retried across elections, and a new leader cannot confirm them at first.
-fn confirms_settings(request: &Parts) -> bool {
+/// Whether executing the request will itself reveal that this node's users and roles are outdated.
+/// Such a request need not wait for a quorum read of them first.
+///
+/// A write in a client session is excluded. It is retried across elections, and a newly elected
+/// leader cannot tell at first whether the users and roles are current.
+fn detects_outdated_settings(request: &Parts) -> bool {
     let (path, query) = (request.uri.path(), request.uri.query().unwrap_or_default());
     // A query with `%` is excluded, because percent-encoding could hide `read=stale` or `node`.
     (path.starts_with("/v1/kv/") || path == "/v1/txn")
         && !request.headers.contains_key(HEADER_SESSION)
-        && settings_path(request) == Some(ReadPath::Follower)
+        && settings_read_path(request) == Some(ReadPath::Follower)
         && !query.contains("node=")
         && !query.contains('%')
 }
 
 /// The kind of read that brings the cluster settings (users and roles) up to date before a request
-/// is admitted. `None` if the request must also work on an isolated node.
-fn settings_path(request: &Parts) -> Option<ReadPath> {
+/// is admitted. `None` for diagnostics and stale reads, which must also work on an isolated node.
+fn settings_read_path(request: &Parts) -> Option<ReadPath> {
     let has = |parameter| has_parameter(request, parameter);
     match request.uri.path() {
         "/" | "/index.html" | "/v1/chaos" | "/v1/cluster" | "/v1/observe" | "/v1/past" => None,
@@ -113,7 +118,8 @@ pub(crate) fn acts_as_node(request: &Request<Body>) -> bool {
     request.method() == Method::POST && PATHS.contains(&request.uri().path())
 }
 
-/// The headers with which another node accepts the user of an admitted request.
+/// The headers that authenticate the same user when this node calls another node. By now,
+/// [`Users::authenticate`] has replaced the client's credentials with a token.
 pub(crate) fn proxy_headers(request: &HeaderMap) -> HeaderMap {
     let token = request.get(header::AUTHORIZATION).cloned();
     HeaderMap::from_iter(token.map(|token| (header::AUTHORIZATION, token)))
@@ -151,8 +157,11 @@ impl Users {
         self.logins.token(&self.node.settings().access, &caller)
     }
 
-    /// Checks a request, adds its [`Caller`] as an extension, and replaces its credentials by a token:
-    /// a certificate cannot be passed on, and a password should not.
+    /// Identifies the sender of a request, checks that it may use the route, and adds its
+    /// [`Caller`] as an extension.
+    ///
+    /// Usually it also replaces the credentials with a token, in case the request is proxied to
+    /// another node. A certificate cannot be passed on, and a password should not be.
     pub(crate) async fn authenticate(
         &self,
         request: Request<Body>,
@@ -162,21 +171,24 @@ impl Users {
         let required_access = required_access(request.uri.path(), remote);
         if supervisor::is_from_supervisor(&request.headers) {
             request.extensions.insert(Caller::Supervisor);
-        } else if confirms_settings(&request)
-            // The fast path: the local settings decide, and the request confirms them as it runs.
+        } else if detects_outdated_settings(&request)
+            // Fast path: identify the caller by this node's copy of the users and roles, and leave
+            // the credentials in the request. If execution shows that the copy was outdated, the
+            // caller is identified again.
             && let Some((caller, revision)) =
                 self.recognize(credentials(request.uri.path(), &request.headers, remote))
         {
             request.extensions.insert(caller);
-            request.extensions.insert(Unconfirmed(revision));
+            request.extensions.insert(UnconfirmedSettings(revision));
         } else if required_access != RequiredAccess::Public {
-            match settings_path(&request) {
+            match settings_read_path(&request) {
                 Some(path) => self.main.read_settings(RequestContext::NODE, path).await?,
                 None => self.refresh_if_reachable(&request).await?,
             }
             let presented = credentials(request.uri.path(), &request.headers, remote);
             let settings = self.node.settings();
-            // A lease token stays in the request, because a relay token would allow more.
+            // A lease token allows only a few requests about one lease. Leave it in the request,
+            // because the replacement token below would carry all of the user's permissions.
             if let Some((caller, scope)) = presented.lease_token(&settings.access)
                 && scope.admits(&request.method, &request.uri)
             {
@@ -194,7 +206,8 @@ impl Users {
         Ok(Request::from_parts(request, body))
     }
 
-    /// Updates the settings for a request that must also work on an isolated node.
+    /// Updates the settings (users and roles) for a request that must also work on an isolated
+    /// node. The update is best effort, unless this node already knows that newer settings exist.
     async fn refresh_if_reachable(&self, request: &Parts) -> Result<(), ApiError> {
         let has_leader = self.main.leader.borrow().leader.is_some();
         if has_leader && !has_parameter(request, "read=stale") {
@@ -207,8 +220,9 @@ impl Users {
         self.main.refresh_settings_if_stale().await
     }
 
-    /// Identifies a caller by the local settings, and returns their revision. After `None`, update the
-    /// settings and use [`Users::identify`].
+    /// Identifies a caller without waiting: by this node's copy of the settings, and without
+    /// hashing a password. Also returns the revision of that copy. If the result is `None`, update
+    /// the settings and use [`Users::identify`].
     pub(crate) fn recognize(&self, presented: Credentials) -> Option<(Caller, u64)> {
         let settings = self.node.settings();
         if !settings.access.enabled || self.node.local_settings.is_behind() {
@@ -242,8 +256,8 @@ impl Users {
 pub(crate) fn credentials(path: &str, headers: &HeaderMap, remote: Option<&Remote>) -> Credentials {
     let header = headers.get(header::AUTHORIZATION);
     let is_join_request = path == "/v1/cluster/members" && !headers.contains_key(HEADER_FORWARDED);
-    // A node's certificate counts as root only when it joins. Its other requests are made for
-    // clients, which must not gain its permissions.
+    // A node's certificate counts as root only for its request to join the cluster. A node makes
+    // its other requests on behalf of clients, and those must not become root.
     let name = remote.and_then(|remote| {
         if remote.is_node {
             is_join_request.then_some(ROOT)

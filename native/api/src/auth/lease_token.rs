@@ -16,7 +16,11 @@ use raftwerk_kv::{Keys, Range};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::problem::ErrorKind;
 
-/// The most tildes in a contender's key. A contender adds them to get past a split within its queue.
+/// The maximum number of tildes in a contender's key.
+///
+/// Each client that holds or waits for the lock `job` (a contender) creates the key `job/LEASE`,
+/// with its lease ID in hex. If the prefix `job/` is split between ranges (shards), new contenders
+/// use `job/~LEASE`, `job/~~LEASE` and so on, which sort into the last of those ranges.
 const MAX_TILDES: usize = 8;
 
 /// The scope of a lease token, with the lease's ID.
@@ -47,9 +51,12 @@ impl LeaseToken {
             matches!(name, Some([.., b'/' | b'~']))
         };
         match (self, uri.query()) {
+            // POST renews the lease.
             (LeaseToken::Renewal(_), None) => is_lease && method == Method::POST,
             (LeaseToken::Renewal(_), Some(_)) => false,
+            // Any request on the lease itself, or a read or delete of the lease's contender key.
             (LeaseToken::Holder(_), None) => is_lease || (method != Method::PUT && is_contender()),
+            // A list of the contenders.
             (LeaseToken::Holder(_), Some(query)) => {
                 path == "/v1/kv" && QueryParams::parse(query, &["prefix", "limit", "next"]).is_ok()
             }

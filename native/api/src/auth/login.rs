@@ -84,7 +84,8 @@ impl Credentials {
             // The expiry is ignored, because a stream may stay open for longer than its token
             // lasts.
             Credentials::Token(token) => {
-                // The suffix is cheaper to check than the signature.
+                // Only a proxy token survives. Look for its marker first, which is cheaper than
+                // verifying the signature.
                 token.contains(".proxy.")
                     && matches!(
                         secrets::read_token(access, token),
@@ -114,10 +115,12 @@ impl Credentials {
 pub(crate) struct Authenticator {
     /// The token lifetime.
     pub seconds: u64,
-    /// Maps accepted credentials, combined with the signing secret, to their user and cache expiry.
-    recent: Mutex<HashMap<String, (Caller, u128)>>,
-    /// Signatures of rejected passwords. Each includes the user's password revision, so that a
-    /// password change invalidates it.
+    /// The recently accepted tokens and passwords, each with its user and the time at which the
+    /// cache entry expires. Every key depends on the signing secret, so a new secret invalidates
+    /// all entries.
+    accepted: Mutex<HashMap<String, (Caller, u128)>>,
+    /// The rejected passwords: each one's [`password_key`], and the revision at which the user's
+    /// real password was set. After a password change, the old entries no longer match.
     rejected: Mutex<HashSet<(String, u64)>>,
 }
 
@@ -127,7 +130,7 @@ impl Authenticator {
     pub fn new(seconds: Option<u64>) -> Authenticator {
         Authenticator {
             seconds: seconds.unwrap_or(TOKEN_SECONDS),
-            recent: Mutex::default(),
+            accepted: Mutex::default(),
             rejected: Mutex::default(),
         }
     }
@@ -173,8 +176,9 @@ impl Authenticator {
     }
 
     fn check_token(&self, access: &Access, token: &str) -> Result<Caller, AccessError> {
-        // The cache key includes the signing secret, so a new secret invalidates it. Unlike a
-        // password, a token is stored unhashed: anyone who can read the secret can forge it anyway.
+        // The cache key includes the signing secret, so a new secret invalidates the entry. Unlike
+        // a password, a token is cached unhashed: anyone who can read this process's memory has the
+        // secret, and can forge tokens anyway.
         let key = BASE64_STANDARD.encode(access.secret.0) + token;
         if let Some(caller) = self.cache_lookup(access, &key) {
             return Ok(caller);
@@ -209,8 +213,12 @@ impl Authenticator {
         token(access, caller, expiry, Purpose::Lease(scope)).ok()
     }
 
-    /// A token with which this node proxies a new request. A node that knows of a password change
-    /// rejects it, just as it would reject the client's own credentials.
+    /// The token that replaces a client's `credentials` when this node passes a new request on to
+    /// another node.
+    ///
+    /// A password change invalidates it only if it also invalidates those credentials. For example,
+    /// if the client sent a password and the other node knows that this password has changed, that
+    /// node rejects the token.
     ///
     /// # Errors
     /// As for [`Authenticator::token`].
@@ -222,10 +230,11 @@ impl Authenticator {
         if credentials.survive_password_change(access) {
             return Authenticator::proxy_token(access, caller);
         }
-        token(access, caller, period_end(), Purpose::Login)
+        token(access, caller, node_token_expiry(), Purpose::Login)
     }
 
-    /// A token with which this node continues a user's running work at another node.
+    /// A token that stays valid when the user's password changes. This node uses it to continue
+    /// work that has already been admitted, such as an open watch, at another node.
     ///
     /// # Errors
     /// As for [`Authenticator::token`].
@@ -233,7 +242,7 @@ impl Authenticator {
         token(
             access,
             &access.refreshed(caller),
-            period_end(),
+            node_token_expiry(),
             Purpose::Proxy,
         )
     }
@@ -251,7 +260,7 @@ impl Authenticator {
         }
         let user = access.users.get(&name).cloned().unwrap_or_default();
         // `since` is the revision at which the user's password was set.
-        let attempt = (key, user.since);
+        let attempt = (key.clone(), user.since);
         let rejected = || self.rejected.lock().unwrap_or_else(PoisonError::into_inner);
         if rejected().contains(&attempt) {
             tokio::time::sleep(WRONG_PASSWORD_DELAY).await;
@@ -259,17 +268,19 @@ impl Authenticator {
         }
         let permit = HASHING.acquire(from, &name).await?;
         // Another request may have verified the same password while this one waited.
-        if let Some(caller) = self.cache_lookup(access, &attempt.0) {
+        if let Some(caller) = self.cache_lookup(access, &key) {
             return Ok(caller);
         }
         if rejected().contains(&attempt) {
             return Err(AccessError::BadPassword);
         }
+        // Without a password to compare with, check a decoy hash. That takes the usual time, and so
+        // does not reveal whether the user exists.
         let password = user.password.unwrap_or_else(secrets::decoy);
         let (matches, _permit) =
             hash(permit, move || secrets::matches(&password, &plaintext)).await?;
         if matches {
-            return Ok(self.cache_insert(attempt.0, Caller::User(name, user.since)));
+            return Ok(self.cache_insert(key, Caller::User(name, user.since)));
         }
         let mut rejected = rejected();
         if rejected.len() >= CACHE_CAPACITY {
@@ -281,21 +292,23 @@ impl Authenticator {
 
     /// Looks up cached credentials, and extends their expiry.
     fn cache_lookup(&self, access: &Access, key: &str) -> Option<Caller> {
-        let mut recent = self.lock();
-        let (caller, expiry) = recent.get_mut(key).filter(|(_, expiry)| now() < *expiry)?;
+        let mut accepted = self.lock();
+        let (caller, expiry) = accepted
+            .get_mut(key)
+            .filter(|(_, expiry)| now() < *expiry)?;
         access.has_current_password(caller).then_some(())?;
         *expiry = self.next_expiry();
         Some(caller.clone())
     }
 
     fn cache_insert(&self, key: String, caller: Caller) -> Caller {
-        let mut recent = self.lock();
+        let mut accepted = self.lock();
         let now = now();
-        if recent.len() >= CACHE_CAPACITY {
-            recent.retain(|_, (_, expiry)| now < *expiry);
+        if accepted.len() >= CACHE_CAPACITY {
+            accepted.retain(|_, (_, expiry)| now < *expiry);
         }
-        if recent.len() < CACHE_CAPACITY {
-            recent.insert(key, (caller.clone(), self.next_expiry()));
+        if accepted.len() < CACHE_CAPACITY {
+            accepted.insert(key, (caller.clone(), self.next_expiry()));
         }
         caller
     }
@@ -305,7 +318,7 @@ impl Authenticator {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<String, (Caller, u128)>> {
-        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
+        self.accepted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -314,7 +327,8 @@ impl Authenticator {
 /// # Errors
 /// The hashing queue is full.
 pub(crate) async fn hash_password(text: String) -> Result<Password, AccessError> {
-    // Only root sets passwords, so use a queue that clients logging in do not share.
+    // Only root sets passwords. Pass no address and no user name, so that this does not wait in the
+    // queue of any client that is logging in.
     let permit = HASHING.acquire(None, "").await?;
     Ok(hash(permit, move || secrets::new_password(&text)).await?.0)
 }
@@ -337,9 +351,10 @@ fn valid_token(access: &Access, token: &str) -> Option<(Caller, Purpose)> {
     (now() < expiry && access.permissions(&caller).is_ok()).then_some((caller, purpose))
 }
 
-/// The expiry of a node-to-node token. It is rounded up, so that the receiver caches only one per
-/// period.
-fn period_end() -> u128 {
+/// The expiry of a token that one node sends to another: between one and two default lifetimes from
+/// now. Rounding it makes a user's tokens identical for a whole period, so that they take up only
+/// one entry in the receiver's cache.
+fn node_token_expiry() -> u128 {
     let period = u128::from(TOKEN_SECONDS) * 1_000;
     now().next_multiple_of(period) + period
 }
@@ -350,8 +365,9 @@ async fn hash<T: Send + 'static>(
     permit: Permit,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<(T, Permit), AccessError> {
-    // Low-priority threads starve on a busy host, and logins would time out. The caller may be on one, and
-    // new threads inherit its priority, so go through a task.
+    // The caller may be running on a low-priority thread, and a blocking thread started from there
+    // would inherit that priority. On a busy host it would starve, and logins would time out. So
+    // start the blocking thread from a new task, which runs at normal priority.
     let task = tokio::spawn(async { tokio::task::spawn_blocking(move || (work(), permit)).await });
     task.await
         .and_then(|done| done)
@@ -366,6 +382,7 @@ fn now() -> u128 {
         .as_millis()
 }
 
+/// The cache key for a user name and password. It is an HMAC, so the cache holds no plaintext.
 fn password_key(access: &Access, name: &str, text: &str) -> String {
     secrets::sign(&access.secret, &format!("password {name:?} {text}"))
 }

@@ -25,6 +25,7 @@ pub enum Visit {
 }
 
 impl Visit {
+    /// Returns `None` unless the request is for the console's page and accepts HTML.
     pub fn of(request: &Request<Body>) -> Option<Visit> {
         if !is_console(request) {
             return None;
@@ -51,12 +52,16 @@ fn has_flag(request: &Request<Body>, name: &str) -> bool {
     parameters.any(|parameter| parameter.trim_end_matches('=') == name)
 }
 
-/// Whether to respond with 401 instead of 403. A browser that is already identified, for example by a
-/// client certificate, sends a new password only after a challenge.
+/// Whether to respond with 401 instead of 403. A browser that is already identified, for example by
+/// a client certificate, sends a new password only after such a challenge.
+///
+/// `?prompt` is requested in two ways. A navigation is always challenged, so that the browser shows
+/// its password dialog. The sign-in form's script is challenged only until it has sent a password.
+/// After that it needs to see the 403, to report that this user is denied.
 pub fn wants_challenge(request: &Request<Body>) -> bool {
-    is_console(request)
-        && has_flag(request, "prompt")
-        && (Visit::of(request).is_some() || !request.headers().contains_key(header::AUTHORIZATION))
+    let is_navigation = Visit::of(request).is_some();
+    let has_credentials = request.headers().contains_key(header::AUTHORIZATION);
+    is_console(request) && has_flag(request, "prompt") && (is_navigation || !has_credentials)
 }
 
 /// Renders an error as a page with the same status.
@@ -65,23 +70,37 @@ pub fn error_page(error: &ApiError) -> Response {
     let status = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let page = match status {
         StatusCode::UNAUTHORIZED => page(
-            "form",
+            /* mode */ "form",
             "Sign in",
             "Any user can browse their own keys. The cluster views require the root role.",
         ),
         StatusCode::FORBIDDEN if error.kind() != ErrorKind::ForeignHost => {
-            page("form", "Access denied", "Sign in as a different user.")
+            page(
+                /* mode */ "form",
+                "Access denied",
+                "Sign in as a different user.",
+            )
         }
-        _ => page("error", "The console is unavailable", &problem.detail),
+        _ => page(
+            /* mode */ "error",
+            "The console is unavailable",
+            &problem.detail,
+        ),
     };
     (status, page).into_response()
 }
 
 pub fn sign_out_page() -> Response {
-    page("sign-out", "Signing out", "Clearing the cached password.")
+    page(
+        /* mode */ "sign-out",
+        "Signing out",
+        "Clearing the cached password.",
+    )
 }
 
-fn page(state: &str, title: &str, message: &str) -> Response {
+/// Fills in the HTML template. `mode` is `form` to show the sign-in form, `sign-out` to run the
+/// sign-out script, or `error` to show only the message.
+fn page(mode: &str, title: &str, message: &str) -> Response {
     let script = BASE64_STANDARD.encode(digest(&SHA256, SCRIPT.as_bytes()));
     let policy = format!(
         "default-src 'none'; script-src 'sha256-{script}'; style-src 'unsafe-inline'; img-src data:; \
@@ -89,7 +108,7 @@ fn page(state: &str, title: &str, message: &str) -> Response {
     );
     // The message can quote the request, so it is escaped and inserted last.
     let html = PAGE
-        .replace("{state}", state)
+        .replace("{state}", mode)
         .replace("{title}", title)
         .replace("{script}", SCRIPT)
         .replace(

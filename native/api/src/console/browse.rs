@@ -77,7 +77,8 @@ pub async fn browse(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
     }
 }
 
-/// Browses every group that has keys with the prefix.
+/// Browses every Raft group that has keys with the prefix, and merges their pages. `path` is the
+/// read consistency, or `None` for a stale read.
 struct Search {
     path: Option<ReadPath>,
     listing: Listing,
@@ -115,8 +116,8 @@ impl Operation for Search {
             let (page, served) = self.page(&group, cx.origin).await?.split();
             return Ok((page, Some((group, served))));
         }
-        // A plain list can skip ranges beyond the page, but here every range adds to the key
-        // counts.
+        // `GET /v1/kv` skips the ranges that lie beyond the end of the page. Here every range must
+        // be read, because the page also reports how many keys have the prefix.
         let part = |name: String| async move {
             let (group, origin) = cx.group_to_read(&name).await?;
             Ok::<_, ApiError>((name, self.page(&group, origin).await?.result))
@@ -135,7 +136,10 @@ impl Operation for Search {
             let (name, page) = part?;
             merged.merge(name, page, self.listing.limit);
         }
-        cx.check_same_groups(&keys, self.path.is_some(), &group_names)
+        // Start over if keys have moved to another group meanwhile, because the page would miss
+        // them.
+        let linearizable = self.path.is_some();
+        cx.check_same_groups(&keys, linearizable, &group_names)
             .await?;
         Ok((merged, None))
     }
@@ -176,6 +180,7 @@ pub async fn page(
     } = request;
     let size = |page: &BrowsePage| bodies::json_bound(&page.items);
     scan_copy(group, origin, path, &keys, size, || {
+        // With authentication, list only the parts of `keys` that the user may read.
         let mut readable = vec![keys.clone()];
         let mut restricted = false;
         group.node.authorize(origin.caller, |permissions| {
@@ -300,7 +305,8 @@ where
     let done = background::run(move || (found.map(|store| work(&store)), permit));
     let (found, _permit) = done.await.map_err(|_| ApiError::stopping())?;
     // Keep the permit until memory for the response is available. Otherwise new scans would start
-    // and accumulate pages that cannot be sent.
+    // and accumulate pages that cannot be sent. This only waits for the memory: the response
+    // reserves it later.
     let bytes = size(&found.result).min(LIST_BYTES);
     drop(response::allocate(bytes).await?);
     Ok(found)

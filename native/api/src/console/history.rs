@@ -47,14 +47,15 @@ pub(crate) async fn history_handler(
     let end = Timestamp::now();
     let mut local_items = main.local().observer.history(end.clock, window);
     let credentials = credentials(&main, &call.caller, &call.headers);
-    let others = collect_recordings(&main, &credentials, &others, window);
-    let (others, current) = join(others, super::observe::opening(&main, &console)).await;
-    // A recording ends with the current state.
+    let collecting = collect_recordings(&main, &credentials, &others, window);
+    let (recordings, current) =
+        join(collecting, super::observe::opening_reports(&main, &console)).await;
+    // A recording ends with the current state, whose age is 0.
     for kind in current {
         let report = Box::new(main.local().observer.unnumbered_report(kind));
         local_items.push((0, Arc::new(SupervisorEvent::Node(report))));
     }
-    let mut items = Vec::from_iter(others.into_iter().flat_map(|recording| recording.items));
+    let mut items = Vec::from_iter(recordings.into_iter().flat_map(|recording| recording.items));
     let cluster = main.node.cluster.clone();
     let text = background::run(move || {
         items.extend(sort_by_time(local_items));
@@ -77,6 +78,7 @@ pub fn parse_window(query: &str) -> Result<Option<Window>, ApiError> {
     )?)
 }
 
+/// Converts the parameters, which are in milliseconds, to a window in microseconds.
 fn window(query: &QueryParams) -> Result<Option<Window>, ApiError> {
     match (query.number("max_age_ms")?, query.number("min_age_ms")?) {
         (None, None) => Ok(None),
@@ -108,13 +110,14 @@ async fn collect_recordings(
         let min = min_age / 1_000;
         let target = format!("{FULL_HISTORY}&max_age_ms={max}&min_age_ms={min}");
         recordings = collect(main, credentials, nodes, &target, HISTORY_TIMEOUT, decode).await;
-        // Releases up to 0.4.0 reject these parameters, so ask the nodes that failed for their full
-        // history.
+        // Releases up to 0.4.0 reject these parameters, so ask the nodes that failed again, for
+        // their full history. `recordings` has one entry per node, in order.
         let mut responses = recordings.iter();
         nodes_to_ask.retain(|_| responses.next().is_some_and(Option::is_none));
     }
-    // An item's age counts back from its node's response. The nodes below are asked `delay` later
-    // than the others, so their ages are reduced by that much to line up.
+    // Each node reports an item's age as of its own response. The second round of requests starts
+    // `delay` microseconds after the first, so the same moment appears that much older in its
+    // responses. The loop below subtracts `delay` to line the two rounds up.
     let delay = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
     let mut full_recordings = collect(
         main,
@@ -159,8 +162,9 @@ pub fn encode(
     serde_json::to_vec(&recording).unwrap_or_default()
 }
 
-/// Wraps an encoded recording in a response for `raftwerk play`. Its routes bypass the node's
-/// transport layer, so the response is charged to the memory budget here.
+/// Wraps an encoded recording in a response for `raftwerk play`, which runs a local cluster. Its
+/// routes do not pass through a node's middleware, so the response is charged to the memory budget
+/// here.
 pub async fn respond(text: Vec<u8>) -> HttpResult {
     response::charge(
         encoded_json(StatusCode::OK, Ok(text)),

@@ -59,7 +59,10 @@ pub async fn observe(
         }
     };
     let name = query.bytes("range").unwrap_or(MAIN.as_bytes());
+    // In a range (shard), `node` is the ID of a replica instead of a node.
     let member = query.number("node")?;
+    // Pass `forwarded`, so that a local replica can be observed even while it is being added or
+    // removed.
     let group = groups.named(name, /* forwarded */ true).await?;
     let node = observed_node(&group, member)?;
     if node != group.node.id {
@@ -81,7 +84,9 @@ pub async fn observe(
     }))
 }
 
-/// Sends the opening items, and then every new item and view until the subscriber disconnects.
+/// Sends the opening reports, and then streams until the subscriber disconnects. The stream has two
+/// sources: numbered items, such as Raft events and messages, and views, which are snapshots of the
+/// replica's state. `after` is the number of the last item that the subscriber has received.
 async fn stream(
     group: &GroupHandle,
     console: &Console,
@@ -94,9 +99,10 @@ async fn stream(
     };
     // Fix the position before taking the view, so that anything the view misses follows as an item.
     let mut position = after.unwrap_or_else(|| observer.newest());
-    for kind in opening(group, console).await {
+    for kind in opening_reports(group, console).await {
         feed(&mut subscriber, &observer.unnumbered_report(kind)).await?;
     }
+    // Tell a resuming subscriber about the items that are no longer retained.
     if let ItemsAfter::Gap { from, to: last } = observer.after(position) {
         let gap = ReportKind::Gap { from, to: last };
         feed(&mut subscriber, &observer.unnumbered_report(gap)).await?;
@@ -147,8 +153,9 @@ fn observed_members(group: &GroupHandle) -> Vec<(u64, String)> {
         .collect()
 }
 
-/// The items that open a stream: the hello, the full state, and the cut links.
-pub(crate) async fn opening(group: &GroupHandle, console: &Console) -> Vec<ReportKind> {
+/// The reports that open a stream: the hello, a view of the replica's state, and the links that
+/// fault injection has cut.
+pub(crate) async fn opening_reports(group: &GroupHandle, console: &Console) -> Vec<ReportKind> {
     let mut kinds = vec![ReportKind::Hello {
         protocol: PROTOCOL,
         cluster: group.node.cluster.clone(),

@@ -94,6 +94,7 @@ async fn dial(
     };
     let mut query = Vec::from_iter(position.query());
     if let Some(range) = group.node.settings().ranges.group(group.number()) {
+        // For a range, the `node` parameter takes a replica ID.
         let replica = range.replica_on(node).map_or(0, |replica| replica.id);
         query.push(format!("range={}&node={replica}", range.name));
     }
@@ -176,7 +177,8 @@ async fn copy(upstream: &mut Upstream, mut subscriber: Subscriber<'_>) -> Result
         tokio::select! {
             item = upstream.next() => match item {
                 Some(Ok(Message::Text(text))) => {
-                    subscriber.feed(|| clock_offset.label(&text), || text.as_str().into()).await?;
+                    let class_and_time = || clock_offset.class_and_time(&text);
+                    subscriber.feed(class_and_time, || text.as_str().into()).await?;
                     // Messages that arrived together are flushed together.
                     let next = upstream.as_mut().peek().now_or_never();
                     if matches!(next, Some(Some(Ok(Message::Text(_))))) {
@@ -196,15 +198,15 @@ async fn copy(upstream: &mut Upstream, mut subscriber: Subscriber<'_>) -> Result
     }
 }
 
-/// A lower bound on how far the local clock is ahead of the other node's, and the local time of
-/// that estimate.
+/// An estimate of how many microseconds the local clock is ahead of the other node's, and the local
+/// time of that estimate.
 #[derive(Default)]
 struct ClockOffset(Option<(i128, u64)>);
 
 impl ClockOffset {
     /// Parses a relayed report. Returns its sampling class, and its creation time converted to the
     /// local clock.
-    fn label(&mut self, text: &str) -> (Class, u64) {
+    fn class_and_time(&mut self, text: &str) -> (Class, u64) {
         let now = clock::now().0;
         let Ok(report) = serde_json::from_str::<Report>(text) else {
             // The report is probably from a newer version. Treat it as routine, so that a few such
@@ -212,8 +214,9 @@ impl ClockOffset {
             return (Class::Routine(0), now);
         };
         let observed = i128::from(now) - i128::from(report.clock);
-        // `observed` is the true offset plus the network delay, so keep the minimum. The previous
-        // minimum may rise by 1% of the elapsed time, which covers clock drift.
+        // `observed` is the true offset plus the network delay, so the lowest observation is the
+        // best estimate. To follow clock drift, the previous estimate may rise by 1% of the time
+        // since it was made.
         let drifted =
             |(offset, measured_at): (i128, u64)| offset + i128::from((now - measured_at) / 100);
         let offset = self.0.map_or(observed, drifted).min(observed);

@@ -58,11 +58,14 @@ pub async fn cluster_stats_handler(
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let _permit = permit(&PERMITS)?;
     let wanted = wanted_seconds(&call)?;
+    // `None` if the caller may not see the names of keys and users. It then gets only the numbers.
     let viewer = sampler.viewer(&call).await;
-    // Fetch enough samples for the rates, with a margin for the omitted newest seconds.
+    let may_see_names = viewer.is_some();
+    // Fetch enough samples to average the request rates. The newest two seconds may be cut off
+    // below, because not every node has recorded them yet.
     let fetched_seconds = wanted.max(RATE_SECONDS as u64) + 2;
     // Fix the end of the charts first, so that waiting for an unresponsive node does not move it.
-    let end = Timestamp::now().date.saturating_sub(SAMPLE_DELAY_MS) / 1_000;
+    let end_second = Timestamp::now().date.saturating_sub(SAMPLE_DELAY_MS) / 1_000;
     let status = sampler.groups.main.status().await?;
     let settings = sampler.node.settings();
     let members = status.members.iter().map(|member| member.id);
@@ -80,7 +83,7 @@ pub async fn cluster_stats_handler(
         NodeStats::decode,
     );
     let (local, collected) = join(
-        sampler.local_stats(fetched_seconds, viewer.is_some()),
+        sampler.local_stats(fetched_seconds, may_see_names),
         collected,
     )
     .await;
@@ -92,7 +95,7 @@ pub async fn cluster_stats_handler(
     }
     let mut local = local?;
     // Every node has a replica of `main`, so its leases are listed even without a leader.
-    if viewer.is_some() {
+    if may_see_names {
         node_stats::add_leases(&sampler.groups.main, &mut local).await;
     }
     all_stats.push(local);
@@ -100,13 +103,13 @@ pub async fn cluster_stats_handler(
 
     let mut metrics = ClusterMetrics {
         taken: Timestamp::now().date,
-        hidden: viewer.is_none(),
+        hidden: !may_see_names,
         cluster: Some(sampler.node.cluster.clone()),
         user: match &viewer {
             Some(Caller::User(name, _)) => Some(name.clone()),
             _ => None,
         },
-        ..from_settings(&settings, viewer.is_some())
+        ..from_settings(&settings, may_see_names)
     };
     let voters = status
         .members
@@ -116,7 +119,8 @@ pub async fn cluster_stats_handler(
     health::assess_nodes(&mut metrics, &all_stats, &voters, status.leader);
     let mut samples = Vec::new();
     for mut stats in all_stats {
-        // The console already reports the unresponsive node, which explains these problems.
+        // If a node is down, every other node reports that it cannot reach a peer. Drop those
+        // duplicates, because the unresponsive node is already a problem of its own.
         let problems = &mut stats.node.problems;
         problems.retain(|problem| !(has_unresponsive_node && problem.kind == PEER_UNREACHABLE));
         add_lists(&mut metrics, &stats);
@@ -124,13 +128,14 @@ pub async fn cluster_stats_handler(
         let url = sampler.node.url(stats.node.id).unwrap_or_default();
         metrics.nodes.push(NodeMetrics { url, ..stats.node });
     }
-    samples.retain(|sample| sample.at < end);
+    samples.retain(|sample| sample.at < end_second);
     let mut samples = by_second(samples);
     metrics.ranges = sampler.range_metrics(&settings, &samples);
     let view = raftwerk_wire::ranges::RangesView::clone(&sampler.node.handle.view());
+    // Describe what is wrong with each range, and then turn that into health problems.
     metrics.advise(&view, SNAPSHOT_BYTES);
     health::assess_ranges(&mut metrics);
-    let samples = samples.split_off(&end.saturating_sub(wanted));
+    let samples = samples.split_off(&end_second.saturating_sub(wanted));
     metrics.seconds = seconds(&samples);
     large_json(metrics).await
 }
@@ -146,12 +151,12 @@ fn wanted_seconds(call: &HttpCall) -> Result<u64, ApiError> {
     Ok(wanted.map_or(HISTORY_SECONDS, |wanted| wanted.min(HISTORY_SECONDS)))
 }
 
-/// Alarms and users, which every node knows.
-fn from_settings(settings: &Settings, is_root: bool) -> ClusterMetrics {
+/// The alarms and users. They are in the replicated settings, so no other node has to be asked.
+fn from_settings(settings: &Settings, may_see_names: bool) -> ClusterMetrics {
     let raised = |kind| settings.alarms.iter().any(|(_, alarm)| *alarm == kind);
     let alarms = [(Alarm::NoSpace, "NOSPACE"), (Alarm::Corrupt, "CORRUPT")];
     let alarms = alarms.into_iter().filter(|(kind, _)| raised(*kind));
-    let users = settings.access.users.iter().filter(|_| is_root);
+    let users = settings.access.users.iter().filter(|_| may_see_names);
     let listed = users.clone().take(MAX_LISTED).map(|(name, user)| {
         let roles: Vec<&str> = user.roles.iter().map(String::as_str).collect();
         (name.clone(), roles.join(", "))

@@ -41,17 +41,20 @@ impl<'a> Subscriber<'a> {
         }
     }
 
-    /// Queues an item. For batching, `label` gives its class and its creation time on this host's
-    /// clock, since it may have been delayed. Call [`Subscriber::flush`] after one or more items.
+    /// Queues an item. Call [`Subscriber::flush`] after one or more items.
+    ///
+    /// `class_and_time` is called only when batching. It returns the item's sampling class, and the
+    /// time at which the item was created, on this host's clock. For a relayed item, that can be
+    /// well before this call.
     pub async fn feed(
         &mut self,
-        label: impl FnOnce() -> (Class, u64),
+        class_and_time: impl FnOnce() -> (Class, u64),
         text: impl FnOnce() -> Utf8Bytes,
     ) -> Result<(), CloseReason> {
         let Some(batch) = &mut self.batch else {
             return write(self.socket.feed(Message::Text(text()))).await;
         };
-        batch.add(clock::now().0, label(), text);
+        batch.add(clock::now().0, class_and_time(), text);
         if batch.is_overfull() {
             return Err(close_reason(
                 TOO_SLOW,

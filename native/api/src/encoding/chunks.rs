@@ -33,7 +33,9 @@ pub fn body(chunks: Chunks, reservation: Reservation) -> Body {
     body_for(chunks, Delivery::new(reservation, Instant::now()))
 }
 
-/// Yields after each chunk, so that other tasks run and the connection can move to the background.
+/// Streams `chunks`, and fails if the client reads too slowly while others need the memory. It
+/// yields after each chunk, so that other tasks run, and so that a connection with a large response
+/// can be moved to a background thread.
 fn body_for(chunks: Chunks, mut delivery: Delivery) -> Body {
     let mut sent = 0;
     Body::from_stream(stream::iter(chunks).then(move |chunk| {

@@ -14,7 +14,8 @@ use tokio::sync::OnceCell;
 const MAX_ENTRIES: usize = 32;
 const MAX_SOURCE_BYTES: usize = 3 << 20;
 
-/// Larger texts are not cached, because they would block all other oversized responses.
+/// Larger texts are not cached. The memory budget admits only one message of that size at a time,
+/// so a cached one would block all others.
 const MAX_TEXT_BYTES: usize = OUTBOUND_BYTES / 4;
 
 /// The cache for all watches in this process.
@@ -26,9 +27,10 @@ pub struct EventCache(Mutex<VecDeque<Arc<Entry>>>);
 /// The input from which a text is encoded, and its cache key.
 #[derive(PartialEq)]
 pub enum CacheKey {
-    /// An update of `/v1/watch`, and whether it continues an event.
+    /// An update of `/v1/watch`. The flag is set if it is a later fragment of an event whose start
+    /// has already been sent, which changes its text.
     Update(Update, bool),
-    /// A response of this gateway method, in chunks.
+    /// A gRPC response of this method, in chunks, which the etcd JSON gateway converts to JSON.
     Message(MethodDescriptor, Vec<Bytes>),
 }
 

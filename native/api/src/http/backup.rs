@@ -99,6 +99,7 @@ impl Operation for Export {
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let group = cx.group;
+        // Without a leader, fall back to a stale read.
         let linearizable = cx.group.leader.borrow().leader.is_some();
         let found = group
             .read_checked(
@@ -122,7 +123,8 @@ fn permit() -> Result<SemaphorePermit<'static>, ApiError> {
     })
 }
 
-/// Waits for a permit, for callers that do not retry. The limit on etcd calls bounds the queue.
+/// Waits for a permit, for callers that do not retry. The number of waiters needs no limit here,
+/// because concurrent etcd calls are already limited.
 pub(crate) async fn queued_permit() -> Result<SemaphorePermit<'static>, ApiError> {
     match timeout_at(Instant::now() + QUEUE_TIMEOUT, PERMITS.acquire()).await {
         Ok(Ok(permit)) => Ok(permit),
@@ -139,6 +141,8 @@ pub(crate) async fn copy(
     let settings = group.node.settings();
     let number = group.number();
     let mut head = base_header(group);
+    // A stale backup describes the end of this node's log. Also record whether that log has lost
+    // entries to corruption (is `suspect`).
     if source.unapplied.last().is_some() {
         head.suspect = group.status().await?.suspect;
     }
@@ -170,7 +174,8 @@ async fn copy_with(
     store: Store,
     prefix: Payload,
 ) -> Result<StoreBackup, ApiError> {
-    // A store that is being restored shows no keys, and its backup could overwrite the source file.
+    // A store that is being restored shows no keys. Its backup would be empty, and could overwrite
+    // the very file that is being restored.
     if store.is_importing() {
         return Err(super::txn::rejected(StoreError::Importing));
     }

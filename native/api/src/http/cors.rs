@@ -6,9 +6,9 @@ use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, Request, header};
 use raftwerk_wire::client::HEADER_CLUSTER;
 
-/// Removes the `Origin` header if it names a cluster node, so that the cross-origin check accepts
-/// the request. Returns the removed value.
-pub(crate) fn take_sibling_origin(
+/// Removes the `Origin` header if it names a cluster node and the route is one that the `/poll`
+/// demo app uses. The cross-origin check then accepts the request. Returns the removed value.
+pub(crate) fn take_member_origin(
     node: &LocalNode,
     request: &mut Request<Body>,
 ) -> Option<HeaderValue> {
@@ -20,7 +20,7 @@ pub(crate) fn take_sibling_origin(
     request.headers_mut().remove(header::ORIGIN)
 }
 
-/// Lets the web UI read the response.
+/// Lets a page that was loaded from `origin`, another node, read the response.
 pub fn allow(origin: HeaderValue, headers: &mut HeaderMap) {
     let names = "authorization, raftwerk-range, raftwerk-session, raftwerk-sequence";
     let names = HeaderValue::from_static(names);
@@ -31,8 +31,11 @@ pub fn allow(origin: HeaderValue, headers: &mut HeaderMap) {
     headers.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from(600));
 }
 
-/// Lets the console request `/livez` from the other nodes, so that it can move to one that responds if
-/// this node dies. With authentication it never moves, and the addresses are not public.
+/// Extends a page's content security policy, so that the console may request `/livez` from the
+/// other nodes. If this node dies, the console then switches to a node that responds.
+///
+/// With authentication, the policy stays as it is: the console never switches nodes then, and their
+/// addresses must not be revealed.
 pub fn allow_member_probes(node: &LocalNode, headers: &mut HeaderMap) {
     let Some(policy) = headers.get_mut(header::CONTENT_SECURITY_POLICY) else {
         return;

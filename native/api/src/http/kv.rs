@@ -54,6 +54,7 @@ pub async fn get(State(groups): State<Arc<GroupRouter>>, request: Request<Body>)
             },
         )
         .await?;
+    // Only a stale read, which has no read path, reports its age.
     let age = found.age_ms.filter(|_| path.is_none());
     let Some(item) = found.result.map_err(rejected)?.items.pop() else {
         let error = ApiError::new(ErrorKind::NotFound, "there is no such key");
@@ -96,6 +97,7 @@ pub async fn put(State(groups): State<Arc<GroupRouter>>, request: Request<Body>)
     let query = write_query(&call)?;
     let value: Payload = Payload::from(&call.body[..]);
     let command = match (query.lease, query.expect) {
+        // A plain put cannot name a lease, so this builds a transaction.
         (Some(lease), expect) => {
             let value = Some(value);
             let previous = query.prev;
@@ -145,9 +147,9 @@ async fn execute_write(
     command
         .validate()
         .map_err(|error| validation_error(&error))?;
-    // The store's result for a conditional delete does not say whether it removed a key. If it
-    // succeeds, it has removed one, unless its condition is that the key is absent. This is `None`
-    // for other commands.
+    // The response to a delete says whether a key was removed, but the store's result for a
+    // conditional delete does not. So derive that from the condition: a successful delete has
+    // removed the key, unless it required the key to be absent. This is `None` for other commands.
     let deleted_on_success = match &command {
         Command::CompareAndSet {
             expect,
@@ -157,7 +159,9 @@ async fn execute_write(
         _ => None,
     };
     let session = session_of(&groups.node, &call)?;
-    // Results are cached in sessions and forwarded, so they include only what the client needs.
+    // The store's result is cached in the client's session and may be sent between nodes, so it
+    // includes the previous value only on request. In a session, `Detail::Value` lets the cache
+    // evict that value.
     let detail = match session {
         _ if !prev => Detail::Revisions,
         Some(_) => Detail::Value,
@@ -325,7 +329,8 @@ fn write_query(call: &HttpCall) -> Result<WriteQuery, ApiError> {
     })
 }
 
-/// Parses `read` for a request that is always served locally. `request_name` is used in the error.
+/// Parses `read` for a request that is always served locally. Returns `None` for a stale read.
+/// `request_name` is used in the error.
 pub fn local_read_path(
     query: &QueryParams,
     request_name: &str,
@@ -344,6 +349,7 @@ pub fn local_read_path(
     })
 }
 
+/// Parses `read`, which defaults to a read at the leader. Returns `None` for a stale read.
 fn read_path(query: &QueryParams) -> Result<Option<ReadPath>, ApiError> {
     match query.text("read")? {
         None => Ok(Some(ReadPath::Leader)),
@@ -476,7 +482,8 @@ fn error_response(node: u64, error: ApiError, term: u64) -> Response<Body> {
 }
 
 impl<T> Served<T> {
-    /// Adds the headers that say where and when this was read.
+    /// Adds the headers that say where and when this was read. Only a stale read, for which `path`
+    /// is `None`, reports its age.
     pub fn add_headers(&self, response: Response<Body>, path: Option<ReadPath>) -> Response<Body> {
         let response = with_revision_headers(response, self.node, self.term, self.revision);
         with_age(response, self.age_ms.filter(|_| path.is_none()))

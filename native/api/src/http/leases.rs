@@ -29,14 +29,17 @@ pub async fn grant(State(groups): State<Arc<GroupRouter>>, request: Request<Body
         let message = "the lease ID must be positive; omit it to generate one";
         return Err(ApiError::new(ErrorKind::BadLease, message));
     }
-    // With ID 0, the store derives the ID from its log index. A range uses a random ID instead,
-    // because the IDs of two ranges could collide when they are merged.
+    // If the client gives no ID, pass 0, and the store derives one from its log index. A range
+    // (shard) uses a random ID instead, because the IDs of two ranges could collide when they are
+    // merged.
     let in_range = matches!(call.scope(), Scope::Named(name) if name != MAIN.as_bytes());
     // An authenticated user also gets a random ID. The user's lease token names the lease by ID,
     // and must not apply to a later lease with the same ID.
     let is_random = id.is_none() && (in_range || !call.caller.is_anonymous());
     let lease = id.or_else(|| is_random.then(random_id)).unwrap_or(0);
-    let scope = if is_random && lease != 0 {
+    // Only a random ID never recurs, so only its token may do more than renew the lease.
+    // `random_id` returns 0 if it fails.
+    let token_scope = if is_random && lease != 0 {
         LeaseToken::Holder
     } else {
         LeaseToken::Renewal
@@ -50,7 +53,13 @@ pub async fn grant(State(groups): State<Arc<GroupRouter>>, request: Request<Body
     match applied.result {
         Stored::LeaseGranted { lease, revision } => {
             let time = LeaseTime { lease, seconds };
-            let response = with_token(&groups, &call, StatusCode::CREATED, time, scope(lease));
+            let response = with_token(
+                &groups,
+                &call,
+                StatusCode::CREATED,
+                time,
+                token_scope(lease),
+            );
             group.with_range_header(Ok(with_revision_headers(
                 response,
                 applied.leader,
@@ -69,9 +78,9 @@ pub async fn renew(State(groups): State<Arc<GroupRouter>>, request: Request<Body
     let lease = id(&call)?;
     let (group, found) = groups.request(&call, &RenewLease(lease)).await?;
     let seconds = found.result.ok_or_else(unknown_lease)?.seconds;
-    let scope = call.lease_token.unwrap_or(LeaseToken::Renewal(lease));
+    let token_scope = call.lease_token.unwrap_or(LeaseToken::Renewal(lease));
     let time = LeaseTime { lease, seconds };
-    let response = with_token(&groups, &call, StatusCode::OK, time, scope);
+    let response = with_token(&groups, &call, StatusCode::OK, time, token_scope);
     group.with_range_header(Ok(with_revision_headers(
         response,
         found.node,
@@ -130,20 +139,22 @@ pub async fn revoke(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
     group.with_range_header(Ok(no_content(revoked.ok_or_else(unknown_lease)?.leader)))
 }
 
-/// The response for a lease's holder, with a token that outlasts a change of its password.
+/// The response to a grant or renewal. With authentication, it carries a token that can keep the
+/// lease alive even after the user's password has changed.
 fn with_token(
     groups: &GroupRouter,
     call: &HttpCall,
     status: StatusCode,
     lease: LeaseTime,
-    scope: LeaseToken,
+    token_scope: LeaseToken,
 ) -> Response<Body> {
     let mut response = json(status, &lease);
     let access = &groups.node.settings().access;
-    if let Some(token) = groups
-        .users
-        .logins
-        .lease_token(access, &call.caller, scope, lease.seconds)
+    if let Some(token) =
+        groups
+            .users
+            .logins
+            .lease_token(access, &call.caller, token_scope, lease.seconds)
     {
         let token = HeaderValue::try_from(token).expect("a token is a valid header value");
         response.headers_mut().insert(HEADER_LEASE_TOKEN, token);
@@ -155,10 +166,10 @@ fn id(call: &HttpCall) -> Result<i64, ApiError> {
     parse(call.path().rsplit('/').next().unwrap_or_default())
 }
 
-/// A lease ID of 53 bits, which JavaScript represents exactly. On failure it is 0, and the store chooses.
-// Shifting out 11 of the 64 bits leaves 53.
+/// A random lease ID of 53 bits, which JavaScript represents exactly. If the random number
+/// generator fails, this returns 0, which lets the store choose the ID.
 pub(crate) fn random_id() -> i64 {
-    getrandom::u64().map_or(0, |bits| (bits >> 11).cast_signed())
+    getrandom::u64().map_or(0, |bits| (bits >> (64 - 53)).cast_signed())
 }
 
 /// Parses a lease ID.

@@ -78,7 +78,7 @@ pub async fn compaction_steps(
     origin: RequestContext<'_>,
     requested: Option<u64>,
 ) -> Result<Served<Vec<u64>>, ApiError> {
-    let divide = move |store: &Store| {
+    let list_steps = move |store: &Store| {
         let last = requested.unwrap_or(store.revision());
         [steps_before(store, last), vec![last]].concat()
     };
@@ -86,7 +86,7 @@ pub async fn compaction_steps(
         .compute(
             origin,
             &forwarding::ForwardedOperation::CompactionSteps(requested),
-            divide,
+            list_steps,
         )
         .await
 }
@@ -101,7 +101,11 @@ pub fn steps_before(store: &Store, revision: u64) -> Vec<u64> {
     let next = |last: &u64| {
         // The client waits for a commit after each step, so use larger steps than automatic
         // compaction.
-        let step = store.compaction_step(*last..revision, u64::MAX, 2 * COMPACTION_STEP);
+        let step = store.compaction_step(
+            *last..revision,
+            /* bytes */ u64::MAX,
+            2 * COMPACTION_STEP,
+        );
         (step > *last && step < revision).then_some(step)
     };
     std::iter::successors(next(&store.oldest_revision()), next).collect()
@@ -119,6 +123,7 @@ pub async fn alarms(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
             return Err(ApiError::new(ErrorKind::BadParameter, message));
         }
     };
+    // Returns the alarms that were active before the change. For a GET, it removes none.
     let disarm = |settings: &mut Settings| {
         settings.access.permissions(&call.caller)?.root()?;
         let active = settings.alarms.clone();

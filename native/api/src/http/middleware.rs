@@ -69,7 +69,7 @@ pub async fn handle(
         .iter()
         .any(|path| request.uri().path().starts_with(path));
     let started = stats::is_client_request(&state.node, &request).then(Instant::now);
-    let cors_origin = cors::take_sibling_origin(&state.node, &mut request);
+    let cors_origin = cors::take_member_origin(&state.node, &mut request);
     // A script that sends a token must not trigger the browser's password dialog.
     let authorization = request.headers().get(header::AUTHORIZATION);
     let has_token =
@@ -82,6 +82,7 @@ pub async fn handle(
     let wants_challenge = host_check.is_ok() && sign_in::wants_challenge(&request);
     let result = match host_check.and_then(|()| check_cluster(&state.node, &request)) {
         Err(error) => Err(error),
+        // A CORS preflight needs only the headers that are added below.
         Ok(()) if cors_origin.is_some() && request.method() == Method::OPTIONS => {
             Ok(Response::default())
         }
@@ -92,11 +93,13 @@ pub async fn handle(
         Some(_) => sign_in::error_page(&error),
         None => error.into_response(),
     });
+    // The user wants to sign in with another password, which a browser sends only after a 401.
     if wants_challenge && response.status() == StatusCode::FORBIDDEN {
         *response.status_mut() = StatusCode::UNAUTHORIZED;
     }
     if response.status() == StatusCode::UNAUTHORIZED {
-        // The browser's password dialog would hide the sign-in form.
+        // A `Basic` challenge makes a browser open its password dialog, and `Bearer` does not. For
+        // a visit to the console, the dialog would hide the sign-in form.
         let no_dialog = has_token || is_script || visit == Some(Visit::Console);
         let scheme = HeaderValue::from_static(if no_dialog { "Bearer" } else { BASIC });
         response
@@ -108,7 +111,8 @@ pub async fn handle(
         cors::allow(origin, headers);
     }
     cors::allow_member_probes(&state.node, headers);
-    // A forwarded response already names the leader.
+    // Name the node that served the request. The handler may already have named another node, such
+    // as the leader to which it forwarded the request.
     headers
         .entry(HeaderName::from_static(HEADER_NODE))
         .or_insert_with(|| HeaderValue::from(state.node.id));
@@ -173,7 +177,8 @@ fn overloaded() -> ApiError {
 /// Rejects a request for another cluster, whose revisions and leases are meaningless here.
 fn check_cluster(node: &LocalNode, request: &Request<Body>) -> Result<(), ApiError> {
     match request.headers().get(HEADER_CLUSTER) {
-        // The CLI probes endpoints on this route, and would only report that none responds.
+        // `/v1/cluster` is exempt. The CLI uses that route to find a live endpoint, and after a
+        // rejection there it would only report that no endpoint responds.
         Some(id) if *id != *node.cluster && request.uri().path() != "/v1/cluster" => {
             let message = format!(
                 "this node belongs to cluster {}, but the client expected {}: the cluster was \
@@ -197,6 +202,7 @@ async fn route(state: &HttpState, mut request: Request<Body>, next: Next) -> Htt
     let mut has_waited = false;
     if let Some(permits) = state.semaphore_for(&request) {
         let mut acquired = pin!(acquire(permits, request.version()));
+        // Await the permits, and note whether they were available at once.
         let acquired = poll_fn(|context| {
             let polled = acquired.as_mut().poll(context);
             has_waited |= polled.is_pending();
@@ -204,19 +210,21 @@ async fn route(state: &HttpState, mut request: Request<Body>, next: Next) -> Htt
         });
         _permits = Some(acquired.await.ok_or_else(overloaded)?);
     }
-    // The caller may have lost its permissions meanwhile.
+    // The caller may have lost its permissions while it waited, so authenticate it again.
     if has_waited && state.needs_authentication(&request) {
         request = Box::pin(state.users.authenticate(request)).await?;
     }
     let request = validation::check(request).await?;
     match node_selection::target_url(&state.node, &request)? {
-        // The web UI is static, and the etcd gateway charges each message.
+        // Responses outside `/v1/` are not charged to the memory budget here. The web UI's files
+        // are static, and the etcd gateway charges each message itself.
         None if !request.uri().path().starts_with("/v1/") => Ok(next.run(request).await),
         None => {
             let is_safe = request.method().is_safe();
             let (response, reservation) = response::scope(pin!(next.run(request))).await;
             response::charge(response, reservation, is_safe).await
         }
+        // `?node=` selects another node.
         Some(url) => Box::pin(node_selection::proxy(&state.node, url, request)).await,
     }
 }
@@ -246,7 +254,8 @@ impl HttpState {
             || checks::acts_as_node(request)
     }
 
-    /// Busy clients must not keep peers, probes and operators waiting.
+    /// The concurrency limit that applies to a request, or `None` if its route has its own. Peers,
+    /// probes and operators have a separate limit, so that busy clients cannot keep them waiting.
     fn semaphore_for(&self, request: &Request<Body>) -> Option<&Semaphore> {
         let path = request.uri().path();
         if WITH_OWN_LIMITS

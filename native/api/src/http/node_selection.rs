@@ -25,7 +25,8 @@ pub fn target_url(node: &LocalNode, request: &Request<Body>) -> Result<Option<St
     let Some(query) = query.filter(|query| query.contains("node")) else {
         return Ok(None);
     };
-    // A proxied watch or backup still names the node that the client chose.
+    // A request that another node has proxied still carries the client's `?node=`, which must not
+    // redirect it again. `/v1/observe` handles the parameter itself.
     let is_forwarded = request.headers().contains_key(HEADER_FORWARDED);
     if is_forwarded || !path.starts_with("/v1/") || path == "/v1/observe" {
         return Ok(None);

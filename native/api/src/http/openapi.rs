@@ -231,7 +231,7 @@ const GET: &[Parameter] = &[
     ("If-Match", "header", Tag, "Return 412 unless the key has this ETag"),
 ];
 
-/// Parameters of a delete: those of a put, without the lease.
+/// Parameters of a delete: those of a put without `lease`, which must be the first in [`WRITE`].
 const DELETE: &[Parameter] = WRITE.split_at(1).1;
 
 /// Parameters of a write of a key.
@@ -422,7 +422,8 @@ fn document(lease_reads: bool) -> Value {
     {
         change["additionalProperties"] = json!(false);
         change["properties"]["force"] = Flag.schema();
-        change["properties"]["force"]["description"] = json!(FORCE.3);
+        let (.., description) = FORCE;
+        change["properties"]["force"]["description"] = json!(description);
     }
     for name in ["AccessChange", "Chaos", "RangeChange"] {
         for change in types[name]["oneOf"].as_array_mut().into_iter().flatten() {
@@ -461,6 +462,7 @@ impl Inputs {
             "HEAD" => "GET",
             other => other,
         };
+        // A placeholder such as `{key}` always ends its route, and matches any non-empty rest.
         let matches = |route: &str| match route.split_once('{') {
             Some((start, _)) => path.len() > start.len() && path.starts_with(start),
             None => path == route,

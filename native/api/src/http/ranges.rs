@@ -46,7 +46,8 @@ fn parse(call: &HttpCall) -> Result<RangeChange, ApiError> {
     Ok(change)
 }
 
-/// Chooses the split key if it is omitted.
+/// Completes a change before it is planned or applied. Chooses the key for a split that has none,
+/// and makes an add wait briefly for a running key migration.
 async fn prepare(ranges: &Ranges, mut change: RangeChange) -> Result<RangeChange, ApiError> {
     if let RangeChange::Split {
         name,
@@ -57,7 +58,8 @@ async fn prepare(ranges: &Ranges, mut change: RangeChange) -> Result<RangeChange
     {
         *at = Some(split_point::split_key(&ranges.groups, name, new).await?);
     }
-    // Consecutive adds must not be rejected because the previous one is still finishing.
+    // Only one key migration runs at a time. Without this wait, the second of two consecutive adds
+    // would be rejected while the first is still finishing.
     if matches!(change, RangeChange::Add { .. }) {
         ranges.await_migration().await;
     }

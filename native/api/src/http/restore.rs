@@ -26,27 +26,28 @@ use raftwerk_wire::problem::ErrorKind;
 use std::fmt::Display;
 use std::sync::Arc;
 
-/// A restore derives its first revision from the wall clock. This response header tells the client
-/// how far earlier restores have put the revisions ahead of that clock, because its backup may be
-/// too old to record that.
+/// A restore derives the store's new revision from the wall clock. This response header tells the
+/// client how far earlier restores have put the cluster's revision ahead of that clock. A backup
+/// records the same number, but the client's backup may predate those restores.
 pub const HEADER_REVISION_LEAD: &str = "raftwerk-revision-lead";
 
 /// `POST /v1/restore?do=&id=&keys=&revision=&hand_over=`.
 pub async fn restore(
     State(groups): State<Arc<GroupRouter>>,
-    State(map): State<Arc<Ranges>>,
+    State(placement): State<Arc<Ranges>>,
     request: Request<Body>,
 ) -> HttpResult {
     let call = HttpCall::read(request, RESTORE_BYTES).await?;
     let query = call.parameters()?;
 
     if query.text("do")? == Some("recover") {
-        groups.request(&call, &ranges::Recover(&map)).await?;
+        groups.request(&call, &ranges::Recover(&placement)).await?;
         return Ok(no_content(groups.node.id));
     }
     // `find` reports the ID of an interrupted restore, so that the client can resume it.
     if query.text("do")? == Some("find") {
         let mut response = no_content(groups.node.id);
+        // Only check that a selected range exists. The ID is always read from `main`.
         groups.selected(&call).await?;
         let read = CopyStore {
             linearizable: true,
@@ -58,13 +59,14 @@ pub async fn restore(
         }
         return Ok(response);
     }
-    let (step, preamble) = step(&query, &call.body)?;
+    let (step, preamble) = parse_step(&query, &call.body)?;
     let id = match step {
+        // An abort ends whichever restore is running, so it needs no ID.
         ImportStep::Abort => 0,
         _ => required(&query, "id", /* min */ 1)?,
     };
     let import = Import {
-        map: &map,
+        placement: &placement,
         id,
         step,
         preamble,
@@ -87,7 +89,7 @@ pub async fn restore(
 
 /// One step of a restore.
 struct Import<'a> {
-    map: &'a Ranges,
+    placement: &'a Ranges,
     id: u64,
     step: ImportStep,
     preamble: Preamble,
@@ -103,12 +105,12 @@ impl Operation for Import<'_> {
         let group = cx.group;
         let preamble = &self.preamble;
         let step = &self.step;
-        let entry = entry(self.id, step.clone())?;
+        let entry = encode_entry(self.id, step.clone())?;
         group.check_alarms(&entry).await?;
         let mut origin = cx.origin;
-        // A restore derives the store's new revision from the wall clock, but the revision may end
-        // up ahead of that clock. The difference (the lead) is recorded below, so that a later
-        // restore still chooses a higher revision.
+        // Revisions must never repeat, so the client derives the restored store's revision from the
+        // wall clock. It may have had to choose a revision ahead of that clock. The difference (the
+        // lead) is recorded below, so that a later restore can choose a still higher one.
         let revision_lead = match *step {
             ImportStep::Finish { revision, .. } => {
                 let now = RevisionClock::covering(revision).now();
@@ -116,11 +118,12 @@ impl Operation for Import<'_> {
             }
             _ => 0,
         };
-        // Do the work that must precede the step's log entry. In `main` (no range), a step also
-        // creates, finishes or aborts the ranges, and installs the users.
+        // Do the work that must precede the step's log entry. `group.range` is `None` in the `main`
+        // group, whose steps also create, finish or abort the ranges (shards), and install the
+        // users.
         match (&group.range, step) {
             (None, ImportStep::Begin) => {
-                ranges::prepare(groups, self.map, &preamble.header.ranges).await?
+                ranges::prepare(groups, self.placement, &preamble.header.ranges).await?
             }
             (Some(_), ImportStep::Begin) => {
                 ranges::prepare_range(groups, group, self.migration_id).await?;
@@ -136,6 +139,8 @@ impl Operation for Import<'_> {
                 ranges::finish(groups, self.id, &preamble.header.ranges).await?;
             }
             (None, ImportStep::Abort) => ranges::abort(groups).await?,
+            // This range lost its data and is waiting for a restore. An abort would make it appear
+            // empty.
             (Some(_), ImportStep::Abort) if ranges::count_keys(group).await?.is_none() => {
                 return Err(group.awaiting_keys());
             }
@@ -143,7 +148,7 @@ impl Operation for Import<'_> {
         }
         let done = propose(group, origin, &entry).await?;
         if revision_lead > 0 {
-            record_lead(&groups.main, revision_lead).await?;
+            record_revision_lead(&groups.main, revision_lead).await?;
         }
         Ok(done)
     }
@@ -151,7 +156,7 @@ impl Operation for Import<'_> {
 
 /// Records how far a finished restore's revision is ahead of the one derived from the wall clock,
 /// so that a later restore chooses a higher revision.
-async fn record_lead(main: &GroupHandle, lead: u64) -> Result<(), ApiError> {
+async fn record_revision_lead(main: &GroupHandle, lead: u64) -> Result<(), ApiError> {
     let recorded = main.change_settings(|settings| {
         settings.revision_lead = settings.revision_lead.max(Some(lead));
         Ok::<_, ApiError>(())
@@ -162,9 +167,10 @@ async fn record_lead(main: &GroupHandle, lead: u64) -> Result<(), ApiError> {
     })
 }
 
-fn entry(id: u64, step: ImportStep) -> Result<Vec<u8>, ApiError> {
+fn encode_entry(id: u64, step: ImportStep) -> Result<Vec<u8>, ApiError> {
     let entry = raftwerk_kv::Request::from(Command::Import { id, step }).encode();
-    // An undecodable entry would stop every member.
+    // The chunk comes from the client, so check that the entry can be decoded again. Once
+    // committed, an undecodable entry would stop every member.
     raftwerk_kv::Request::decode(&entry).map_err(bad_chunk)?;
     Ok(entry)
 }
@@ -189,7 +195,7 @@ async fn propose(
 }
 
 /// Parses the requested step, and the users and ranges that accompany it.
-fn step(query: &QueryParams, body: &[u8]) -> Result<(ImportStep, Preamble), ApiError> {
+fn parse_step(query: &QueryParams, body: &[u8]) -> Result<(ImportStep, Preamble), ApiError> {
     match query.text("do")? {
         Some("begin") if body.is_empty() => Ok((ImportStep::Begin, Preamble::default())),
         Some("begin") => Ok((ImportStep::Begin, read_chunk(body).map_err(bad_chunk)?.0)),
@@ -248,8 +254,9 @@ pub fn users_of(backup: &Preamble) -> Result<Option<Access>, BackupError> {
     users.map_err(|_| BackupError::Corrupt("the users cannot be read"))
 }
 
-/// Activates the backup's users just before `finish` makes its keys visible, so that the keys are
-/// never unprotected. A cluster with authentication enabled keeps it enabled.
+/// Activates the backup's users just before `finish`, the encoded last step, makes the keys
+/// visible. The keys are thus never unprotected. If that would disable authentication, the cluster
+/// keeps its current users instead.
 async fn adopt_users(
     main: &GroupHandle,
     caller: &Caller,
@@ -260,12 +267,14 @@ async fn adopt_users(
     let mut trial = main.linearizable_store().await?;
     match trial.apply(trial.applied() + 1, 0, finish) {
         Stored::Imported { replaced: true, .. } => {}
-        // The step was repeated.
+        // The restore has already finished, and this step is a retry.
         Stored::Imported { .. } => return Ok(()),
-        // Fail now: a chunk still in flight could otherwise let `finish` succeed without the users.
+        // Do not go on to propose `finish`. A chunk that is still in flight could make it succeed
+        // after all, and the keys would then be visible without their users.
         Stored::Rejected(error) => return Err(super::txn::rejected(error)),
         _ => return Err(ApiError::unexpected_result()),
     }
+    // A backup omits the secret that signs tokens.
     users.secret = random_secret();
     main.change_settings(|settings| {
         settings.access.permissions(caller)?.root()?;

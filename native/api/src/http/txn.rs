@@ -51,20 +51,20 @@ pub async fn txn(
         .validate_within(limits)
         .map_err(|error| validation_error(&error))?;
     let session = session_of(&groups.node, &call)?;
-    let keys = match &command {
+    let max_keys_read = match &command {
         Command::Transaction(transaction) => keys_read(transaction),
         _ => 0,
     };
     // Reserve memory first if the transaction may read more keys than one list page.
-    let response_bytes = if keys > LIST_MAX {
-        LIST_BYTES + keys * size_of::<KeyValue>()
+    let response_bytes = if max_keys_read > LIST_MAX {
+        LIST_BYTES + max_keys_read * size_of::<KeyValue>()
     } else {
         0
     };
     let write = Write {
         request: raftwerk_kv::Request { session, command },
         detail: Detail::Value,
-        paged: keys > 0,
+        paged: max_keys_read > 0,
         response_bytes,
     };
     let (group, applied) = groups.request(&call, &write).await?;
@@ -74,8 +74,8 @@ pub async fn txn(
             revision,
             results,
         } => {
-            let mut left = page_bytes(results_json_bound(&results).min(LIST_BYTES)).await;
-            let results = step_results(&results, &mut left);
+            let mut bytes_left = page_bytes(results_json_bound(&results).min(LIST_BYTES)).await;
+            let results = step_results(&results, &mut bytes_left);
             let result = TxnResult {
                 succeeded,
                 revision,
@@ -95,8 +95,9 @@ pub async fn txn(
 }
 
 /// The size limits for a JSON transaction. They grow with `--max-request-bytes`, because `raftwerk
-/// restore` uses this route to write any value that the etcd API accepts. It sends the key twice:
-/// in the put and in a condition.
+/// restore` must be able to write any value through this route that the etcd API accepts. Its
+/// transaction also holds the key twice, in the put and in a condition, so the limit leaves room
+/// for two keys.
 fn limits(max_request_bytes: usize) -> Limits {
     let mut limits = Limits::DEFAULT;
     if max_request_bytes > limits.value_bytes {
@@ -107,9 +108,9 @@ fn limits(max_request_bytes: usize) -> Limits {
     limits
 }
 
-/// Reserves `bytes` of memory for the read results of a transaction that has already executed.
-/// Returns the size limit for those results: one page, or 0 if the memory did not become available
-/// in time.
+/// Reserves `bytes` of response memory for the keys that a transaction has read. Returns how many
+/// bytes of them the response may hold: one list page, or 0 if the memory did not become available
+/// in time. The transaction has already executed, so its outcome must be reported either way.
 pub(crate) async fn page_bytes(bytes: usize) -> usize {
     timeout(EXECUTED_WAIT, response::wait(bytes))
         .await

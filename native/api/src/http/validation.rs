@@ -16,7 +16,7 @@ use raftwerk_wire::client::{HEADER_CLUSTER, HEADER_FORWARDED};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
 
-/// Cache headers. A full response to them is also valid.
+/// Conditional headers for caching. A read may ignore them, because a full response is also valid.
 const CACHE_HEADERS: [&str; 3] = ["if-none-match", "if-modified-since", "if-range"];
 
 /// Returns the request if its route uses all of its inputs.
@@ -25,6 +25,8 @@ const CACHE_HEADERS: [&str; 3] = ["if-none-match", "if-modified-since", "if-rang
 /// Names the part that would be ignored.
 pub async fn check(request: Request<Body>) -> Result<Request<Body>, ApiError> {
     let path = request.uri().path();
+    // The etcd gateway and the event stream are not in the OpenAPI document, so check only their
+    // headers.
     if path.starts_with("/v3") || path.starts_with("/ranges/") {
         check_headers(&request, |name| name == HEADER_RANGE)?;
     } else if path == "/v1/observe" {

@@ -90,18 +90,20 @@ impl Operation for OpenStream<'_> {
                 .await
                 .map(Opened::Encoded);
         }
-        // An event ID with a colon, such as `main:7,users:3`, comes from a watch that was merged
-        // from ranges, although the local range map says that this watch needs no merging.
+        // According to the local range map, this watch needs only one group. But an event ID with a
+        // colon, such as `main:7,users:3`, shows that the client is resuming a watch of several
+        // groups. Either the local map is outdated, or the ranges have changed.
         let last_event_id = call.headers.get(HEADER_LAST_EVENT);
         if last_event_id.is_some_and(|id| id.as_bytes().contains(&b':')) {
             groups.main.fetch_latest_settings().await?;
-            // The map may have been outdated. If the updated map has groups to merge, this fails
-            // and the request is routed again.
+            // If the updated map has groups to merge after all, this fails and the request is
+            // routed again.
             cx.check_same_groups(keys, /* linearizable */ false, &[])
                 .await?;
-            // The map is current, so `main` owns all the keys unless the client selected a group.
-            // If keys have ever migrated, the ranges in the event ID have handed these keys back to
-            // `main`, and their revisions can no longer be resumed.
+            // The map is current, so the `main` group owns all the keys, unless the client selected
+            // a group. If keys have ever migrated between groups, assume that the ranges in the
+            // event ID were merged back into `main`. Their history is gone, so the watch cannot
+            // resume.
             if groups.node.settings().ranges.migration_count > 0 && !call.names_range() {
                 return Err(range_is_gone());
             }
@@ -147,6 +149,8 @@ async fn open(groups: &GroupRouter, call: &HttpCall) -> Result<Opened, ApiError>
     let follow = follows(&query)?;
     let mut watch = parse_watch(&query, after.unwrap_or(0))?;
     watch.keys = group.visible_keys(origin, keys);
+    // A request that names no range is watched in `main`. If the keys turn out to belong to a
+    // range, route it again.
     let range_check = if call.names_range() {
         RangeCheck::None
     } else {
@@ -167,6 +171,7 @@ async fn open(groups: &GroupRouter, call: &HttpCall) -> Result<Opened, ApiError>
         })
         .await?
         .split();
+    // A watch with `read=stale` has no read path, and continues without a leader.
     let until = match path {
         _ if !follow => Until::Revision(served.revision),
         Some(_) => Until::LeaderIsLost,

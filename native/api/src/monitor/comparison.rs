@@ -135,14 +135,15 @@ async fn compare_periodically(groups: &GroupRouter) {
         }
         misses.end_round(&round.missed);
         findings.extend(misses.problems(&node.settings().ranges));
-        let is_reported = !findings.is_empty() || !problems(node).is_empty();
+        let has_problem = !findings.is_empty() || !problems(node).is_empty();
         node.set_findings("comparison", findings);
-        delay = pause(round.hashing_time, is_reported);
+        delay = pause(round.hashing_time, has_problem);
     }
 }
 
-fn pause(hashing_time: Duration, is_reported: bool) -> Duration {
-    let factor = if is_reported {
+/// The delay before the next round of comparisons.
+fn pause(hashing_time: Duration, has_problem: bool) -> Duration {
+    let factor = if has_problem {
         RECHECK_FACTOR
     } else {
         PAUSE_FACTOR
@@ -196,7 +197,7 @@ async fn step_down(groups: &GroupRouter, ranges: &Ranges) {
             if let Err(err) = transferred {
                 let detail = &err.problem().detail;
                 warn!("cannot transfer leadership from a diverged replica to node {to}: {detail}");
-                // Writes pause during each attempt.
+                // Each attempt pauses writes, so do not retry at once.
                 sleep(MIN_PAUSE).await;
             }
         }
@@ -348,7 +349,7 @@ mod tests {
 
     #[test]
     fn reported_replica_is_rechecked_sooner() {
-        let pauses = [false, true].map(|is_reported| pause(Duration::from_secs(10), is_reported));
+        let pauses = [false, true].map(|has_problem| pause(Duration::from_secs(10), has_problem));
         assert_eq!(pauses.map(|pause| pause.as_secs()), [1_000, 50]);
     }
 }

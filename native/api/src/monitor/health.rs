@@ -87,7 +87,7 @@ pub async fn status(main: &GroupHandle) -> Result<Status, ApiError> {
         member.last_error = Some("the link was cut through /v1/chaos".to_string());
     }
     let mut problems = status.all_problems();
-    problems.extend(detect(main));
+    problems.extend(other_problems(main));
     problems.extend(voter_problems(&main.node, &status));
     problems.extend(lifecycle_problem(&main.node));
     problems.sort();
@@ -133,7 +133,8 @@ fn voter_problems(node: &LocalNode, status: &Status) -> Vec<HealthProblem> {
         .iter()
         .filter(|member| member.kind == "voter")
         .count();
-    // IDs are never reused, so they also count the members that were removed.
+    // IDs are never reused, so the number of used IDs includes the members that were removed.
+    // `used_ids` holds them as inclusive intervals.
     let used = status
         .used_ids
         .iter()
@@ -164,8 +165,8 @@ fn voter_problems(node: &LocalNode, status: &Status) -> Vec<HealthProblem> {
     Vec::from_iter((!names.is_empty()).then(|| Degraded.problem(KIND, &message, remedy)))
 }
 
-/// The problems that no other field of the status implies.
-fn detect(main: &GroupHandle) -> Vec<HealthProblem> {
+/// The problems that cannot be derived from the fields of [`Status`].
+fn other_problems(main: &GroupHandle) -> Vec<HealthProblem> {
     let node = &main.node;
     let settings = main.node.settings();
     let mut problems = Vec::from_iter(settings.alarms.iter().map(alarm_problem));
@@ -234,7 +235,8 @@ fn alarm_problem((node, alarm): &(u64, Alarm)) -> HealthProblem {
 }
 
 fn store_problem(node: &LocalNode, name: &str, store: &Progress) -> Option<HealthProblem> {
-    // A follower may not have applied the end of the restore yet.
+    // Only the leader reports an unfinished restore, because a follower may simply not have applied
+    // its last step yet.
     let problem = if store.is_restoring() && store.is_leader() {
         HealthProblem::unfinished_restore(name)
     } else if node.quota_bytes.is_some_and(|quota| store.bytes() >= quota) {
@@ -249,8 +251,10 @@ fn store_problem(node: &LocalNode, name: &str, store: &Progress) -> Option<Healt
     Some(problem.on(node.id))
 }
 
-/// The readiness conditions that follow a successful barrier. A full or restoring cluster must stay
-/// reachable through its load balancer, because the remedy is a client request.
+/// The remaining checks of `/readyz`, once a linearizable read on this node has succeeded.
+///
+/// A cluster that is out of space or being restored still counts as ready. The remedy for both is a
+/// client request, so the cluster must stay reachable through its load balancer.
 pub async fn check_ready(main: &GroupHandle) -> Result<(), ApiError> {
     let node = &*main.node;
     let settings = node.settings();
@@ -291,7 +295,8 @@ pub fn hardware_problem(node: &LocalNode) -> Option<HealthProblem> {
 /// Problem counts from the last check, so that a scrape never waits for the event loop.
 pub fn gauges(node: &LocalNode) -> Vec<(&'static str, &'static str, usize)> {
     let mut problems = node.problems.borrow().clone();
-    // The task that has failed may be the monitor.
+    // Check for failed tasks afresh, because the task that updates `node.problems` may be one of
+    // them.
     problems.retain(|problem| problem.kind != TASK_FAILED);
     problems.extend(tasks::problem());
     let count = |severity| {

@@ -134,6 +134,8 @@ async fn compact_as_follower(
     }
 }
 
+/// Proposes one compaction step for the group `name`, if its history exceeds this node's limit.
+/// Does nothing unless this node is a follower in that group.
 async fn compact(groups: &GroupRouter, name: &str, usage: MemoryUsage) -> Result<(), ApiError> {
     let group = groups.named(name.as_bytes(), /* forwarded */ false).await?;
     let leader = group.leader.borrow().leader;
@@ -144,8 +146,10 @@ async fn compact(groups: &GroupRouter, name: &str, usage: MemoryUsage) -> Result
     let oldest = store.oldest_revision();
     let bytes = store.history_bytes();
     let excess = bytes.saturating_sub(usage.history_limit(bytes));
-    let revision = store.compaction_step(oldest..store.revision(), excess, 8 * COMPACTION_STEP);
+    let max_changes = 8 * COMPACTION_STEP;
+    let revision = store.compaction_step(oldest..store.revision(), excess, max_changes);
     if revision > oldest && !store.compacts_itself() {
+        // This copy of the store would keep the compacted history in memory.
         drop(store);
         group.execute(Command::Compact { revision }).await?;
         group.local().metrics.forced_compactions.inc();

@@ -54,7 +54,8 @@ impl Queue {
         // Truncate the name, because it is kept as a map key and the client is unauthenticated.
         let name: String = name.chars().take(NAME_CHARACTERS).collect();
         let queues = [
-            self.names.join((from, name), 1, MAX_PER_USER)?,
+            self.names
+                .join((from, name), /* permits */ 1, MAX_PER_USER)?,
             self.addresses.join(from, self.threads, MAX_PER_ADDRESS)?,
             Arc::clone(&self.common),
         ];
@@ -74,8 +75,8 @@ impl Queue {
 struct KeyedQueues<K>(Mutex<HashMap<K, Weak<Semaphore>>>);
 
 impl<K: Eq + Hash> KeyedQueues<K> {
-    /// The semaphore for `key`, created with `permits` permits. Fails if `max_waiters` are already
-    /// queued.
+    /// The semaphore for `key`, created with `permits` permits if it does not exist. Fails if
+    /// `max_waiters` requests already hold it or wait for it.
     fn join(
         &self,
         key: K,
@@ -83,10 +84,12 @@ impl<K: Eq + Hash> KeyedQueues<K> {
         max_waiters: usize,
     ) -> Result<Arc<Semaphore>, AccessError> {
         let mut queues = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        // Before the map has to grow, remove the semaphores that nobody uses any more.
         if queues.len() == queues.capacity() {
             queues.retain(|_, semaphore| semaphore.strong_count() > 0);
         }
         let known = queues.entry(key).or_default();
+        // Every holder and every waiter owns one `Arc` of the semaphore.
         if known.strong_count() >= max_waiters {
             return Err(AccessError::Busy);
         }
@@ -102,7 +105,8 @@ mod tests {
     use super::*;
     use futures_util::future::join_all;
 
-    /// The order in which these logins are served if they arrive together.
+    /// The indexes of these logins, in the order in which they are served if they arrive together.
+    /// Each login is the last byte of the client's address, and a user name.
     async fn order(logins: &[(u8, &str)]) -> Vec<usize> {
         let queue = &Queue::new(1);
         let order = &Mutex::new(Vec::new());

@@ -107,14 +107,15 @@ pub(crate) fn matches(password: &Password, text: &str) -> bool {
 pub(super) enum Purpose {
     /// Any request, until the user's password changes.
     Login,
-    /// A request that a node makes for running work, or for a client with a certificate. It survives a password
-    /// change, and no client gets it.
+    /// A request that one node makes to another, for work that is already running or for a client
+    /// with a certificate. Such a token survives a password change, and is never given to a client.
     Proxy,
     /// Only the requests that keep one lease's work running.
     Lease(LeaseToken),
 }
 
 /// Creates a token that all nodes accept until `expiry`, in milliseconds since the Unix epoch.
+/// `since` is the revision at which the user's password was set.
 pub(super) fn token(
     access: &Access,
     name: &str,
@@ -217,6 +218,7 @@ mod tests {
 
     #[test]
     fn long_password_is_never_truncated() {
+        // bcrypt reads 72 bytes, including a terminating NUL. Longer passwords use PBKDF2.
         for length in [71, 72, 73] {
             let text = "x".repeat(length);
             let password = new_password(&text);

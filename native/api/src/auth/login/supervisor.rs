@@ -15,7 +15,9 @@ pub const HEADER: &str = "raftwerk-supervisor";
 /// This process's secret.
 static PROCESS_SECRET: LazyLock<Secret> = LazyLock::new(random_secret);
 
-/// Passes the key to a node that the supervisor is about to start.
+/// Passes the supervisor's key to a node that it is about to start. The supervisor is `raftwerk
+/// play`, which runs a local cluster. Its key is an HMAC of a fixed text under this process's
+/// secret.
 pub fn pass_key(node: &mut Command) {
     node.env(VARIABLE, secrets::sign(&PROCESS_SECRET, HEADER));
 }

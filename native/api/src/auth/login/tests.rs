@@ -16,7 +16,6 @@ fn enabled() -> Access {
     access
 }
 
-/// The numbers passed to `secrets::token` are the password's revision and the token's expiry.
 #[tokio::test]
 async fn token_is_invalidated_by_expiry_password_or_secret() {
     let mut access = enabled();
@@ -26,13 +25,16 @@ async fn token_is_invalidated_by_expiry_password_or_secret() {
             .identify(access, Credentials::Token(token.into()))
             .await
     };
-    // The numbers are the revision at which the password was set, and the expiry in milliseconds.
-    let token = secrets::token(&access, ROOT, 1, u128::MAX, Purpose::Login);
+    let password_revision = 1;
+    let expiring_at =
+        |millis| secrets::token(&access, ROOT, password_revision, millis, Purpose::Login);
+    let token = expiring_at(u128::MAX);
     assert_eq!(
         identify(&access, &token).await,
-        Ok(Caller::User(ROOT.into(), 1))
+        Ok(Caller::User(ROOT.into(), password_revision))
     );
-    let expired = secrets::token(&access, ROOT, 1, 7, Purpose::Login);
+    let expired = expiring_at(7);
+    // Editing the expiry breaks the signature.
     let prolonged = expired.replace(".7.", ".99999999999999.");
     for bad in [&expired, &prolonged, "", "...."] {
         assert_eq!(identify(&access, bad).await, Err(AccessError::BadToken));
@@ -56,7 +58,7 @@ fn proxy_and_lease_tokens_survive_password_change_but_not_deletion() {
     let ada = Caller::User("ada".into(), access.revision);
     let proxy = Authenticator::proxy_token(&access, &ada).unwrap();
     let relayed = |credentials| Authenticator::relay_token(&access, &ada, &credentials).unwrap();
-    let lease = logins.lease_token(&access, &ada, LeaseToken::Holder(7), 5);
+    let lease = logins.lease_token(&access, &ada, LeaseToken::Holder(7), /* seconds */ 5);
     let tokens = [
         proxy,
         relayed(Credentials::Certificate("ada".into())),
@@ -69,17 +71,21 @@ fn proxy_and_lease_tokens_survive_password_change_but_not_deletion() {
             .clone()
             .map(|token| logins.recognize(access, token).is_ok())
     };
-    // In order: proxy token, relayed certificate, relayed password, lease token.
+    // In order: proxy token, relayed certificate, relayed password, lease token. `recognize` never
+    // accepts a lease token, which is valid only for requests about its lease.
     assert_eq!(accepted(&access), [true, true, true, false]);
     access
         .change(Change::SetPassword("ada".into(), secrets::decoy()))
         .unwrap();
+    // The password change invalidates only the token that stands in for the old password.
     assert_eq!(accepted(&access), [true, true, false, false]);
-    assert!(tokens[3].lease_token(&access).is_some());
+    let [.., lease_token] = &tokens;
+    assert!(lease_token.lease_token(&access).is_some());
+    // A new user with the same name inherits none of the tokens.
     access.change(Change::DeleteUser("ada".into())).unwrap();
     access.change(Change::AddUser("ada".into(), None)).unwrap();
     assert_eq!(accepted(&access), [false; 4]);
-    assert!(tokens[3].lease_token(&access).is_none());
+    assert!(lease_token.lease_token(&access).is_none());
 }
 
 #[tokio::test]

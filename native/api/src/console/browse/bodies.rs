@@ -64,6 +64,7 @@ impl Entry {
     pub fn from_item(item: &KeyValue, max_bytes: usize) -> Entry {
         let preview = &item.value[..item.value.len().min(max_bytes)];
         let text = match std::str::from_utf8(preview) {
+            // The preview ends in the middle of a character, so drop that character.
             Err(err) if err.error_len().is_none() && preview.len() < item.value.len() => {
                 std::str::from_utf8(&preview[..err.valid_up_to()]).ok()
             }
@@ -129,6 +130,7 @@ impl BrowsePage {
         self.next = last.map(bytes::cursor);
     }
 
+    /// The last name that the page covers, or `None` if no page follows.
     fn end(&self) -> Option<Vec<u8>> {
         bytes::last_key(self.next.as_ref()?.as_bytes())
     }

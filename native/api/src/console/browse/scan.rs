@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 /// Bytes that one request searches in one store.
 const SEARCH_BYTES: usize = 32 << 20;
 
-/// The fixed cost of visiting a key, in bytes.
+/// Each searched key counts as this many extra bytes toward [`SEARCH_BYTES`].
 const VISIT_BYTES: usize = 64;
 
 /// The number of keys read from the store at a time.
@@ -83,6 +83,7 @@ fn read(store: &Store, range: &Range) -> Vec<KeyValue> {
     store.read(range).map_or(Vec::new(), |found| found.items)
 }
 
+/// The number of keys in `keys` that are also in one of the `readable` intervals.
 fn count(store: &Store, readable: &[Keys], keys: &Keys) -> u64 {
     let count = |keys| {
         let range = Range {
@@ -158,6 +159,7 @@ impl PageBuilder<'_> {
         }
     }
 
+    /// Lists the keys that were deleted and not recreated, each with its last value.
     fn add_deleted(&mut self, store: &Store, readable: &[Keys]) {
         let mut deleted_keys = BTreeMap::new();
         for (key, revision) in store.deletions(&Keys::prefix(&self.listing.prefix)) {
@@ -205,7 +207,7 @@ pub fn page(store: &Store, readable: &[Keys], listing: &Listing) -> BrowsePage {
 
 /// A key's value at `revision`, unless it did not exist or has been compacted.
 fn get_at_revision(store: &Store, key: &Payload, revision: u64) -> Option<KeyValue> {
-    // The store treats revision 0 as the current revision.
+    // No key exists at revision 0. Return early, because the store would read the current revision.
     let range = Range {
         revision: Some(revision).filter(|revision| *revision > 0)?,
         ..Range::of(Keys::One(key.clone()))

@@ -27,10 +27,14 @@ pub fn assess_nodes(
         .iter()
         .partition(|stats| !stats.node.version.is_empty());
     let broken = broken_links(&responding);
-    let claims = responding
+    let leadership_claims = responding
         .iter()
         .filter_map(|stats| Some((stats.leader_term?, stats.node.id)));
-    let leader = claims.max().map(|(_, node)| node).or(known_leader);
+    // If several nodes claim to lead, believe the one with the highest term.
+    let leader = leadership_claims
+        .max()
+        .map(|(_, node)| node)
+        .or(known_leader);
     let responds = |node: &u64| responding.iter().any(|stats| stats.node.id == *node);
     // The number of further voter failures that the cluster survives, or `None` without a quorum.
     metrics.spare_voters = leader.and_then(|leader| {
@@ -41,7 +45,8 @@ pub fn assess_nodes(
             if responds(&leader) {
                 return responds(node) && !broken.contains(&link(leader, **node));
             }
-            // A busy leader can miss the deadline for its report. Its followers show whether it still leads.
+            // The leader has sent no statistics, but may only be busy. Count each node that still
+            // follows it, and count the leader itself if it has any such follower.
             let mut followers = responding.iter().copied().filter(follows);
             followers.any(|stats| [leader, stats.node.id].contains(*node))
         };
@@ -67,13 +72,14 @@ pub fn assess_nodes(
         let remedy = "Check the network between these nodes.";
         problems.push(Degraded.problem(PEER_UNREACHABLE, &message, remedy));
     }
-    // Each node sees only its own links and its own leader, so the problems above replace those.
+    // Add the problems that the nodes report themselves. Skip their reports of broken links and of
+    // a missing leader, because the cluster-wide checks above cover both.
     let reported = responding.iter().flat_map(|stats| reported_problems(stats));
     problems.extend(
         reported.filter(|problem| ![PEER_UNREACHABLE, "no_leader"].contains(&&*problem.kind)),
     );
     problems.extend(responding.iter().flat_map(|stats| disk_warnings(stats)));
-    // The node that raised an alarm may be gone.
+    // Report each alarm once, for the whole cluster, because the node that raised it may be gone.
     for alarm in &metrics.alarms {
         let problem = match alarm.as_str() {
             "NOSPACE" => HealthProblem::nospace_alarm(None),
@@ -84,10 +90,11 @@ pub fn assess_nodes(
     }
 }
 
-/// Adds the advice for each range, and sorts the problems.
+/// Adds a problem for each range (shard) that has a `problem_summary`, and sorts all problems.
 pub fn assess_ranges(metrics: &mut ClusterMetrics) {
     let problems = &mut metrics.problems;
-    // The advice covers these, one range at a time.
+    // Drop what the nodes have reported about unavailable ranges. The loop below adds one problem
+    // for each such range instead.
     problems.retain(|problem| !["range_no_leader", "range_unavailable"].contains(&&*problem.kind));
     // High load is not a health problem, so only the Ranges tab reports it.
     let ranges = metrics.ranges.iter();
@@ -193,6 +200,8 @@ mod tests {
 
     #[test]
     fn a_slow_leader_is_not_critical_while_a_majority_follows_it() {
+        // Node 1 leads five voters, but sends no statistics, so its entry has no version. With two
+        // followers it has a bare majority (0 spare voters), and with one it has no quorum.
         for (followers, expected) in [(2, Some(0)), (1, None)] {
             let voters = [1, 2, 3, 4, 5];
             let all_stats = voters.map(|id| {

@@ -77,10 +77,10 @@ impl NodeStats {
     fn correct_clock_skew(&mut self) {
         let now = Timestamp::now().date;
         if now.abs_diff(self.sent) > CLOCK_TOLERANCE_MS {
-            // Round the difference to whole seconds.
-            let ahead = (i128::from(now) - i128::from(self.sent) + 500).div_euclid(1_000) as i64;
+            // How far the sender's clock is behind this node's, rounded to whole seconds.
+            let behind = (i128::from(now) - i128::from(self.sent) + 500).div_euclid(1_000) as i64;
             for sample in &mut self.samples {
-                sample.at = sample.at.saturating_add_signed(ahead);
+                sample.at = sample.at.saturating_add_signed(behind);
             }
         }
     }
@@ -103,7 +103,7 @@ pub async fn node_stats_handler(
 /// Converts a node's status to its entry in the console.
 fn node_metrics(status: &Status) -> NodeMetrics {
     let mut problems = status.all_problems();
-    // The console attributes each problem to the node that reports it.
+    // The console shows these problems as this node's, so drop those that concern another node.
     problems.retain(|problem| problem.node.is_none_or(|node| node == status.node));
     // Problems are sorted by severity, so the first one about this node itself is the worst.
     let worst = problems
@@ -194,6 +194,7 @@ pub async fn add_leases(group: &GroupHandle, stats: &mut NodeStats) {
     }
 }
 
+/// Describes watched keys for the console: `key`, `prefix*`, or `from .. to`.
 fn label(keys: &Keys) -> String {
     match keys {
         Keys::One(key) => key_text(key).into(),
@@ -213,7 +214,8 @@ mod tests {
 
     #[test]
     fn samples_are_shifted_to_the_local_clock() {
-        // The sender's clock is `ahead` by these milliseconds, and sample times are in seconds.
+        // The sender's clock is `ahead` by some milliseconds. Its sample from second 5,000 is from
+        // the `expected` second on the local clock.
         for (ahead, expected) in [(0, 5_000), (3_600_000, 1_400), (-60_000, 5_060)] {
             let mut stats = NodeStats {
                 sent: Timestamp::now().date.saturating_add_signed(ahead),

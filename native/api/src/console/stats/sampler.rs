@@ -114,6 +114,7 @@ impl Sampler {
             let progress = inbox.progress();
             let revision = progress.revision();
             let applied = progress.applied();
+            // Count only client reads, and not those that the node makes for itself.
             let reads = metrics
                 .reads
                 .get()
@@ -121,6 +122,9 @@ impl Sampler {
             let [old_revision, old_applied, old_reads] = before
                 .get(&group)
                 .map_or([revision, applied, reads], |old| *old);
+            // `reads` can drop briefly, because an internal read may be subtracted before it is
+            // counted. Remember the highest value, so that the rebound does not look like a client
+            // read.
             counters.insert(group, [revision, applied, reads.max(old_reads)]);
             // After a restore or a recovery, one log entry skips many revisions. So count at most
             // one write per applied entry.

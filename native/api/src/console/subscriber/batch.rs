@@ -89,9 +89,10 @@ pub struct Batch {
     bytes: usize,
     /// When the batch became non-empty. The oldest item cannot tell, because it may have been
     /// replaced.
-    waiting: Option<u64>,
-    /// When the last `next` arrived, and whether its batch has been sent.
+    non_empty_since: Option<u64>,
+    /// When the subscriber last requested a batch, by sending the text `next`.
     requested_at: u64,
+    /// Whether that request has been answered. Nothing more is sent until the next one.
     is_sent: bool,
     /// The number of the current sampling window.
     window: u64,
@@ -121,7 +122,7 @@ impl Batch {
         if self.admits(class) {
             let text = text();
             self.bytes += text.len();
-            self.waiting.get_or_insert(now);
+            self.non_empty_since.get_or_insert(now);
             self.items.push((created_at.min(now), class, text));
         }
     }
@@ -142,12 +143,14 @@ impl Batch {
                 }
                 true
             }
-            Class::Routine(kind_key) => self.sample(kind_key, 1, OBSERVE_QUEUED_ITEMS),
+            Class::Routine(kind_key) => {
+                self.sample(kind_key, /* limit */ 1, OBSERVE_QUEUED_ITEMS)
+            }
             Class::Detail(kind_key) => {
                 self.sample(kind_key, OBSERVE_DETAILS, 4 * OBSERVE_QUEUED_ITEMS)
             }
             Class::Sent(kind_key, message) => {
-                let is_included = self.sample(kind_key, 1, OBSERVE_QUEUED_ITEMS);
+                let is_included = self.sample(kind_key, /* limit */ 1, OBSERVE_QUEUED_ITEMS);
                 if is_included {
                     // Remember the message, so that a report of its loss is included too.
                     self.seen.insert(message, 1);
@@ -169,12 +172,14 @@ impl Batch {
         *count <= limit
     }
 
-    /// When to send the batch. All batches in a process are aligned to the same instants, so that a
-    /// page with one socket per node redraws once for all of them.
+    /// When to send the batch, or `None` if it is empty or has not been requested.
+    ///
+    /// The time is rounded up to a multiple of the batch interval. A web page has one socket per
+    /// node, and so gets all of their batches together and redraws only once.
     #[must_use]
     pub fn due(&self) -> Option<u64> {
         let since = self
-            .waiting
+            .non_empty_since
             .filter(|_| !self.is_sent)?
             .max(self.requested_at);
         Some((since + 1).next_multiple_of(OBSERVE_BATCH_INTERVAL))
@@ -184,6 +189,8 @@ impl Batch {
     pub fn take(&mut self, now: u64) -> Option<String> {
         self.due().filter(|due| *due <= now)?;
         let mut lines = String::with_capacity(self.bytes + 16 * self.items.len());
+        // Each line has an item's creation time, relative to the subscriber's request, and its
+        // JSON.
         for (created_at, _, text) in self.items.drain(..) {
             // Writing to a String cannot fail.
             let _ = writeln!(
@@ -193,7 +200,7 @@ impl Batch {
             );
         }
         self.bytes = 0;
-        self.waiting = None;
+        self.non_empty_since = None;
         self.is_sent = true;
         Some(lines)
     }
@@ -204,8 +211,9 @@ impl Batch {
         self.bytes > OBSERVE_BATCH_BYTES
     }
 
-    /// Whether the subscriber has been silent for longer than the history window. Nothing is
-    /// written to it meanwhile, so a dead connection would otherwise go unnoticed.
+    /// Whether the subscriber has not requested a batch for as long as a node retains its history.
+    /// Nothing is written to its socket meanwhile, so a dead connection would otherwise go
+    /// unnoticed.
     #[must_use]
     pub(crate) fn is_abandoned(&self, now: u64) -> bool {
         self.is_sent && now.saturating_sub(self.requested_at) > HISTORY_WINDOW
@@ -222,11 +230,17 @@ mod tests {
     fn busy_second(batch: &mut Batch, begin: u64, rounds: u64) {
         for round in 0..rounds {
             let now = begin + round * SECOND / rounds;
-            // 1, 2 and 3 identify kinds of items, and `100 + now` identifies one message.
-            batch.add(now, (Class::Sent(1, 100 + now), now), || "sent".into());
-            batch.add(now, (Class::Dropped(100 + now), now), || "dropped".into());
-            batch.add(now, (Class::Routine(2), now), || "routine".into());
-            batch.add(now, (Class::Newest(3), now), || {
+            let [sent_kind, routine_kind, state_kind] = [1, 2, 3];
+            // A message's ID must differ from those of the kinds.
+            let message = 100 + now;
+            batch.add(now, (Class::Sent(sent_kind, message), now), || {
+                "sent".into()
+            });
+            batch.add(now, (Class::Dropped(message), now), || "dropped".into());
+            batch.add(now, (Class::Routine(routine_kind), now), || {
+                "routine".into()
+            });
+            batch.add(now, (Class::Newest(state_kind), now), || {
                 format!("state{now}").into()
             });
         }
@@ -244,7 +258,9 @@ mod tests {
             batch.request(SECOND + 7);
             busy_second(&mut batch, SECOND, rounds);
             let last = 2 * SECOND - SECOND / rounds;
-            // Offsets are relative to the request, 7 microseconds after the first items.
+            // The batch holds the first routine item of each kind, the last state, and the
+            // essential event. Each line starts with the item's time relative to the request, which
+            // came 7 microseconds into the second.
             let since = last - SECOND - 7;
             let expected =
                 format!("-7 sent\n-7 dropped\n-7 routine\n{since} state{last}\n999992 leads\n");
@@ -267,6 +283,7 @@ mod tests {
         batch.add(0, (Class::Essential, 0), || "hello".into());
         assert_eq!(batch.take(OBSERVE_BATCH_INTERVAL - 1), None, "not due yet");
         assert!(batch.take(OBSERVE_BATCH_INTERVAL).is_some());
+        // The subscriber requests nothing for ten minutes, while the node stays busy.
         for second in 1..600 {
             busy_second(&mut batch, second * SECOND, 10);
             assert_eq!(batch.take((second + 1) * SECOND), None, "not asked for");
@@ -274,6 +291,8 @@ mod tests {
         assert!(!batch.is_overfull() && !batch.is_abandoned(600 * SECOND));
         assert!(batch.is_abandoned(601 * SECOND));
         batch.request(600 * SECOND);
+        // Its next batch has the essential event ("leads") of every second, but only the last
+        // state, which was added 0.1 seconds before the request.
         let text = batch.take(601 * SECOND).unwrap();
         assert_eq!(text.matches("leads").count(), 599);
         assert_eq!(text.matches("state").count(), 1);

@@ -136,7 +136,9 @@ impl ConsistentCut {
 }
 
 impl Coordinator {
-    /// Pins all groups repeatedly, until two consecutive rounds see the same revisions.
+    /// Makes every group's leader keep (pin) a copy of its store, round after round. Once two
+    /// consecutive rounds see the same revisions, all groups were at those revisions at the same
+    /// time, so the copies form a consistent cut.
     async fn find_cut(
         &self,
         rounds: &mut BackupRounds,
@@ -157,6 +159,8 @@ impl Coordinator {
                     let revisions = pins.iter().map(|pin| pin.revision).collect();
                     next = rounds.after_round(clock::now(), revisions);
                 }
+                // Two rounds agree, so writes may resume. The caller confirms that the range map
+                // has not changed.
                 RoundStep::Confirm => {
                     tokio::spawn(self.clone().broadcast(BackupStep::Resume));
                     return Ok(pins);
@@ -201,7 +205,9 @@ impl Coordinator {
         let step = BackupStep::Prepare {
             group: pin.group,
             head: head.into(),
-            // During a key migration, the moving keys must be in exactly one of the two groups.
+            // During a key migration, both groups may hold the moving keys. Only the current owner
+            // saves them. The receiving group's revision is raised to the one at which clients saw
+            // those keys.
             owns_staged: rounds.owns_staged_keys(pin.group),
             least_revision: min_revision(map, pin.group),
         };

@@ -60,9 +60,12 @@ pub async fn serve(groups: &GroupRouter, call: &HttpCall) -> HttpResult {
 
 struct Download<'a> {
     call: &'a HttpCall,
+    /// The read consistency, or `None` for a stale read.
     path: Option<ReadPath>,
     prefix: Payload,
+    /// Whether to also apply the log entries that are not known to be committed.
     uncommitted: bool,
+    /// Selects the group that this key migration moves keys out of, instead of routing by `prefix`.
     migration_id: Option<u64>,
 }
 
@@ -99,7 +102,9 @@ impl Operation for Download<'_> {
         } = *self;
         let groups = cx.groups;
         let prefix = self.prefix.clone();
-        // A full backup of a cluster with ranges needs a consistent cut across all groups.
+        // A full backup of a cluster with ranges needs a consistent cut across all groups. That is
+        // not possible for a stale read, or in the old format. Such a backup comes from a single
+        // group, and `sole_group` below rejects it if its keys span several.
         let is_whole_cluster = prefix.is_empty() && !call.names_range() && path.is_some();
         let has_ranges = groups.node.settings().ranges.groups().next().is_some();
         if is_whole_cluster && has_ranges && accepts_leases_and_users(call) {

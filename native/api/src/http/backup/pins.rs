@@ -55,7 +55,8 @@ pub enum BackupStep {
         group: u32,
         /// The backup header, with the revision that the copy must have.
         head: Box<BackupHeader>,
-        /// Whether the group owns the keys that a migration has staged in it.
+        /// During a key migration, both groups may hold the moving keys. This says whether this
+        /// group is their owner, and so saves them.
         owns_staged: bool,
         /// The backup's revision is raised to at least this value.
         least_revision: u64,
@@ -201,6 +202,8 @@ pub async fn pin(
     pause_writes: bool,
 ) -> Result<Served<u64>, ApiError> {
     let pins = &group.node.pins;
+    // Only the leader pauses writes. On any other node, `locate` below forwards the step to the
+    // leader, which then runs this function itself.
     if pause_writes && group.is_leader() {
         pins.open(id)?;
         pins.pause(id);
@@ -262,6 +265,8 @@ pub async fn execute_step(
             pins.put(id, group, Pinned::Prepared(copy.into()))?;
             return Ok(reply);
         }
+        // The first read starts the stream. After the last chunk, the copy is not put back, and the
+        // reply is empty.
         BackupStep::Read(group) => {
             let mut chunks = match pins.take(id, group)? {
                 Some(Pinned::Prepared(copy)) => stream((), move |to| copy.write(to)).boxed(),

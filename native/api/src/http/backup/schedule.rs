@@ -116,19 +116,24 @@ impl Backups {
             .join(format!("unrestored-{}", self.cluster))
     }
 
-    /// Whether a new backup would hide a lost cluster's last one, by becoming the newest file in the
-    /// directory before that cluster's data has been restored.
-    fn would_shadow(&self, revision: u64, is_restored: bool) -> bool {
+    /// Whether a new backup would hide the last backup of a lost cluster.
+    ///
+    /// For example, a cluster loses all of its disks, and restarts empty with the same
+    /// `--backup-dir`. Its next backup would become the newest file there, and an operator might
+    /// restore that one by mistake. So until the cluster `is_restored`, its backups go to
+    /// [`Backups::unrestored_dir`].
+    fn would_hide_lost_backup(&self, revision: u64, is_restored: bool) -> bool {
         let newest = files_in(&self.schedule.dir)
             .filter(|file| file.is_complete)
             .max();
         newest
             .filter(|file| self.is_older_than_data_dir(file))
             .is_some_and(|newest| {
-                // The backup is older than this node's data, so either the whole cluster or only
-                // this node was replaced. A new cluster has another ID or a lower revision. A wiped
-                // cluster may keep its ID and later pass the old revision, so the subdirectory
-                // serves as a marker: `save` creates it when it first detects a new cluster.
+                // The newest backup is older than this node's data directory, so either the whole
+                // cluster or only this node was replaced. A replaced cluster has another ID, or a
+                // lower revision than the backup. If it kept its ID, its revision may later pass
+                // the backup's. The subdirectory remembers that case, because `save` created it
+                // while the revision was still lower.
                 let is_new_cluster =
                     newest.cluster != self.cluster || self.unrestored_dir().exists();
                 !is_restored && (is_new_cluster || revision < newest.revision)
@@ -143,8 +148,8 @@ impl Backups {
         revision: u64,
         is_restored: bool,
     ) -> Result<Option<PathBuf>, ScheduleError> {
-        let would_shadow = self.would_shadow(revision, is_restored);
-        let dir = &match would_shadow {
+        let would_hide_lost_backup = self.would_hide_lost_backup(revision, is_restored);
+        let dir = &match would_hide_lost_backup {
             true => self.unrestored_dir(),
             false => self.schedule.dir.clone(),
         };
@@ -158,7 +163,8 @@ impl Backups {
         if revision <= 1 {
             return Ok(None);
         }
-        self.uses_unrestored_dir.store(would_shadow, Relaxed);
+        self.uses_unrestored_dir
+            .store(would_hide_lost_backup, Relaxed);
         let path = dir.join(format!(
             "{}-node{}-{time}-r{revision}.backup",
             self.cluster, self.node
@@ -170,7 +176,7 @@ impl Backups {
             PartialBackup::create(&path).map_err(|err| ScheduleError::File(err.into()))?;
         write(&mut BufWriter::new(&partial.file)).map_err(failed)?;
         partial
-            .finish(true)
+            .finish(/* replace */ true)
             .map_err(|err| ScheduleError::File(err.into()))?;
         self.newest.store(time, Relaxed);
         self.prune(revision);
@@ -231,7 +237,8 @@ impl Backups {
     /// Whether a file is older than the data directory.
     fn is_older_than_data_dir(&self, file: &BackupFile) -> bool {
         let created = self.created.duration_since(SystemTime::UNIX_EPOCH);
-        // Names survive copying, but have a resolution of only one second.
+        // Prefer the time in the file's name, which survives copying. It is in whole seconds, so
+        // the modification time breaks a tie.
         match file.time.cmp(&created.unwrap_or_default().as_secs()) {
             Ordering::Equal => modified(&file.path) < Some(self.created),
             order => order.is_lt(),
@@ -347,8 +354,10 @@ async fn back_up(
     saved.await?
 }
 
-/// Whether a store comes from a full restore or from `raftwerk recover`. Both a recovery and a key
-/// migration make the store skip revisions, but only a recovery skips more than [`LOST_REVISIONS`].
+/// Whether a store comes from a full restore or from `raftwerk recover`.
+///
+/// [`Store::origin`] is the revision to which the store last skipped ahead. A key migration also
+/// skips revisions, but only a recovery skips to one above [`LOST_REVISIONS`].
 fn is_restored(store: &Store) -> bool {
     store.has_imported() || store.origin() > LOST_REVISIONS
 }
@@ -384,6 +393,7 @@ mod tests {
         let temp_dir = tempfile::tempdir().unwrap();
         let dir = temp_dir.path().to_path_buf();
         let later = now() + 1_000;
+        // File names are `CLUSTER-nodeID-TIME-rREVISION`. The store is at revision 5.
         let names = ["r2.backup", "r3.backup", "r4.backup.partial", "r99.backup"];
         let files = names.map(|name| dir.join(format!("c-node1-{later}-{name}")));
         files
@@ -395,16 +405,16 @@ mod tests {
             keep: 1,
         };
         let backups = Backups::new(schedule, "c", 1, temp_dir.path());
-        let full: WriteBackup = Box::new(|_| Err(io::ErrorKind::StorageFull.into()));
+        let disk_full: WriteBackup = Box::new(|_| Err(io::ErrorKind::StorageFull.into()));
         assert!(
             backups
                 .save(
-                    full, later, /* revision */ 5, /* is_restored */ false
+                    disk_full, later, /* revision */ 5, /* is_restored */ false
                 )
                 .is_err()
         );
-        // The oldest backup and the partial file go. The newest one and that of a later revision
-        // stay.
+        // r2 exceeds `keep`, and r4 is an abandoned partial file. r3 is the newest backup. r99
+        // stays because it is ahead of the store, and so may be needed for a restore.
         assert_eq!(files.map(|file| file.exists()), [false, true, false, true]);
     }
 
@@ -427,18 +437,28 @@ mod tests {
         let not_restored = false;
         // The cluster is still at revision 5, like the backup.
         assert!(
-            !same.would_shadow(5, not_restored),
+            !same.would_hide_lost_backup(5, not_restored),
             "only a node was replaced"
         );
         // The cluster was wiped, and starts again at revision 1.
         assert_eq!(
-            same.save(Box::new(|_| Ok(())), now(), 1, not_restored)
-                .unwrap(),
+            same.save(
+                Box::new(|_| Ok(())),
+                now(),
+                /* revision */ 1,
+                not_restored
+            )
+            .unwrap(),
             None
         );
+        // Until it is restored, a new cluster would hide the backup of revision 5, whether its own
+        // revision is lower (2) or higher (9).
         for new in [same, other] {
-            assert!(new.would_shadow(2, not_restored) && new.would_shadow(9, not_restored));
-            assert!(!new.would_shadow(2, restored));
+            assert!(
+                new.would_hide_lost_backup(2, not_restored)
+                    && new.would_hide_lost_backup(9, not_restored)
+            );
+            assert!(!new.would_hide_lost_backup(2, restored));
         }
     }
 
@@ -452,6 +472,7 @@ mod tests {
             file.set_modified(written).unwrap();
             (path, file)
         };
+        // File names are `CLUSTER-nodeID-TIME-rREVISION`. This is node 1 of cluster `d`.
         let (abandoned, _) = partial("c-node2-8-r99", SystemTime::UNIX_EPOCH);
         // These three are kept: a locked file, a recent one, and one that is not a scheduled
         // backup.

@@ -117,6 +117,7 @@ mod tests {
 
     #[test]
     fn write_condition_is_a_revision_or_rejected() {
+        // `expected` is the revision that the key must have, or `None` if the header is rejected.
         for (name, value, expected) in [
             ("if-match", "\"7\"", Some(7)),
             ("if-none-match", "*", Some(0)),

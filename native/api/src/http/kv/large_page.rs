@@ -49,16 +49,16 @@ fn encode(mut page: Page) -> (usize, impl Iterator<Item = Bytes>) {
         .take_while(|bytes| fits(*bytes, &mut left))
         .collect();
     // Encode the page with an empty item list, and split that text where the items belong.
-    let mut after = json(&without_items(&page, lengths.len()));
-    // The first item has no comma.
-    let length = after.len() + lengths.iter().sum::<usize>().saturating_sub(1);
-    let before = cut_after(&mut after, r#""items":["#);
+    let mut suffix = json(&without_items(&page, lengths.len()));
+    // `json_length` counts a comma for every item, but the first item has none.
+    let length = suffix.len() + lengths.iter().sum::<usize>().saturating_sub(1);
+    let prefix = cut_after(&mut suffix, r#""items":["#);
     page.items.truncate(lengths.len());
     let items = page.items.into_iter().enumerate().flat_map(|(index, kv)| {
         let comma = (index > 0).then_some(Bytes::from_static(b","));
         comma.into_iter().chain(item_parts(kv))
     });
-    (length, once(before).chain(items).chain([after]))
+    (length, once(prefix).chain(items).chain([suffix]))
 }
 
 /// Encodes one item in chunks: serde's output for an empty value, with the real value spliced in.
@@ -71,6 +71,9 @@ fn item_parts(mut kv: KeyValue) -> Chunks {
     let is_text = str::from_utf8(&value).is_ok();
     empty.lossy |= !is_text;
     empty.value_base64 = (!is_text).then(String::new);
+    // `rest` starts as `{..,"value":"",..}`, and for a binary value it also has
+    // `"value_base64":""`. Cut it after each opening quote, and insert the chunks of the value
+    // there.
     let mut rest = json(&empty);
     let start = once(cut_after(&mut rest, r#""value":""#)).chain(escaped(value.clone()));
     if is_text {
@@ -88,9 +91,13 @@ fn item_parts(mut kv: KeyValue) -> Chunks {
 fn escaped(value: Payload) -> impl Iterator<Item = Bytes> {
     let mut rest = Bytes::from_owner(value);
     from_fn(move || {
-        // Never split a UTF-8 character, which has at most three continuation bytes.
-        let is_inside = |end: &usize| rest.get(*end).is_some_and(|byte| byte & 0xc0 == 0x80);
-        let end = (STEP - 3..=STEP).rev().find(|end| !is_inside(end));
+        // Never split a UTF-8 character. It has at most three continuation bytes (`10xxxxxx`), so
+        // move the end of the chunk back by up to three bytes.
+        let is_inside_character =
+            |end: &usize| rest.get(*end).is_some_and(|byte| byte & 0xc0 == 0x80);
+        let end = (STEP - 3..=STEP)
+            .rev()
+            .find(|end| !is_inside_character(end));
         let step = rest.split_to(end.unwrap_or(STEP).min(rest.len()));
         let quoted = json(&String::from_utf8_lossy(&step));
         (!step.is_empty()).then(|| quoted.slice(1..quoted.len() - 1))
@@ -102,8 +109,8 @@ fn json(value: &impl Serialize) -> Bytes {
     text.into()
 }
 
-/// Splits off `text` up to and including `field`. A key cannot contain that pattern, because its
-/// quotes are escaped.
+/// Removes the start of `text`, up to and including `field`, and returns it. `field` cannot occur
+/// by accident inside a JSON string, because quotes are escaped there.
 fn cut_after(text: &mut Bytes, field: &str) -> Bytes {
     let start = text
         .windows(field.len())

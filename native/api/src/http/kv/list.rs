@@ -21,6 +21,7 @@ use std::sync::Arc;
 /// The parameters of a list.
 #[derive(Clone)]
 pub struct Listing {
+    /// The read consistency, or `None` for a stale read.
     path: Option<ReadPath>,
     prefix: Payload,
     after: Option<Payload>,
@@ -44,6 +45,7 @@ pub async fn list(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
     let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
     let after = after(&query)?;
     let at_revision = query.number("revision")?.filter(|revision| *revision > 0);
+    // A lease token may list only the keys of a lock or election that its lease takes part in.
     if let Some(token) = call.lease_token {
         Box::pin(token.check_queue(&groups, &call, &prefix)).await?;
     }
@@ -79,6 +81,8 @@ impl Operation for Listing {
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let keys = Keys::prefix(&self.prefix);
         match &cx.groups_to_merge(&keys, /* linearizable */ false).await?[..] {
+            // Each Raft group counts its own revisions, so one revision cannot apply to several
+            // groups.
             [first, second, ..] if self.at_revision.is_some() => Err(across_ranges(first, second)),
             group_names @ [_, _, ..] => {
                 let page = merged::page(cx, self, group_names).await;

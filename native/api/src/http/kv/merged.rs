@@ -14,8 +14,9 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 /// Merging copies keys and values. Beyond this many bytes, a request needs one of [`LARGE_MERGES`].
 const SMALL_MERGE_BYTES: usize = 32 << 10;
 
-/// Bounds the copies that are not charged yet. Reserving response memory up front could deadlock,
-/// because a forwarded read waits for the same budget.
+/// Limits how many large pages are merged at once, because their keys and values do not count
+/// toward the response memory budget until the page is complete. Reserving that memory up front
+/// could deadlock: reading a group through another node waits for the same budget.
 static LARGE_MERGES: Semaphore = Semaphore::const_new(4);
 
 /// A merged page, and the length of its JSON.
@@ -39,8 +40,10 @@ impl Merger {
         let key = |item: &Item| {
             bytes::decode_field(&item.key, item.key_base64.as_deref()).unwrap_or_default()
         };
+        // If this group has more keys, the merged page must end at the last one that was read.
+        // Otherwise the next page would skip the unread keys.
         let last = page.items.last().filter(|_| page.more).map(key);
-        self.end = self.end.take().into_iter().chain(last).min();
+        self.end_no_later_than(last);
         for item in page.items {
             self.bytes += json_length(&item);
             self.items.entry(key(&item)).or_insert(item);
@@ -53,8 +56,12 @@ impl Merger {
             self.bytes -= json_length(item);
             self.items.pop_last();
             let last = self.items.keys().next_back().cloned();
-            self.end = self.end.take().into_iter().chain(last).min();
+            self.end_no_later_than(last);
         }
+    }
+
+    fn end_no_later_than(&mut self, key: Option<Vec<u8>>) {
+        self.end = self.end.take().into_iter().chain(key).min();
     }
 
     fn is_beyond(&self, key: &[u8]) -> bool {
@@ -102,6 +109,7 @@ pub async fn page(
         more: merger.end.is_some(),
         next: merger.end.as_deref().map(bytes::cursor),
         items: merger.items.into_values().collect(),
+        // The groups have no common revision, so `revisions` lists one for each.
         revision: 0,
         revisions,
     };

@@ -17,7 +17,8 @@ use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A cluster that rejects writes must still be able to remove a member.
+/// How long a member's removal waits for the used IDs to be recorded. It then proceeds, because a
+/// cluster that rejects writes must still be able to remove a member.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// `POST /v1/cluster/ids`: reserves and returns an unused ID.
@@ -43,8 +44,9 @@ pub async fn reserve(State(groups): State<Arc<GroupRouter>>) -> HttpResult {
     Ok(json(StatusCode::OK, &id?))
 }
 
-/// Copies the used IDs to the settings. A node that catches up from a snapshot then also knows the members
-/// that joined and left while it was down. [`sync_used_ids`] retries a failure.
+/// Copies the IDs of all past and present members to the replicated settings. A node that catches
+/// up from a snapshot then also knows the members that joined and left while it was down. If this
+/// fails, [`sync_used_ids`] tries again later.
 pub(super) async fn record_used_ids(main: &GroupHandle) {
     if has_unrecorded_ids(main) {
         let record = |settings: &mut Settings| {
@@ -55,12 +57,14 @@ pub(super) async fn record_used_ids(main: &GroupHandle) {
 }
 
 /// Runs [`record_used_ids`] if necessary. The leader calls this periodically, so that members that
-/// are removed automatically are recorded too. A cluster that has only had its initial members
-/// writes nothing.
+/// are removed automatically are recorded too.
 pub async fn sync_used_ids(main: &GroupHandle) {
     if has_unrecorded_ids(main)
         && let Ok(status) = main.status().await
     {
+        // Write nothing as long as no member was ever added or removed. In that case, the used IDs
+        // are exactly those of the initial members that remain. `UsedIds` holds `[first, last]`
+        // intervals.
         let members = status.members.iter().map(|member| member.id);
         let mut remaining_initial_ids = UsedIds::default();
         remaining_initial_ids.add(

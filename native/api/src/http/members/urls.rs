@@ -72,8 +72,9 @@ pub async fn add(
             return Err(err);
         }
     };
-    // If this node executed the addition, make sure that the URL is still recorded. The reservation
-    // may have expired during a pause, or an identical request may have released it.
+    // If this node executed the addition, make sure that the URL is still in the settings. The
+    // reservation may have expired while this node was stalled, or a duplicate of this request may
+    // have failed and released it.
     if added.node == node.id
         && node.settings().member_urls.get(&id) != Some(&text)
         && let Err(err) = reserve(main, id, url).await
@@ -111,13 +112,14 @@ async fn reserve(main: &GroupHandle, id: u64, url: &PeerUrl) -> Result<(), ApiEr
     let deadline = Instant::now() + CONFLICT_WAIT;
     let mut is_first_attempt = true;
     loop {
-        // Read the used IDs before `update_settings` catches up with the leader. Each of them is
-        // then either in the member list or has been removed.
+        // `try_reserve` treats an ID that is used, but not a member, as removed. So read the used
+        // IDs first, before `update_settings` catches up with the leader. The member list is then
+        // at least as new, and a member that was just added cannot look removed.
         let used = main.node.peers.roster.used_ids();
-        // The result of `claim` on the newest settings. The update may run it several times.
+        // The result of `try_reserve` on the newest settings. The update may run it several times.
         let mut decision = Err(ApiError::no_leader());
         let mut update = |settings: &mut Settings| {
-            decision = claim(&main.node, &used, settings, id, url);
+            decision = try_reserve(&main.node, &used, settings, id, url);
             decision.is_ok()
         };
         let written = main.update_settings(&mut update).await;
@@ -142,8 +144,9 @@ async fn reserve(main: &GroupHandle, id: u64, url: &PeerUrl) -> Result<(), ApiEr
     }
 }
 
-/// Enters the reservation into current settings, unless a member or another reservation conflicts with it.
-fn claim(
+/// Reserves `id` and `url` in `settings.member_urls`, unless a member or another reservation
+/// conflicts with them. Also drops the entries of removed members.
+fn try_reserve(
     node: &LocalNode,
     used: &UsedIds,
     settings: &mut Settings,
@@ -166,8 +169,8 @@ fn claim(
         let change = format!("node {id} is being added at {url}");
         rejection_error(MembershipError::Pending(change))
     };
-    // A member may have restarted at a URL other than the recorded one. Its current URL is no
-    // conflict.
+    // The ID must not be recorded with another URL. The exception is a member that has since
+    // restarted at `url`, which makes its recorded URL outdated.
     let has_moved_here = members.contains(&id) && node.address(id).as_ref() == Some(url);
     if let Some(recorded_url) = urls
         .get(&id)

@@ -17,7 +17,8 @@ const BUSY: &str = "too many pending range or settings changes. Nothing was chan
 const STOPPED: &str = "outcome unknown: this node stopped, so the change may or may not happen. \
                        `raftwerk range list` shows the result";
 
-/// A handle for range placement.
+/// Lets routes read and change the range map, which says how the keys are divided into ranges
+/// (shards) and where their replicas are.
 pub struct Ranges {
     pub(super) node: Arc<LocalNode>,
     main: Arc<GroupHandle>,
@@ -35,6 +36,7 @@ impl Ranges {
 
     /// This node's current view of the cluster.
     pub(crate) async fn view(&self) -> Result<RangesView, ApiError> {
+        // Fail if this node does not know the cluster's members, because its view would be wrong.
         self.main.status_with_members().await?;
         let refresh = self
             .node

@@ -15,15 +15,18 @@ pub async fn split_key(groups: &GroupRouter, name: &str, new: &str) -> Result<St
     let settings = groups.node.settings();
     let map = &settings.ranges;
     let source = settings.ranges.named(name);
-    // A retried request must get the same key. If this split is done or in progress, the new range
-    // already exists, and starts at that key.
-    let is_result = |existing: &&KeyRange| {
+    // A retried request must get the same key. If the first attempt got through, the range `new`
+    // already exists, and starts at that key. It counts as the result of this split if:
+    // - the source is `main`, which has no bounds to compare, or
+    // - the split is in progress, so that `groups` lists the range but `named` does not yet, or
+    // - the split is done, so that the source ends where the new range starts.
+    let is_from_this_split = |existing: &&KeyRange| {
         existing.name == new
             && (name == MAIN
                 || map.named(new).is_none()
                 || source.is_some_and(|source| source.to == existing.from))
     };
-    if let Some(existing) = map.groups().find(is_result) {
+    if let Some(existing) = map.groups().find(is_from_this_split) {
         return Ok(existing.from.clone());
     }
     let keys = source.map_or_else(Keys::all, KeyRange::keys);
@@ -51,6 +54,7 @@ pub async fn midpoint(
 
 fn middle_of(store: &Store, keys: Keys) -> Option<String> {
     let mut items = store.read(&Range::of(keys)).ok()?.items;
+    // DNS records always stay in `main`, so they belong to neither half.
     items.retain(|item| !item.key.starts_with(DNS_PREFIX.as_bytes()));
     let size = |item: &KeyValue| item.key.len() + item.value.len();
     let total = items.iter().map(size).sum::<usize>();
@@ -58,7 +62,8 @@ fn middle_of(store: &Store, keys: Keys) -> Option<String> {
     // Score each possible split key by how unequal the two halves would be.
     let bounds = items.windows(2).filter_map(|pair| {
         below += size(&pair[0]);
-        // Range bounds must be short UTF-8 strings, so use a valid prefix of the key.
+        // Range bounds must be short UTF-8 strings, so use a valid prefix of the key. That prefix
+        // separates the two keys only if it still sorts after the first.
         let key = &pair[1].key[..pair[1].key.len().min(MAX_SHORT_KEY_BYTES)];
         let text = key.utf8_chunks().next()?.valid();
         (*text.as_bytes() > *pair[0].key).then_some((total.abs_diff(2 * below), text))
@@ -73,6 +78,7 @@ mod tests {
 
     #[test]
     fn midpoint_is_by_size_and_valid_utf8() {
+        // Each item is a key and the length of its value.
         let middle = |items: &[(&[u8], usize)]| {
             let mut store = Store::new();
             for (index, (key, bytes)) in (1..).zip(items) {
@@ -84,7 +90,9 @@ mod tests {
         let found = middle(&[(b"a", 1), (b"b", 1), (b"c", 90), (b"d", 100)]);
         assert_eq!(found.as_deref(), Some("d"));
         assert_eq!(middle(&[(b"a", 1), (b"b\xff", 1)]).as_deref(), Some("b"));
+        // No UTF-8 string lies between these two keys.
         assert_eq!(middle(&[(b"a\xfe", 1), (b"a\xff", 1)]), None);
+        // The DNS record does not count, which leaves only one key.
         assert_eq!(middle(&[(b"/skydns/a", 1), (b"b", 1)]), None);
     }
 }

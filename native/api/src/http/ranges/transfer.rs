@@ -27,8 +27,8 @@ impl Ranges {
         for _ in 0..ATTEMPTS {
             let mut map = self.node.settings().ranges.clone();
             let range = map.group(group.number());
-            let Some(decision) =
-                range.and_then(|range| range.prefer_leader_on(leader, to.is_some()))
+            let Some(decision) = range
+                .and_then(|range| range.prefer_leader_on(leader, /* pinned */ to.is_some()))
             else {
                 return Ok(done);
             };

@@ -4,7 +4,7 @@
 //! imports finish just before that of `main`, in the same request. Their keys are therefore never
 //! visible before the users are active, and `main` keeps importing while any work remains.
 
-use super::{entry, propose};
+use super::{encode_entry, propose};
 use crate::http::ranges::Ranges;
 use crate::service::group::{GroupHandle, RequestContext};
 use crate::service::groups::{GroupRouter, Scope, old_map};
@@ -20,8 +20,10 @@ use raftwerk_wire::ranges::RangeChange;
 /// Checks that the cluster has no keys and no ranges outside the backup, then adds the missing
 /// ranges.
 ///
-/// The stores also check for keys, but their log entries would raise the feature level needlessly.
-/// Failing here lets the client write the keys individually, even while an older member is present.
+/// Each store would itself reject a restore while it has keys, but only after the restore's first
+/// log entry. That entry raises the cluster's feature level, which locks out older versions.
+/// Failing here avoids that, and lets the client fall back to writing the keys one by one, even
+/// while an older member is present.
 pub async fn prepare(
     groups: &GroupRouter,
     ranges: &Ranges,
@@ -30,8 +32,8 @@ pub async fn prepare(
     let main = groups.main.linearizable_store().await?;
     let existing = groups.node.settings().ranges.ranges.clone();
     let mut is_restorable = main.keys() == 0;
-    // Each existing range must be in the backup, and be empty. A count of `None`, for a range that
-    // is waiting for its keys, also passes the comparison.
+    // Each existing range must be in the backup, and be empty. A recovered range that is waiting
+    // for its keys also qualifies: its count is `None`, which is less than `Some(0)`.
     for range in &existing {
         is_restorable = is_restorable
             && saved.iter().any(|saved_range| saved_range.matches(range))
@@ -49,13 +51,13 @@ pub async fn prepare(
         return Err(ApiError::new(ErrorKind::NotEmpty, message));
     }
     if saved.len() > existing.len() {
-        // An abort fails if any member is too old for a restore. Find that out now, because the
-        // ranges added below would remain after a failure.
+        // Use an abort as a probe: like every restore step, it fails if any member's version is too
+        // old. Find that out now, because the ranges added below would remain after a failure.
         abort_in(&groups.main).await?;
     }
     for range in saved {
-        // Replica placement may change the range map at the same time. Submitting this as a request
-        // retries it after such a conflict.
+        // Automatic replica placement may change the range map at the same time. `request` retries
+        // the operation after such a conflict.
         groups
             .request(&Internal(Scope::ByKeys), &AddRange(ranges, range))
             .await?;
@@ -83,6 +85,7 @@ impl Operation for AddRange<'_> {
             ranges.await_migration().await;
         }
         let view = ranges.view().await?;
+        // A key migration is still running. This error makes the router retry the operation.
         if view.map.migration.is_some() {
             return Err(old_map());
         }
@@ -96,6 +99,8 @@ impl Operation for AddRange<'_> {
         if let Some(decision) = view.request(&change).map_err(impossible)? {
             next_map.apply(&decision);
         }
+        // `span` is the key interval that the range was split from. Restore it if the backup has
+        // one.
         for range in next_map
             .ranges
             .iter_mut()
@@ -136,8 +141,8 @@ pub async fn prepare_range(
         );
         return Err(ApiError::new(ErrorKind::NotPossible, message));
     }
-    // A recovered range starts with an empty store, which has to learn which keys have migrated
-    // away.
+    // The recreated range starts with an empty store. Tell that store which keys have migrated to
+    // other groups, so that it rejects them.
     match map.after_recovery(range) {
         Some(command) => group.execute(command).await.map(drop),
         None => Ok(()),
@@ -152,7 +157,7 @@ pub async fn finish(groups: &GroupRouter, id: u64, ranges: &[SavedRange]) -> Res
             .await?;
         let keys = range.keys;
         let revision = range.revision;
-        let entry = entry(id, ImportStep::Finish { keys, revision })?;
+        let entry = encode_entry(id, ImportStep::Finish { keys, revision })?;
         propose(&group, RequestContext::NODE, &entry)
             .await
             .map(drop)
@@ -160,9 +165,9 @@ pub async fn finish(groups: &GroupRouter, id: u64, ranges: &[SavedRange]) -> Res
     try_join_all(Vec::from_iter(finished)).await.map(drop)
 }
 
-/// Aborts the imports of all ranges that have no visible keys. A range that was recovered and is
-/// waiting for its keys is skipped, because an abort would make it appear empty instead of
-/// unavailable.
+/// Aborts the imports of all ranges that have no visible keys. This skips a range that was
+/// recreated after losing its quorum and is waiting for its keys, because an abort would make it
+/// appear empty instead of unavailable.
 pub async fn abort(groups: &GroupRouter) -> Result<(), ApiError> {
     groups.main.fetch_latest_settings().await?;
     for range in &groups.node.settings().ranges.ranges {
@@ -176,11 +181,12 @@ pub async fn abort(groups: &GroupRouter) -> Result<(), ApiError> {
 
 /// Aborts any import in `group`. An abort needs no import ID, so it passes 0.
 async fn abort_in(group: &GroupHandle) -> Result<(), ApiError> {
-    let entry = entry(0, ImportStep::Abort)?;
+    let entry = encode_entry(0, ImportStep::Abort)?;
     propose(group, RequestContext::NODE, &entry).await.map(drop)
 }
 
-/// A range's key count, or `None` if it was recovered and is still waiting for its keys.
+/// A range's key count, or `None` if it was recreated after losing its quorum and is still waiting
+/// for its keys.
 pub async fn count_keys(group: &GroupHandle) -> Result<Option<u64>, ApiError> {
     match group.count_keys(Keys::all()).await {
         Ok(count) => Ok(Some(count)),
@@ -224,9 +230,9 @@ impl Operation for Recover<'_> {
             .recover(range)
             .map_err(|err| impossible(&err.to_string()))?;
         if !main.is_importing() {
-            // No import is running, so this abort changes no data. Its log entry raises the
-            // cluster's feature level, which keeps out older members that would misread the new
-            // map.
+            // Older versions would misread the new range map, so they must be kept out of the
+            // cluster. Any restore step in the log does that, by raising the cluster's feature
+            // level. An abort is a harmless one, because no import is running.
             abort_in(&groups.main).await?;
         }
         ranges.propose(next_map).await

@@ -90,8 +90,9 @@ pub async fn open(
         (None, [first_name, second_name, ..]) if query.number("from")? > Some(1) => {
             return Err(across_ranges(first_name, second_name));
         }
-        // The client used to watch `main`, which no longer owns any of the keys (`names` would list
-        // it first). Watch it anyway, because it may have changes from before the keys moved.
+        // The client was watching the `main` group, but all of the keys have since moved to ranges.
+        // (`names` lists `main` first if it owns any.) Watch `main` anyway, because it may have
+        // changes from before the move that the client has not received.
         (Some(positions), [first, ..]) if positions.contains_key(MAIN) && first != MAIN => {
             names.push(MAIN.into())
         }
@@ -99,6 +100,8 @@ pub async fn open(
     }
     let opening = names.into_iter().map(|name| {
         let mut call = call.routed_to(&name);
+        // Resume each group after its own revision. A group that is missing from the event ID is
+        // new to the client, so it starts from its beginning.
         if let Some(positions) = &resumed_id {
             call.headers.insert(
                 HEADER_LAST_EVENT,
@@ -241,7 +244,8 @@ impl GroupWatch {
         loop {
             match self.read().await {
                 Ok(start) => return Ok(start.map(|start| (start, self))),
-                // This node chose the range, not the client, so its range map is outdated.
+                // This node chose the range, so a missing range means that its own range map is
+                // outdated.
                 Err(err) if err.kind() == ErrorKind::NoSuchRange => return Err(old_map()),
                 // Statuses from 503 up and `NotLeader` are transient, except for an outdated range
                 // map. Give up on any other error, or once transient ones have lasted too long.

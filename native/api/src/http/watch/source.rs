@@ -74,7 +74,8 @@ impl Source {
     }
 }
 
-/// The server-sent events of another node, in chunks that may end anywhere.
+/// Parses the server-sent events of another node, which arrive in chunks that may end anywhere.
+/// Only the start of an event is parsed. Its changes may be large, and are passed on as they are.
 pub struct Events {
     body: BodyDataStream,
     unread: Bytes,
@@ -110,6 +111,8 @@ impl Events {
                     has_changes: true,
                 }));
             }
+            // This is a whole event without changes: a progress event, an `end` event, or a
+            // comment, which is skipped.
             if text.ends_with(b"\n\n") {
                 match EventReader::default()
                     .feed(&text)

@@ -15,8 +15,11 @@ const MAX_MISSES: u32 = 3;
 /// By group number.
 type Divergences = BTreeMap<u32, Divergence>;
 
-/// The latest divergence records that name a local replica. An older node drops all records when it
-/// writes the settings, and that must not make this node ready again.
+/// This node's own copy of the divergence records that name one of its replicas.
+///
+/// The records are stored in the replicated settings. A node of an older version does not know
+/// them, and erases them when it writes the settings. Without this copy, a node with wrong data
+/// would then report itself as ready again.
 #[derive(Default)]
 pub struct LocalDivergences(Mutex<Divergences>);
 
@@ -93,6 +96,7 @@ pub fn problems(node: &LocalNode) -> Vec<HealthProblem> {
 pub fn local_problem(node: &LocalNode) -> Option<HealthProblem> {
     let all = divergences(node).into_iter();
     let mut decided = all.flat_map(|(group, mut divergence)| {
+        // Ignore the replicas that differ without a majority to compare with. They may be intact.
         divergence.undecided.clear();
         describe(node, group, &divergence)
     });

@@ -26,7 +26,7 @@ pub struct DiskProbe {
 
 impl DiskProbe {
     /// Call this once per second. Returns whether a write is overdue.
-    pub async fn tick(&mut self, data: &Path, is_idle: bool) -> bool {
+    pub async fn tick(&mut self, data: &Path, is_wal_idle: bool) -> bool {
         self.seconds += 1;
         if let Some(finished) = self.running.take_if(|write| write.is_finished()) {
             let err = finished.await.ok().and_then(Result::err);
@@ -34,8 +34,9 @@ impl DiskProbe {
         }
         if self.seconds >= OVERDUE_SECONDS && self.running.is_none() {
             self.seconds = 0;
-            // Only a successful write clears an error.
-            if is_idle || self.error.is_some() {
+            // A busy WAL tests the disk by itself. After an error, keep probing anyway, because
+            // only another probe can clear it.
+            if is_wal_idle || self.error.is_some() {
                 let path = data.join(FILE_NAME);
                 self.running = Some(spawn_blocking(move || write(&path)));
             }

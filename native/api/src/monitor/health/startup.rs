@@ -87,7 +87,8 @@ impl Startup {
         let mut voters = members.iter().filter(|member| member.kind == "voter");
         let unreachable = voters.find(|voter| !voter.connected);
         let voter = unreachable.filter(|_| members.iter().any(is_learner));
-        // Once there has been no such voter, later failures must not make this node unready again.
+        // This only delays the node's first readiness. Once a check has found no voter to replace,
+        // a voter that fails later must not make the node unready again.
         if voter.is_none() {
             self.has_no_voter_to_replace.store(true, Relaxed);
         }
@@ -120,6 +121,7 @@ mod tests {
         }
     }
 
+    /// The report of that range's leader, which lists the replicas that are `behind`.
     fn reports(behind: &[u64]) -> [LeaderReport; 1] {
         [LeaderReport {
             group: 1,
@@ -129,17 +131,20 @@ mod tests {
         }]
     }
 
-    /// `reports(&[3])` is a range leader's report that replica 3 is behind. A missing report or an
-    /// outdated range map must not count as having caught up.
+    /// Node 3 restarts. A missing report or an outdated range map must not count as having caught
+    /// up.
     #[test]
     fn early_status_does_not_make_lagging_node_ready() {
         let startup = Startup::default();
         let now = Instant::now();
+        // Without the range map or the leader's report, node 3 is not known to be behind.
         assert!(!startup.is_behind(3, &RangeMap::default(), &[]));
         assert!(!startup.is_behind(3, &RangeMap::default(), &reports(&[3])));
         assert!(!startup.is_behind(3, &map(), &[]));
+        // None of those checks has marked it as caught up, so now that it has both, it is behind.
         assert!(startup.is_behind(3, &map(), &reports(&[3])));
         assert!(!startup.are_replicas_ready(now, 3, &map(), &reports(&[3])));
+        // Once node 3 has caught up, it stays ready even if it falls behind again.
         assert!(!startup.is_behind(3, &map(), &reports(&[2])));
         assert!(startup.are_replicas_ready(now, 3, &map(), &reports(&[3])));
     }

@@ -146,7 +146,8 @@ fn preview_is_text_only_for_valid_utf8() {
 #[test]
 fn versions_span_deletions_back_to_compaction() {
     let mut store = Store::new();
-    // A store retains versions only after its first request in a newer format, such as this one.
+    // For compatibility with older nodes, a store keeps no old versions until it has applied a
+    // request in a newer format. Granting a lease is such a request.
     let lease = 1;
     let seconds = 60;
     apply(&mut store, Command::GrantLease { lease, seconds });
@@ -169,6 +170,7 @@ fn versions_span_deletions_back_to_compaction() {
         };
         String::from_iter(page.items.iter().map(describe)) + if page.more { "+" } else { "." }
     };
+    // The arguments are the revision to start at, and the page size.
     assert_eq!(summary(&store, None, 5), "-11 c -7 b a .");
     assert_eq!(summary(&store, None, 2), "-11 c +");
     assert_eq!(summary(&store, Some(8), 9), "-7 b a .");
