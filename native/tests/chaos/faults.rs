@@ -118,7 +118,7 @@ async fn apply_and_repair(
         }
         Fault::Partition(count) => {
             let split = json!({"fault": "partition", "groups": nodes.split_at(count)});
-            cut(
+            cut_links_temporarily(
                 cluster,
                 workload,
                 nodes.iter().map(|id| (*id, split.clone())),
@@ -127,7 +127,7 @@ async fn apply_and_repair(
         }
         Fault::Mute => {
             let link = |to| (first, json!({"fault": "cut", "from": first, "to": to}));
-            cut(cluster, workload, nodes[1..].iter().map(link)).await;
+            cut_links_temporarily(cluster, workload, nodes[1..].iter().map(link)).await;
         }
         Fault::Transfer => {
             let to = json!({"to": first});
@@ -140,7 +140,11 @@ async fn apply_and_repair(
 }
 
 /// Applies link faults, waits for writes to make progress, and heals the links.
-async fn cut(cluster: &Cluster, workload: &Workload, faults: impl Iterator<Item = (u64, Value)>) {
+async fn cut_links_temporarily(
+    cluster: &Cluster,
+    workload: &Workload,
+    faults: impl Iterator<Item = (u64, Value)>,
+) {
     for (id, fault) in faults {
         assert_eq!(post(cluster, id, "chaos", &fault).await, Some(204));
     }
@@ -174,6 +178,7 @@ async fn replace(
     let drain = json!({"do": "drain", "node": old});
     let is_replaced = async || {
         if has_ranges {
+            // A node cannot be removed until a drain has moved its range replicas elsewhere.
             post(cluster, via, "ranges", &drain).await;
         }
         post(cluster, via, "cluster/members", &change).await;

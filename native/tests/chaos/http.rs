@@ -50,6 +50,7 @@ pub async fn send(
         (412, Action::PutIf { .. }) => (None, problem(&response).revision, None),
         (200, _) => {
             let result: WriteResult = serde_json::from_slice(&response.body).unwrap();
+            // `deleted` is `None` for a put, and `Some(false)` for a delete of a missing key.
             if result.deleted != Some(false) {
                 return Ok(Reply::Changed(result.revision));
             }

@@ -53,6 +53,7 @@ fn is_torn(log: &Path) -> bool {
 fn tear(log: &Path, random: &mut Rng) {
     let bytes = std::fs::read(log).unwrap();
     let end = end_of_records(&bytes);
+    // Every byte is nonzero, because zeros would look like the file's preallocated space.
     let junk: Vec<u8> = (0..=random.below(200)).map(|n| n as u8 | 1).collect();
     let file = std::fs::OpenOptions::new().write(true).open(log).unwrap();
     file.write_all_at(&junk, end as u64).unwrap();

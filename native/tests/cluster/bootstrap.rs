@@ -39,7 +39,7 @@ async fn assert_no_election(cluster: &Cluster, id: u64) {
 }
 
 /// Waits until a node rejects reads with a 503 whose detail contains `expected`.
-pub async fn wait_until_excluded(cluster: &Cluster, id: u64, expected: &str) {
+pub async fn wait_until_reads_are_rejected(cluster: &Cluster, id: u64, expected: &str) {
     let read = || cluster.get(id, "x?read=stale");
     wait_until(read, |response| {
         response.status == 503 && problem(response).detail.contains(expected)
@@ -99,7 +99,7 @@ async fn wiped_majority_does_not_bootstrap_again() {
             cluster.start(id);
         }
         for id in [2, 3] {
-            wait_until_excluded(&cluster, id, "node 1 met it").await;
+            wait_until_reads_are_rejected(&cluster, id, "node 1 met it").await;
         }
         for id in [2, 3] {
             assert_no_election(&cluster, id).await;
@@ -117,7 +117,7 @@ async fn wiped_majority_does_not_bootstrap_again() {
         cluster.start(id);
     }
     for id in [2, 3] {
-        wait_until_excluded(&cluster, id, "node 1 met it").await;
+        wait_until_reads_are_rejected(&cluster, id, "node 1 met it").await;
         wipe(&mut cluster, id).await;
     }
     for id in [2, 3] {
@@ -126,12 +126,12 @@ async fn wiped_majority_does_not_bootstrap_again() {
     // Wiped again, they have no such record, but bootstrap waits for all initial members.
     assert_pre_votes_ignored(&cluster, [2, 3]).await;
     for id in [2, 3] {
-        wait_until_excluded(&cluster, id, "waits for node 1:").await;
+        wait_until_reads_are_rejected(&cluster, id, "waits for node 1:").await;
         assert_rejects_all_requests(&cluster, id, "waiting_for_members", "node 1").await;
     }
     cluster.start(1);
     for id in [2, 3] {
-        wait_until_excluded(&cluster, id, "node 1 met it").await;
+        wait_until_reads_are_rejected(&cluster, id, "node 1 met it").await;
     }
 }
 
@@ -160,7 +160,9 @@ async fn wiped_sole_initial_member_does_not_bootstrap_again() {
     let mut cluster = grown_cluster().await;
     wipe(&mut cluster, 1).await;
     cluster.start_with(options(&cluster, 1, &[1]));
-    wait_until_excluded(&cluster, 1, "met it with other data").await;
+    // Nodes 2 and 3 know node 1 by the ID of its old data directory. When they report that, node 1
+    // stops serving requests, and records the data loss in `forgot.json`.
+    wait_until_reads_are_rejected(&cluster, 1, "met it with other data").await;
     assert_rejects_all_requests(&cluster, 1, "empty_disk", "forgot.json").await;
     let members = cluster.client(1).get("/v1/cluster/members");
     assert_eq!(members.await.status, 503);
@@ -190,7 +192,7 @@ async fn second_cluster_stops_when_the_original_returns() {
         let rejoining = joining_options(&cluster, id, &[1], None);
         cluster.start_with(rejoining);
     }
-    wait_until_excluded(&cluster, 1, "met it with other data").await;
+    wait_until_reads_are_rejected(&cluster, 1, "met it with other data").await;
     assert_rejects_all_requests(&cluster, 1, "empty_disk", "forgot.json").await;
     let members = cluster.client(1).get("/v1/cluster/members");
     assert_eq!(members.await.status, 503);
@@ -221,11 +223,13 @@ async fn wiped_nodes_cannot_bootstrap_with_new_member_list() {
         cluster.start_with(options(&cluster, id, &[2, 3]));
     }
     for id in [2, 3] {
-        wait_until_excluded(&cluster, id, "node 1 met it").await;
+        // Node 1 still connects, and reports that it knew this node with another data directory.
+        wait_until_reads_are_rejected(&cluster, id, "node 1 met it").await;
     }
 }
 
-/// Returning an empty member list would be wrong.
+/// Node 2 tries to join through node 1, which is not running. Node 2 must respond with 503 rather
+/// than with an empty member list.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn member_list_is_unavailable_before_joining() {
     let mut cluster = Cluster::new(2);
@@ -250,9 +254,10 @@ async fn bootstrap_waits_for_all_initial_members() {
         cluster.start(id);
     }
     for id in [1, 2] {
-        wait_until_excluded(&cluster, id, "waits for node 3:").await;
+        wait_until_reads_are_rejected(&cluster, id, "waits for node 3:").await;
     }
-    // A member that never connected has no known feature level, and must not lower the cluster's.
+    // A feature level says which formats a node's binary supports, and the cluster uses the lowest
+    // level of its members. Node 3 has never connected, so its level is unknown and must not count.
     let node_status = cluster.status(1).await;
     let [connected, _, never_connected] = &node_status.members[..] else {
         panic!("{node_status:?}");

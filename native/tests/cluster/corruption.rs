@@ -15,7 +15,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// Starts the initial members of a cluster whose nodes snapshot every few entries.
+/// Reserves addresses for `all` nodes, and starts only the initial members. They snapshot every few
+/// entries.
 async fn with_snapshots(initial_members: &[u64], all: usize) -> Cluster {
     let mut cluster = Cluster::new(all);
     for id in initial_members {
@@ -30,6 +31,8 @@ async fn with_snapshots(initial_members: &[u64], all: usize) -> Cluster {
     cluster
 }
 
+/// The options of an initial member that snapshots every 20 entries, and keeps no entries behind a
+/// snapshot.
 pub fn options(cluster: &Cluster, id: u64, initial_members: &[u64]) -> NodeOptions {
     let mut options = cluster.options(id);
     options
@@ -66,11 +69,13 @@ async fn wait_for_file(path: &Path, is_match: impl Fn(&str) -> bool) {
 }
 
 /// A value large enough that snapshots make WAL files worth deleting.
-pub fn large() -> String {
+pub fn large_value() -> String {
     "value".repeat(2_000)
 }
 
-pub async fn fill(cluster: &Cluster, id: u64, value: &str) {
+/// Writes the keys `k0` to `k59`, and waits until the node has saved a snapshot and its member
+/// list.
+pub async fn fill_until_snapshot(cluster: &Cluster, id: u64, value: &str) {
     for n in 0..60 {
         let put = cluster.put(id, &format!("k{n}"), value.as_bytes()).await;
         assert_eq!(put.status, 200);
@@ -92,7 +97,7 @@ pub async fn write_until_trimmed(cluster: &Cluster, id: u64) {
             "{} was not deleted",
             first_wal_file.display()
         );
-        let put = cluster.put(id, "more", large().as_bytes()).await;
+        let put = cluster.put(id, "more", large_value().as_bytes()).await;
         assert_eq!(put.status, 200);
     }
 }
@@ -123,18 +128,20 @@ pub fn corrupt_snapshots(cluster: &Cluster, id: u64) {
     }
 }
 
-/// Recovery depends on the membership, not on known addresses. This node knows only its own.
+/// A node that has lost its snapshot may start only if another voter can resend the data. That must
+/// depend on the membership, and not on the addresses in the node's options.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn voter_recovers_lost_snapshot_without_peer_addresses() {
     let initial_members = [1, 2, 3];
     let mut cluster = with_snapshots(&initial_members, 3).await;
     let victim = cluster.leader().await % 3 + 1;
-    fill(&cluster, victim, &large()).await;
+    fill_until_snapshot(&cluster, victim, &large_value()).await;
     write_until_trimmed(&cluster, victim).await;
     cluster.stop(victim).await;
     corrupt_snapshots(&cluster, victim);
-    let lost = joining_options(&cluster, victim, &[victim % 3 + 1], None);
-    cluster.start_with(with_stable_leader(lost));
+    // Restart the node with `--join` instead of the initial members' addresses.
+    let rejoining = joining_options(&cluster, victim, &[victim % 3 + 1], None);
+    cluster.start_with(with_stable_leader(rejoining));
     // The node is "suspect" (it may have lost acknowledged entries) until it has caught up.
     let status = cluster.status(victim).await;
     assert!(status.disk.starts_with("suspect"), "{}", status.disk);
@@ -142,7 +149,10 @@ async fn voter_recovers_lost_snapshot_without_peer_addresses() {
         .wait_for_status(victim, "trusted", |status| status.suspect.is_none())
         .await;
     cluster.leader().await;
-    assert_eq!(cluster.get(victim, "k59?read=follower").await.body, large());
+    assert_eq!(
+        cluster.get(victim, "k59?read=follower").await.body,
+        large_value()
+    );
     let is_quarantined = |path: &str| path.contains("damaged-");
     wait_for_file(&cluster.data(victim).join("snapshots"), is_quarantined).await;
     cluster.stop(victim).await;
@@ -162,7 +172,7 @@ async fn sole_voter_cannot_recover_from_a_learner() {
     cluster.start_with(second);
     let is_learner = |status: &Status| status.members.iter().any(|member| member.kind == "learner");
     cluster.wait_for_status(1, "a learner", is_learner).await;
-    fill(&cluster, 1, &large()).await;
+    fill_until_snapshot(&cluster, 1, &large_value()).await;
     write_until_trimmed(&cluster, 1).await;
     wait_for_file(&cluster.data(1), |path| path.ends_with("addresses.json")).await;
     cluster.stop(2).await;
@@ -215,7 +225,8 @@ pub fn corrupt_command(cluster: &Cluster, id: u64, key: &str) {
                     .windows(key.len())
                     .any(|part| part == key.as_bytes());
                 if has_key && Request::is_intact(&command) {
-                    // The command ends in a 4-byte checksum of its own, which stays stale.
+                    // The command ends in a 4-byte checksum of its own. Flip a bit in the byte
+                    // before it, so that this checksum fails while the WAL record's passes.
                     let last = command.len() - 5;
                     command[last] ^= 1;
                     entry.body = EntryBody::Command(command.into());
@@ -357,7 +368,7 @@ async fn voter_added_after_corrupt_command_is_not_trusted() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn voter_added_after_lost_snapshot_is_not_trusted() {
     let mut cluster = with_snapshots(&[1], 1).await;
-    fill(&cluster, 1, &large()).await;
+    fill_until_snapshot(&cluster, 1, &large_value()).await;
     write_until_trimmed(&cluster, 1).await;
     cluster.stop(1).await;
     append_second_voter(&cluster, 1);
@@ -373,7 +384,7 @@ async fn corrupt_command_covered_by_snapshot_is_harmless() {
     node_options.snapshot_keep = Some(19);
     cluster.start_with(node_options.clone());
     cluster.leader().await;
-    fill(&cluster, 1, "v").await;
+    fill_until_snapshot(&cluster, 1, "v").await;
     cluster.stop(1).await;
     corrupt_command(&cluster, 1, "k0");
     cluster.start_with(node_options);

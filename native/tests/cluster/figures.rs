@@ -76,12 +76,12 @@ async fn requests_are_counted_once() {
         mean_request_latency > 0 && max_fsync_latency > 0
     };
     assert!(metrics.seconds.iter().any(has_latencies), "{metrics:?}");
-    assert!(
-        metrics
-            .seconds
-            .iter()
-            .any(|second| second.latency_percentiles.0 > 0)
-    );
+    let has_median_latency = |second: &raftwerk_wire::metrics::MetricsSample| {
+        let (median, _) = second.latency_percentiles;
+        median > 0
+    };
+    assert!(metrics.seconds.iter().any(has_median_latency));
+    // One of the three voters can fail without stopping writes.
     assert_eq!(metrics.spare_voters, Some(1));
     for (node, (id, url)) in metrics.nodes.iter().zip(&cluster.urls) {
         assert_eq!((node.id, &node.url), (*id, url));
@@ -104,6 +104,8 @@ async fn lists_are_bounded_and_root_only() {
     let cluster = Cluster::started(3).await;
     let leader = cluster.leader().await;
     let other = leader % 3 + 1;
+    // Exceed both limits: the number of leases that the metrics list, and the keys listed per
+    // lease.
     for id in 1..=MAX_LISTED + 2 {
         let lease = format!(r#"{{"seconds":600,"id":{id}}}"#);
         post(&cluster, leader, "/v1/leases", &lease).await;
@@ -139,7 +141,8 @@ async fn lists_are_bounded_and_root_only() {
             .with_headers(headers)
             .get("/v1/figures");
         assert_eq!(response.await.status, status);
-        // Without TLS, the peer route is open to anyone, so it must not reveal keys.
+        // Nodes collect each other's metrics from this route. Without TLS it is open to anyone, so
+        // it must not reveal key names such as `alive/0`.
         let response = cluster
             .client(leader)
             .with_headers(headers)

@@ -1,7 +1,8 @@
 //! `raftwerk inspect` on intact and corrupt data directories. It must never modify them.
 
 use super::corruption::{
-    contents, corrupt_command, corrupt_snapshots, fill, large, options, write_until_trimmed,
+    contents, corrupt_command, corrupt_snapshots, fill_until_snapshot, large_value, options,
+    write_until_trimmed,
 };
 use crate::common::Cluster;
 use raftwerk_core::{HardState, Index, Suspicion, Term};
@@ -59,6 +60,7 @@ async fn intact_directory_is_described() {
         (leader, &[1, 2, 3][..])
     );
     assert!(!found.in_use && !found.removed && found.suspect.is_none());
+    // `kept` lists the copies of corrupt files that earlier repairs have saved.
     assert!(
         found.damage.is_empty() && found.kept.is_empty(),
         "{found:?}"
@@ -91,7 +93,7 @@ async fn corruption_is_reported_with_its_location() {
     options.snapshot_entries = Some(20);
     cluster.start_with(options);
     cluster.leader().await;
-    fill(&cluster, 1, "value").await;
+    fill_until_snapshot(&cluster, 1, "value").await;
     cluster.stop(1).await;
     let found = inspect_unchanged(&cluster, 1, None);
     assert!(corrupt_locations(&found).is_empty(), "{found:?}");
@@ -148,7 +150,7 @@ async fn missing_snapshot_is_reported() {
     let options = options(&cluster, 1, &[1]);
     cluster.start_with(options.clone());
     cluster.leader().await;
-    fill(&cluster, 1, &large()).await;
+    fill_until_snapshot(&cluster, 1, &large_value()).await;
     write_until_trimmed(&cluster, 1).await;
     cluster.stop(1).await;
     let found = inspect_unchanged(&cluster, 1, None);

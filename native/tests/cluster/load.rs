@@ -305,8 +305,9 @@ async fn watch_responses_are_batched_by_revision() {
 
     let request = watch_request(key, range_end, 2);
     let mut watch = node.grpc("etcdserverpb.Watch/Watch", request).await;
-    // The first response confirms the watch. Later ones batch four revisions of 20 events each, and
-    // never split a revision, even the delete of 600 keys.
+    // The first response confirms the watch and has no events. Each later one takes whole revisions
+    // until it has at least 64 events, which is four of the 30 transactions. The last two
+    // transactions share a response with the delete of 600 keys, and the final put comes alone.
     for events in [0, 80, 80, 80, 80, 80, 80, 80, 40 + 600, 1] {
         let next: pb::WatchResponse = response(&mut watch).await;
         assert_eq!(next.events.len(), events);
@@ -359,12 +360,13 @@ async fn oversized_txn_is_rejected_before_execution() {
     }
     // This read waits until the follower has applied those writes.
     txn(vec![list("c", "d")]).await.unwrap();
-    // The transaction repeats the read 127 times. Under `a`, that is 127 * 1,152 = 146,304 keys.
+    // Each transaction has one put and 127 copies of a read. The 1,152 keys under `a` then exceed
+    // the limit on keys, and the values under `b` exceed the limit on response bytes.
     for (read, expected) in [
         (list("a", "b"), "would read 146304"),
         (list("b", "c"), "the response would be"),
     ] {
-        // Repeating the read exceeds a limit. The put in the same transaction must not apply.
+        // The put comes before the reads, and must still not be applied.
         let mut all = vec![read; 128];
         all[0] = put("refused".into());
         let error = txn(all).await.unwrap_err();

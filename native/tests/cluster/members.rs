@@ -1,7 +1,7 @@
 //! Member removal and addition. A removed node stays out, reports that, and is forgotten (thesis
 //! 4.2.2).
 
-use super::bootstrap::{assert_rejects_all_requests, wait_until_excluded};
+use super::bootstrap::{assert_rejects_all_requests, wait_until_reads_are_rejected};
 use crate::common::{Cluster, problem, wait_until};
 use raftwerk_net::client::Response;
 use raftwerk_server::options::ClusterInfo;
@@ -10,7 +10,7 @@ use raftwerk_wire::client::{Problem, Status};
 use std::collections::BTreeMap;
 
 /// Reserves four nodes and starts the three initial members.
-async fn three_of_four() -> Cluster {
+async fn three_nodes_and_a_free_address() -> Cluster {
     let mut cluster = Cluster::new(4);
     for id in 1..=3 {
         cluster.start_with(initial_options(&cluster, id));
@@ -28,7 +28,7 @@ fn initial_options(cluster: &Cluster, id: u64) -> NodeOptions {
 }
 
 /// The options of node 4, which joins.
-fn joining(cluster: &Cluster) -> NodeOptions {
+fn options_of_joining_node(cluster: &Cluster) -> NodeOptions {
     let mut options = cluster.options(4);
     options.initial_cluster.clear();
     options.join = vec![cluster.url(1).to_string(), cluster.url(2).to_string()];
@@ -66,7 +66,7 @@ fn addresses(cluster: &Cluster, id: u64) -> BTreeMap<u64, String> {
 }
 
 /// Waits until no initial member stores an address for node 4.
-async fn until_forgotten(cluster: &Cluster) {
+async fn wait_until_peers_forget_node_4(cluster: &Cluster) {
     let known = async || [1, 2, 3].map(|id| addresses(cluster, id));
     wait_until(known, |all| {
         all.iter().all(|stored| !stored.contains_key(&4))
@@ -76,8 +76,8 @@ async fn until_forgotten(cluster: &Cluster) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn removed_node_cannot_rejoin() {
-    let mut cluster = three_of_four().await;
-    cluster.start_with(joining(&cluster));
+    let mut cluster = three_nodes_and_a_free_address().await;
+    cluster.start_with(options_of_joining_node(&cluster));
     wait_for_membership(&cluster, 4, |status| lists_member(status, 4)).await;
     // Unless node 1 leads, it may learn of node 4 later than node 4 itself.
     wait_for_membership(&cluster, 1, |_| addresses(&cluster, 1).contains_key(&4)).await;
@@ -85,15 +85,15 @@ async fn removed_node_cannot_rejoin() {
     wait_until(remove, |response| response.status == 200).await;
     let status = wait_for_membership(&cluster, 4, |status| status.removed).await;
     assert!(!lists_member(&status, 4), "{status:?}");
-    until_forgotten(&cluster).await;
-    wait_until_excluded(&cluster, 4, "was removed").await;
+    wait_until_peers_forget_node_4(&cluster).await;
+    wait_until_reads_are_rejected(&cluster, 4, "was removed").await;
     assert_rejects_all_requests(&cluster, 4, "removed", "start a new node").await;
 
     // Restarted with its usual flags, it does not try to rejoin.
     cluster.stop(4).await;
-    cluster.start_with(joining(&cluster));
+    cluster.start_with(options_of_joining_node(&cluster));
     assert!(cluster.status(4).await.removed, "from the start");
-    wait_until_excluded(&cluster, 4, "was removed").await;
+    wait_until_reads_are_rejected(&cluster, 4, "was removed").await;
     assert_rejects_all_requests(&cluster, 4, "removed", "start a new node").await;
     assert_eq!(cluster.put(1, "x", b"1").await.status, 200);
     change(&cluster, 2, r#"{"do":"demote","id":3}"#).await;
@@ -118,7 +118,7 @@ async fn removed_node_cannot_rejoin() {
 /// peers.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn joining_node_learns_used_ids() {
-    let mut cluster = three_of_four().await;
+    let mut cluster = three_nodes_and_a_free_address().await;
     for change_of_nine in [
         r#"{"do":"add","id":9,"url":"http://127.0.0.1:1"}"#,
         r#"{"do":"remove","id":9}"#,
@@ -135,7 +135,7 @@ async fn joining_node_learns_used_ids() {
             200
         );
     }
-    cluster.start_with(joining(&cluster));
+    cluster.start_with(options_of_joining_node(&cluster));
     // Used IDs are listed as inclusive intervals.
     let knows_used_ids = |status: &Status| status.used_ids == [[1, 4], [9, 9]];
     wait_for_membership(&cluster, 4, knows_used_ids).await;
@@ -147,10 +147,10 @@ async fn node_removed_while_down_is_notified() {
     let mut cluster = Cluster::started(4).await;
     cluster.stop(4).await;
     change(&cluster, 1, r#"{"do":"remove","id":4}"#).await;
-    until_forgotten(&cluster).await;
+    wait_until_peers_forget_node_4(&cluster).await;
     cluster.start(4);
     wait_for_membership(&cluster, 4, |status| status.removed).await;
-    until_forgotten(&cluster).await;
+    wait_until_peers_forget_node_4(&cluster).await;
     cluster.leader_of(&[1, 2, 3]).await;
 }
 
@@ -277,11 +277,13 @@ async fn of_concurrent_etcd_additions_of_one_url_one_is_rejected() {
     assert_eq!(cluster.status(1).await.members.len(), 2);
 }
 
+/// With `--expect`, a learner that starts while a voter is unreachable fails its readiness probe,
+/// until it is promoted or the voter returns.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_expect_a_new_learner_is_not_ready_while_a_voter_is_down() {
-    let mut cluster = three_of_four().await;
+    let mut cluster = three_nodes_and_a_free_address().await;
     cluster.stop(3).await;
-    let mut options = joining(&cluster);
+    let mut options = options_of_joining_node(&cluster);
     options.placement.expect = Some(3);
     cluster.start_with(options);
     cluster.leader_of(&[1, 2, 4]).await;

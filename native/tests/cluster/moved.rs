@@ -52,11 +52,13 @@ async fn mismatched_autopilot_flag_is_reported_until_fixed() {
     let mut cluster = Cluster::new(3);
     for id in [1, 2] {
         let mut options = cluster.options(id);
+        // Nodes 1 and 2 get `--autopilot 3`, but node 3 starts without that flag.
         options.autopilot = Some(3);
         cluster.start_with(options);
     }
     cluster.start(3);
     cluster.leader().await;
+    // The error lists the peer's flags, then "not", and then the reporting node's own flags.
     let reports_mismatch = |status: &Status, id| {
         let last_error = member(status, id).last_error.as_deref();
         last_error.is_some_and(|reason| reason.contains("--autopilot off, --lease-reads off, not"))
@@ -70,6 +72,7 @@ async fn mismatched_autopilot_flag_is_reported_until_fixed() {
         let matching_peer = if id == 1 { 2 } else { 1 };
         assert!(!reports_mismatch(&status, matching_peer), "{status:?}");
     }
+    // Node 3 reports the mismatch too, as an error of its peer.
     let differs = |id: u64| {
         move |status: &Status| {
             let last_error = member(status, id).last_error.as_deref();
@@ -80,13 +83,14 @@ async fn mismatched_autopilot_flag_is_reported_until_fixed() {
         .wait_for_status(3, "the mismatch is reported", differs(1))
         .await;
     cluster.stop(3).await;
+    // Once node 3 restarts with the same flag as its peers, the error disappears.
     let mut matching = cluster.options(3);
     matching.autopilot = Some(3);
     cluster.start_with(matching);
     for id in [1, 2] {
-        let matching =
+        let is_resolved =
             |status: &Status| member(status, 3).connected && !reports_mismatch(status, 3);
-        let status = cluster.wait_for_status(id, "alike", matching).await;
+        let status = cluster.wait_for_status(id, "alike", is_resolved).await;
         assert_eq!(member(&status, 3).last_error, None);
     }
 }

@@ -32,6 +32,7 @@ async fn subscribed(url: &str, query: &str) -> Socket {
     let mut socket = open(url, query, None)
         .await
         .expect("the socket should be open");
+    // The list of cut links is the last part of the initial state.
     read_until(&mut socket, |report| {
         matches!(report.kind, ReportKind::Cuts { .. })
     })
@@ -133,8 +134,9 @@ async fn write_is_traceable_across_nodes() {
         numbers.zip(first + 1..).all(|(a, b)| a == b),
         "no number is missing"
     );
-    // Once the write is durable, each event that the disk triggers must name an earlier event as
-    // its cause. Completions of earlier writes are skipped, because their causes predate the stream.
+    // An event that a completed disk write triggers must name an earlier event as its cause. The
+    // check starts at the completion that makes the put durable. Earlier completions are skipped,
+    // because their causes may have happened before the stream was opened.
     let mut disk_events = 0;
     let mut covers_write = false;
     for report in &reported {
@@ -199,6 +201,7 @@ async fn resumed_stream_has_no_gap() {
     let mut socket = open(cluster.url(1), &query, None)
         .await
         .expect("the socket should be open");
+    // The initial state has the number 0. The first numbered report must follow `last` directly.
     let reported = read_until(&mut socket, |report| report.number > 0).await;
     assert_eq!(
         reported

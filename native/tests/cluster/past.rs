@@ -74,7 +74,8 @@ async fn history_has_every_leader_without_subscribers() {
     let deadline = Instant::now() + Duration::from_secs(60);
     loop {
         let local_history = history(&cluster, other, "?own").await;
-        // Every response includes the current view, so a stored sample is a second match.
+        // `?own` selects this node's history only. It always includes the node's current view, so a
+        // second view that names the leader must be a stored sample.
         if local_history
             .iter()
             .filter(|(_, report)| names_first_leader(report))
@@ -135,6 +136,8 @@ async fn a_window_has_the_messages_of_an_unwatched_election() {
                 if (serial, from, boot) == (sent, sender.node, sender.boot))
         })
     };
+    // For each kind of message, the history must have a send and the matching receipt. It records
+    // no message fields.
     for kind in ["Vote", "VoteReply", "Append", "AppendReply"] {
         let is_delivered = reports.iter().any(|(_, report)| {
             matches!(&report.kind, ReportKind::Sent { serial, content, .. }
@@ -142,6 +145,7 @@ async fn a_window_has_the_messages_of_an_unwatched_election() {
         });
         assert!(is_delivered, "{kind}");
     }
+    // These time windows are invalid: no maximum, a minimum above the maximum, and not a number.
     for query in [
         "min_age_ms=1",
         "max_age_ms=1&min_age_ms=2",

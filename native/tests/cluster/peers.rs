@@ -25,6 +25,8 @@ async fn open(cluster: &Cluster) -> Socket {
     client.websocket("/v1/peer").await
 }
 
+/// A valid handshake from node 2 to node 1. `boot` and `disk` are random IDs of the sender's
+/// process and data directory, so any values will do.
 fn hello() -> PeerHello {
     PeerHello {
         cluster: CLUSTER,

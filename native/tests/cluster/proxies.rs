@@ -69,6 +69,7 @@ async fn proxy_restarts_cause_no_election() {
     cluster.put_with_retry(2, "key", "value").await;
     let term = cluster.status(1).await.term;
 
+    // Each round stops the proxies in front of these nodes, and restarts them after an outage.
     for ids in [&[1][..], &[2], &[1, 2], &[2, 3], &[1, 2, 3]] {
         for id in ids {
             proxies[id - 1].task.shutdown().await;
@@ -83,8 +84,9 @@ async fn proxy_restarts_cause_no_election() {
         for id in 1..=3 {
             assert_eq!(cluster.status(id).await.term, term, "proxies {ids:?}");
         }
-        // The hint that a leader has failed is suppressed right after a reconnect. Wait, so that
-        // this cannot hide a false hint in the next round.
+        // A follower can take a lost connection as a hint that its leader has failed, and campaign
+        // early. That hint is suppressed right after a reconnect. Wait until the suppression has
+        // ended, or the next round could not detect a false hint.
         tokio::time::sleep(OUTAGE).await;
     }
 }

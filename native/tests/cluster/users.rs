@@ -281,6 +281,7 @@ async fn node_without_quorum_still_authenticates() {
     }
     cluster.start(leader);
     cluster.status(leader).await;
+    // `/v1/past?own` returns the node's own event history, which needs no quorum.
     assert_eq!(
         send_as(&cluster, leader, "", "GET /v1/past?own")
             .await
@@ -289,7 +290,8 @@ async fn node_without_quorum_still_authenticates() {
     );
     send_ok(&cluster, leader, ADA, "GET /v1/kv?prefix=a/&read=stale").await;
 
-    // Without this file, the node cannot tell which of its entries are committed.
+    // Without this file, the node cannot tell which of its entries are committed. It then does not
+    // know whether authentication is enabled, so it must respond with 503.
     cluster.stop(leader).await;
     std::fs::remove_file(cluster.options(leader).data.join("applied"))
         .expect("the file should exist");
@@ -350,11 +352,12 @@ async fn a_lagging_follower_honors_current_permissions() {
         "PUT /v1/kv/a/1?lease=7",
         r#"POST /v3/kv/put {"key":"YS8x","lease":7}"#,
     ];
+    // A serializable etcd read is served from the local store. `YS8x` is `a/1` in base64.
     let serializable =
         [r#"POST /v3/kv/txn {"success":[{"request_range":{"key":"YS8x","serializable":true}}]}"#];
     let plain = [&KEY_REQUESTS[..], &serializable[..]].concat();
-    // Each change is made while the follower is cut off, and must still decide Ada's requests
-    // there.
+    // Each case is a change, Ada's requests, and their expected status. The follower is cut off
+    // while the leader commits the change, and must still authorize the requests by the new state.
     for (change, requests, status) in [
         (revoke, &plain[..], 403),
         (grant.as_str(), &plain[..], 200),

@@ -34,16 +34,22 @@ fn records_are_compatible_with_coredns() {
     put("www", r#"{"host":"web.shop.test"}"#);
     put("far", r#"{"host":"elsewhere.test"}"#);
     put("loop", r#"{"host":"loop.shop.test"}"#);
+    // `targetstrip` drops leading labels from the SRV target. The record with the shortest key
+    // selects the `group`, so a query for `db` omits `db/y/z`.
     put(
         "db/x",
         r#"{"host":"192.0.2.3","targetstrip":1,"group":"g"}"#,
     );
     put("db/y/z", r#"{"host":"192.0.2.4","group":"h"}"#);
+    // A TXT string holds at most 255 bytes, so this text is split before its last letter.
     put("long", &format!(r#"{{"text":"{}yz"}}"#, "x".repeat(254)));
     put("post", r#"{"host":"mx.elsewhere.test","mail":true}"#);
     sh(r#"raftwerk put /skydns/arpa/in-addr/192/0/2/1 '{"host":"web.shop.test"}'"#);
+    // An alias of a name that does not exist.
     put("stale", r#"{"host":"none.shop.test"}"#);
-    // Queries and their exact records.
+    // Queries and their exact records. An SRV record reads `PRIORITY WEIGHT PORT TARGET`, with the
+    // weights scaled to percentages. The label `any` is a wildcard, and names under
+    // `raftwerk.internal` describe the cluster's own nodes.
     for (question, response) in [
         ("post.shop.test MX", "10 mx.elsewhere.test."),
         ("_etcd-client._tcp.raftwerk.internal A", ""),
@@ -89,12 +95,15 @@ fn records_are_compatible_with_coredns() {
         let reply = sh(&format!("dig {question}"));
         assert!(reply.contains(expected), "{reply}");
     }
+    // Give the node's machine a second address. `dig` accepts a reply only from the address it
+    // queried.
     sh("nsenter --net=/run/netns/m1 ip address add 10.9.0.11/24 dev eth0");
     assert_eq!(
         dig("@10.9.0.11 web.shop.test"),
         "192.0.2.1",
         "at a second address"
     );
+    // `getent` uses the system's resolver, as ordinary programs do.
     assert!(sh("getent ahostsv4 www.shop.test").starts_with("192.0.2.1"));
     assert!(try_sh("getent hosts none.shop.test").is_err());
 }
@@ -147,6 +156,7 @@ fn large_responses_are_truncated_and_bad_queries_rejected() {
             !truncated.contains("malformed") && !truncated.contains("extra byte"),
             "{truncated}"
         );
+        // The output of `dig` ends with the size of the response.
         let size: usize = truncated.rsplit(' ').next().unwrap().parse().unwrap();
         assert!(size <= limit, "{truncated}");
     }
@@ -196,12 +206,17 @@ fn registered_record_lasts_as_long_as_its_process() {
     let Some(_net) = one_node() else { return };
     let name = "web.raftwerk.internal";
     let register = "raftwerk register web --port 8080";
+    // The record exists while the command after `--` runs. It has the address of the test's own
+    // host, and the SRV record reads `PRIORITY WEIGHT PORT`.
     let seen = sh(&format!("{register} -- dig +short {name} A {name} SRV"));
     assert!(seen.starts_with("10.9.0.100\n10 100 8080 "), "{seen}");
+    // `register` passes on the command's exit status, and removes the record in every case.
     assert_eq!(sh(&format!("{register} -- sh -c 'exit 7' || echo $?")), "7");
     assert_eq!(sh(&format!("{register} -- ./missing || echo $?")), "1");
     assert_eq!(dig(name), "");
 
+    // Without a command, `register` prints the record's key and runs until it is killed. If its
+    // lease is revoked, it registers the record again.
     let pid = sh(&format!(
         "{register} --ttl 4 --text hi >key 2>>log & echo $!"
     ));

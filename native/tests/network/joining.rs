@@ -15,6 +15,7 @@ fn seven_nodes_bootstrap_and_survive_address_changes() {
         return;
     };
     net.set_dns_hosts(1..=7);
+    // Machine N runs a node on data directory N.
     (1..=7).for_each(|n| net.start(n, n, NODE_FLAGS));
     let ids = net.wait_for_cluster();
     assert_eq!(
@@ -38,12 +39,15 @@ fn bootstrap_survives_crashes_at_every_stage() {
     };
     net.set_dns_hosts(1..=5);
     (1..=4).for_each(|n| net.start(n, n, NODE_FLAGS));
+    // DNS lists five machines, but only four run. Each logs that machine 5 does not respond, and no
+    // cluster forms yet.
     wait_for_log("respond: http://10.9.0.5:7878", 4);
     sh("raftwerk health");
     assert!(status(1).is_none());
     net.start(5, 5, NODE_FLAGS);
-    // Once the log shows a stage that many times, kill all nodes and move each to the next machine.
-    // After a restart, data directory N is on machine N + `shift`.
+    // Each case is a log message of one bootstrap stage, how often it must have appeared, and how
+    // far the data directories move. At that point, kill all nodes, and restart data directory N on
+    // machine N + `shift`, which is one machine further than before.
     for (stage, times, shift) in [
         ("has proposed", 1, 1),
         ("assigned a node ID", 1, 2),
@@ -66,6 +70,7 @@ fn removed_node_with_ranges_rejoins_on_old_volume() {
     // A new node gets replicas only when it counts as stable.
     let flags = NODE_FLAGS.replace("stable-ms 600000", "stable-ms 500") + " --ranges low=a..m";
     (1..=3).for_each(|n| net.start(n, n, &flags));
+    // The ID of the node on machine 3.
     let old = net.wait_for_cluster()[&3];
     let wait_for_ranges = "timeout 60 sh -c 'until [ -e d3/ranges ]; do sleep 0.1; done'";
     sh(&format!(
@@ -143,6 +148,8 @@ fn join_with_auth_but_no_tls_needs_root() {
     };
     net.start(1, 1, "--join 10.9.0.1:7878 --expect 1 --dns 0.0.0.0:8600");
     sh(ENABLE_AUTH);
+    // Node 2 finds the cluster through node 1's DNS server. Without TLS, it cannot prove that it is
+    // a node, so it waits until root has added it.
     net.start(2, 2, "--join srv://raftwerk.internal@10.9.0.1:8600");
     wait_for_log("root must run", 1);
     sh("raftwerk member add 2 http://10.9.0.2:7878 --user root:secret");

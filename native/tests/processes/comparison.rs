@@ -62,7 +62,8 @@ async fn diverged(cluster: &Cluster, id: u64) -> Vec<String> {
     diverged.map(|problem| problem.message).collect()
 }
 
-/// Comparisons that any node has completed for `main` and for the range `zoo`.
+/// The nodes periodically compare the replicas of each Raft group to detect divergence. Returns the
+/// total number of completed comparisons for `main` and for the range `zoo`.
 async fn comparisons(cluster: &Cluster) -> [u64; 2] {
     let mut counts = [0; 2];
     for id in cluster.ids() {

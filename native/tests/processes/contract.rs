@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 /// The observable result of one request or command.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Observation {
-    /// HTTP status, or exit status.
+    /// The HTTP status or exit status, or 0 for a list of metrics or routes.
     status: i32,
     /// Headers, JSON fields with their types, flags or metrics.
     names: BTreeSet<String>,
@@ -38,6 +38,7 @@ fn fields(text: &[u8]) -> BTreeSet<String> {
     fn walk(value: &Value, path: &str, names: &mut BTreeSet<String>) {
         let json_type = match value {
             Value::Object(fields) => {
+                // `trouble` holds an error message, and is mostly absent while all is well.
                 let is_stable = |name: &str| name != "trouble" && name.parse::<u64>().is_err();
                 for (name, value) in fields.iter().filter(|(name, _)| is_stable(name)) {
                     walk(value, &format!("{path}.{name}"), names);
@@ -158,6 +159,8 @@ async fn observe_contract(release: &str, program: Option<String>) -> Contract {
     contract.insert("$ inspect".to_string(), observed.0);
     record_flags(&cluster, "", &mut contract);
     let release_index = |name| RELEASES.iter().position(|other| *other == name).unwrap();
+    // The first release supports only the requests above. Later ones also run the scripts that were
+    // added up to that release.
     if release_index(release) > 0 {
         for (_, script) in ADDITIONS
             .iter()

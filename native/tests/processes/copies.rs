@@ -31,19 +31,19 @@ fn run_ok(args: &[&str]) -> String {
     text
 }
 
-fn text(path: &Path) -> &str {
+fn path_str(path: &Path) -> &str {
     path.to_str().unwrap()
 }
 
 /// All keys and values at a node, in order.
-fn content(url: &str, temp_dir: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
+fn key_values_at_node(url: &str, temp_dir: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
     let file = temp_dir.join("content");
-    run_ok(&["backup", text(&file), "--force", "--endpoint", url]);
-    records(&file)
+    run_ok(&["backup", path_str(&file), "--force", "--endpoint", url]);
+    key_values_in_backup(&file)
 }
 
 /// The keys and values in a backup.
-fn records(file: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
+fn key_values_in_backup(file: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
     let items = items(file).into_iter();
     items
         .map(|item| (item.key.to_vec(), item.value.to_vec()))
@@ -62,7 +62,7 @@ fn items(file: &Path) -> Vec<raftwerk_kv::KeyValue> {
 }
 
 /// Waits until a node accepts writes. This leaves the key `ready` in the store.
-fn wait_until_writable(url: &str) {
+fn put_ready_key_once_writable(url: &str) {
     let deadline = Instant::now() + TIMEOUT;
     while run_captured(&["put", "ready", "yes", "--endpoint", url]).0 != 0 {
         assert!(Instant::now() < deadline, "{url} takes no writes");

@@ -91,6 +91,7 @@ async fn idempotent_requests_fail_over_to_next_leader() {
             matches!(response.status.as_u16(), 200 | 504),
             "{response:?}"
         );
+        // The write has failed over if a node other than the frozen leader executed it.
         written |= response.status == 200 && response.headers[HEADER_NODE] != leader.to_string();
         // Whatever the first outcome was, a retry in the session applies the write exactly once.
         cluster.leader().await;

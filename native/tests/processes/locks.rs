@@ -49,6 +49,7 @@ pub async fn waiters_give_up(client: &Contender) {
     let mut lease: u8 = 10;
     for paths in [LOCK, CAMPAIGN] {
         for transport in TRANSPORTS {
+            // Wait with lease 2, and hang up. The waiter's key must leave the queue.
             let call = client.begin(transport, paths, 2, "").await;
             client.wait_for_queue(&[HOLDER, WAITER]).await;
             drop(call);
@@ -97,6 +98,7 @@ async fn observers_and_watches_end_with_their_clients() {
         drop(call);
         wait_for_watches(&cluster, 0).await;
     }
+    // In this header, `200m` means 200 milliseconds.
     let with_deadline = client.with_header("grpc-timeout", "200m");
     let call = with_deadline.begin(Transport::Grpc, OBSERVE, 0, "").await;
     assert_eq!(call.code().await, DEADLINE_EXCEEDED);
@@ -139,9 +141,12 @@ async fn http_watch_survives_half_close() {
 #[tokio::test]
 async fn calls_of_disconnected_clients_have_no_effect() {
     let (cluster, nodes) = cluster_with_held_lock(3).await;
-    let [leader, frozen] = [0, 1].map(|index| Contender(cluster.client(nodes[index])));
-    let leader_key = leader.post(CAMPAIGN.gateway, request(1, "first")).await["leader"].clone();
-    // Queue calls at a frozen node and hang up. When it resumes, it must not execute them.
+    let [at_leader, at_frozen] = [0, 1].map(|index| Contender(cluster.client(nodes[index])));
+    // Lease 1 already holds the lock, so its campaign wins at once. `leader_key` identifies that
+    // election win, and has nothing to do with the Raft leader.
+    let leader_key = at_leader.post(CAMPAIGN.gateway, request(1, "first")).await["leader"].clone();
+    // Queue calls at a frozen node and hang up. Each would set the election's value to `old`
+    // (`b2xk` in base64) or delete its key. When the node resumes, it must not execute them.
     cluster.signal(nodes[1], Signal::STOP);
     let mut late = Vec::new();
     for (path, body) in [
@@ -153,24 +158,25 @@ async fn calls_of_disconnected_clients_have_no_effect() {
         ("election/resign", json!({"leader": leader_key})),
         ("lock/unlock", json!({"key": leader_key["key"]})),
     ] {
-        let mut socket = frozen
+        let mut socket = at_frozen
             .http(&format!("POST /v3/{path}"), &body.to_string())
             .await;
         socket.shutdown().await.unwrap();
         late.push(Call::Http(socket));
     }
-    leader.post(CAMPAIGN.gateway, request(1, "new")).await;
+    at_leader.post(CAMPAIGN.gateway, request(1, "new")).await;
     cluster.signal(nodes[1], Signal::CONT);
     for call in late {
         assert_eq!(call.code().await, CANCELED);
     }
-    assert_eq!(leader.queue().await.unwrap()[0].value, "new");
+    assert_eq!(at_leader.queue().await.unwrap()[0].value, "new");
 }
 
 #[tokio::test]
 async fn waiter_wakes_when_predecessor_or_own_key_is_deleted() {
     let (cluster, _) = cluster_with_held_lock(1).await;
     let client = Contender(cluster.client(1));
+    // Lease 1 holds the lock, and leases 2 and 3 queue for it. `unlock` deletes a lease's key.
     let second = client.begin(Transport::Grpc, LOCK, 2, "").await;
     client.wait_for_queue(&[HOLDER, WAITER]).await;
     let third = client.begin(Transport::Gateway, LOCK, 3, "").await;

@@ -197,6 +197,8 @@ async fn abandoned_addition_reserves_its_url_until_expiry() {
     cluster.leader().await;
     assert_eq!(change(&cluster, 1, &addition(2, 1)).await.status, 200);
     let client = cluster.client(1);
+    // Node 2 never runs, so each forced promotion stays pending and blocks other changes for a
+    // while.
     let promotions = async {
         loop {
             let promotion = r#"{"do":"promote","id":2,"force":true}"#;

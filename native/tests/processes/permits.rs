@@ -21,11 +21,12 @@ const UPLOAD: &str = "PUT /v1/kv/slow HTTP/1.1\r\nhost: localhost\r\ncontent-len
 const PROBE: &str = "GET /healthz HTTP/1.1\r\nhost: localhost\r\n\r\n";
 
 /// Starts nodes with this open-file limit, and leaves no client connections open.
-async fn start(count: usize, files: usize) -> Cluster {
-    start_with(count, format!("-n {files}")).await
+async fn start_with_file_limit(count: usize, files: usize) -> Cluster {
+    start_with_ulimit(count, format!("-n {files}")).await
 }
 
-async fn start_with(count: usize, files: String) -> Cluster {
+/// Like [`start_with_file_limit`], with the limit given as arguments to `ulimit`.
+async fn start_with_ulimit(count: usize, files: String) -> Cluster {
     // Long election timeouts keep the load from causing an election.
     let timing = ["--election-ms-min", "2000", "--election-ms-max", "4000"];
     let mut cluster = Cluster::new(count, &[&timing[..], &["--disk-reserve", "0"]].concat());
@@ -62,7 +63,7 @@ async fn get(cluster: &Cluster, id: u64, path: &str) -> u16 {
 
 #[tokio::test]
 async fn idle_connections_do_not_block_clients() {
-    let mut cluster = start(3, FILES).await;
+    let mut cluster = start_with_file_limit(3, FILES).await;
     // Each connection needs one of a node's limited permits. Leak far more connections than there
     // are permits, some of them after a request.
     let mut held = Vec::new();
@@ -86,7 +87,7 @@ async fn idle_connections_do_not_block_clients() {
 
 #[tokio::test]
 async fn overload_rejects_clients_but_not_probes() {
-    let cluster = start(1, FILES).await;
+    let cluster = start_with_file_limit(1, FILES).await;
     // Far more uploads than there are permits, including the reserved ones.
     let held = open_idle_connections(&cluster, 1, FILES, UPLOAD).await;
     let rejected = cluster.client(1).get("/v1/kv/key").await;
@@ -105,7 +106,7 @@ async fn overload_rejects_clients_but_not_probes() {
 /// at this file limit. That frees one permit, so the node can still accept another client.
 #[tokio::test]
 async fn a_connection_with_a_grpc_stream_frees_its_permit() {
-    let cluster = start(1, FILES).await;
+    let cluster = start_with_file_limit(1, FILES).await;
     let url = PeerUrl::parse(&cluster.url(1)).unwrap();
     let options = ChannelOptions {
         limits: Limits::default(),
@@ -140,7 +141,7 @@ async fn low_file_limit_fails_startup() {
 
 #[tokio::test]
 async fn soft_file_limit_is_raised() {
-    let cluster = start_with(1, "-Sn 128".to_string()).await;
+    let cluster = start_with_ulimit(1, "-Sn 128".to_string()).await;
     // Twice as many connections as the soft limit would permit.
     let _held = open_idle_connections(&cluster, 1, 128, UPLOAD).await;
     // The key does not exist, so 404 shows that the node still serves requests.
@@ -149,7 +150,7 @@ async fn soft_file_limit_is_raised() {
 
 #[tokio::test]
 async fn many_clients_write_through_all_nodes() {
-    let cluster = start(3, 1_024).await;
+    let cluster = start_with_file_limit(3, 1_024).await;
     let value = "x".repeat(20_000);
     let cluster = &cluster;
     let value = &value;
@@ -164,11 +165,11 @@ async fn many_clients_write_through_all_nodes() {
     }
 }
 
-/// Responses with the previous value need memory. A write for which only one node can reserve it
-/// must not end with an unknown outcome.
+/// A response with the previous value needs memory at the leader and at the forwarding follower. If
+/// either lacks it, the write must be rejected as overloaded, and not end with an unknown outcome.
 #[tokio::test]
 async fn concurrent_prev_writes_via_follower_have_known_outcomes() {
-    let cluster = start(3, 1_024).await;
+    let cluster = start_with_file_limit(3, 1_024).await;
     let leader = cluster.leader().await;
     let cluster = &cluster;
     let follower = leader % 3 + 1;
@@ -197,7 +198,7 @@ const LIST: &[u8] = b"GET /v1/kv HTTP/1.1\r\nhost: localhost\r\nconnection: clos
 
 #[tokio::test]
 async fn stalled_readers_use_bounded_memory() {
-    let cluster = start(1, 1_024).await;
+    let cluster = start_with_file_limit(1, 1_024).await;
     let value = "x".repeat(MAX_PAGE_BYTES / 4 - 1_000);
     for key in 0..4 {
         let path = format!("/v1/kv/{key}");
@@ -237,7 +238,7 @@ async fn stalled_readers_use_bounded_memory() {
 
 #[tokio::test]
 async fn stalled_uploads_do_not_block_writes() {
-    let cluster = start(1, 1_024).await;
+    let cluster = start_with_file_limit(1, 1_024).await;
     let stalled_upload =
         "PUT /v1/kv/slow HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1000000\r\n\r\n";
     let _held = open_idle_connections(&cluster, 1, 200, stalled_upload).await;

@@ -60,8 +60,19 @@ impl Cluster {
         wait_until(probe, accept).await.unwrap()
     }
 
-    /// Waits until `nodes` nodes are healthy, every range has a leader, and no replica move is
-    /// pending.
+    /// A node's current view of the ranges.
+    async fn ranges_view(&self, node: u64) -> RangesView {
+        self.wait_for_ranges(node, |_| true).await
+    }
+
+    /// Waits until `node` has recent reports from the leaders of exactly `count` ranges.
+    async fn wait_for_range_leaders(&self, node: u64, count: usize) -> RangesView {
+        self.wait_for_ranges(node, |view| view.reports.len() == count)
+            .await
+    }
+
+    /// Waits until `node` reports that the cluster has `nodes` nodes, all are healthy, every range
+    /// has a leader, and no replica move is pending.
     async fn wait_until_settled(&self, node: u64, nodes: usize) -> RangesView {
         self.wait_for_ranges(node, |view| {
             // `reports` has one entry per range with a leader. `next_step` and `decide` return the

@@ -208,6 +208,8 @@ async fn with_migrations_no_replica_is_reported_as_diverged() {
         upgrade.transfer_to(1).await;
         let cluster = &upgrade.cluster;
         run(cluster, "transfer 1 --range zoo");
+        // Node 1 now leads both groups, and periodically compares their replicas' stores. Wait for
+        // one more comparison of each, which must find no difference.
         let counts = async || {
             let of_range = cluster.range_metric(1, "zoo", "comparisons_total").await;
             [Some(cluster.metric(1, "comparisons_total").await), of_range]
@@ -238,6 +240,7 @@ async fn older_releases_upgrade_through_the_previous_one() {
     upgrade.stop(1).await;
     upgrade.cluster.programs.remove(&1);
     upgrade.cluster.restart(1);
+    // Node 1 has gone straight to this build, so it refuses its old peers and finds no leader.
     wait_for("node 2 is refused", async || {
         upgrade.reports_too_old(1, 2).await
     })
@@ -245,6 +248,7 @@ async fn older_releases_upgrade_through_the_previous_one() {
     upgrade.writers.wait_for_writes(WRITES_PER_STEP).await;
     assert_eq!(upgrade.cluster.status(1).await.leader, None);
 
+    // From here on, `Version::Released` is the release just before this build.
     upgrade.released =
         std::env::var("RAFTWERK_PREVIOUS").expect("set by `cargo xtask test upgrade`");
     for version in [Version::Released, Version::New] {
@@ -284,6 +288,7 @@ async fn older_releases_upgrade_with_a_full_restart() {
     upgrade.cluster.restart(3);
     let (status, last) = upgrade.cluster.wait_for_exit(3).await;
     assert_ne!(status, Some(0));
+    // The old release exits, and names the data directory's layout version, which it does not know.
     assert!(last.contains(&format!("layout {LEVEL}")), "{last}");
     upgrade.start_as(3, Version::New).await;
 

@@ -24,7 +24,7 @@ pub async fn take_and_verify(mut caller: Caller, keys: usize) {
     while shared.workload.is_running() {
         random_delay(&mut caller.worker.random, 1_000).await;
         caller.worker.fail_over().await;
-        let before = shared.progress.done();
+        let before = shared.progress.last_acknowledged();
         let line = format!("backup {} --force --timeout=3", file.display());
         if !caller.command(&line).await.status.success() {
             shared.count("backups that failed");
@@ -74,8 +74,8 @@ fn items(file: &Path) -> Saved {
     saved
 }
 
-/// Checks that the backup has exactly the writer's latest writes as of one moment, which is no
-/// earlier than its write of the value `before`.
+/// Checks that the backup shows the writer's keys as they were at one moment. `before` is the last
+/// value that was acknowledged before the backup began, so that moment must not be earlier.
 fn assert_point_in_time(writer: &WriterProgress, saved: &Saved, before: u64) {
     let values = writer
         .keys
@@ -85,8 +85,8 @@ fn assert_point_in_time(writer: &WriterProgress, saved: &Saved, before: u64) {
     let highest = values.iter().copied().fold(before, u64::max);
     for (index, value) in values.iter().enumerate() {
         let keys = &writer.keys;
-        // A writer puts consecutive numbers into its keys round-robin. So each key must hold a
-        // number that belongs to it, from the last round before the highest number.
+        // A writer puts consecutive numbers into its keys round-robin. With four keys and 9 as the
+        // highest number, the keys must hold 8, 9, 6 and 7.
         let is_consistent = writer.index_of(*value) == index && value + keys.len() as u64 > highest;
         assert!(
             is_consistent,

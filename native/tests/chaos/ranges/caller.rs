@@ -14,6 +14,7 @@ use std::time::Instant;
 
 pub type Headers = [(&'static str, String)];
 
+/// The client of one background task. It retries requests, and moves from node to node.
 pub struct Caller {
     pub shared: Arc<SharedState>,
     pub worker: Worker,
@@ -27,6 +28,7 @@ impl Caller {
         }
     }
 
+    /// A random item, or `None` if there are no items.
     pub fn pick<'a, T>(&mut self, items: &'a [T]) -> Option<&'a T> {
         items.get(self.worker.random.below(items.len().max(1) as u64) as usize)
     }
@@ -39,6 +41,7 @@ impl Caller {
         headers: &Headers,
         body: &str,
     ) -> Response {
+        // Sometimes switch nodes without a failure, so that every node gets requests.
         if self.worker.random.below(30) == 0 {
             self.worker.fail_over().await;
         }
@@ -56,8 +59,8 @@ impl Caller {
         }
     }
 
-    /// Lists a prefix in a random linearizable read mode. Also returns the group, if one group has
-    /// all the keys.
+    /// Lists a prefix in a random linearizable read mode. Also returns the name of the range that
+    /// served the list, or `main` if the response names none.
     pub async fn list(&mut self, prefix: &str) -> (ListPage, String) {
         let mode = self.pick(&crate::http::READS).unwrap();
         let path = format!("/v1/kv?prefix={prefix}&limit=1000&read={mode}");

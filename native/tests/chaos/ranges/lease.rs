@@ -27,7 +27,9 @@ pub async fn grant(caller: &mut Caller) -> i64 {
     lease
 }
 
-/// Renews the lease in a loop, and checks the remaining TTL in the group of a random key.
+/// Renews the lease in `main` in a loop. Each Raft group with a key of the lease has its own copy
+/// of the lease, and a renewal must reach them all. So after each renewal, this checks the
+/// remaining TTL in the group of a random key.
 pub async fn keep_alive(mut caller: Caller, lease: i64) {
     let path = format!("/v1/leases/{lease}");
     while caller.shared.workload.is_running() {
@@ -46,7 +48,8 @@ pub async fn keep_alive(mut caller: Caller, lease: i64) {
         // If the key is not listed, it has just migrated to another group.
         let mut items = details["items"].as_array().into_iter().flatten();
         if items.any(|item| item["key"] == key) {
-            // Both numbers are rounded down.
+            // The elapsed time and the reported TTL are both rounded down, so allow a second for
+            // each.
             let min_ttl = SECONDS - sent.elapsed().as_secs() - 2;
             assert!(
                 details["seconds"].as_u64() >= Some(min_ttl),

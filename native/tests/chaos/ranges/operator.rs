@@ -35,7 +35,8 @@ pub async fn run(mut caller: Caller) {
     }
 }
 
-/// Runs one change. Returns whether it succeeded, or `None` if the range map does not allow it.
+/// Runs one kind of change on a random range. `new` is the name for a range that the change
+/// creates. Returns whether the change succeeded, or `None` if the range map does not allow it.
 async fn attempt(caller: &mut Caller, map: &RangeMap, change: &str, new: &str) -> Option<bool> {
     let random_range = caller.pick(&map.ranges).map(|range| &range.name);
     let line = match change {
@@ -44,6 +45,7 @@ async fn attempt(caller: &mut Caller, map: &RangeMap, change: &str, new: &str) -
         "split" => format!("split {} --new {new}", random_range?),
         "remove" => format!("remove {}", random_range?),
         "merge" => {
+            // Pick two adjacent ranges, and merge them in a random direction.
             let pairs = map.ranges.windows(2);
             let pairs = Vec::from_iter(pairs.filter(|pair| pair[0].to == pair[1].from));
             let pair = caller.pick(&pairs)?;
@@ -74,6 +76,7 @@ async fn start_migration(caller: &mut Caller, map: &RangeMap, name: &str, new: &
         json!({"do": "split", "name": name, "new": new}),
         json!({"do": "remove", "name": name}),
     ];
+    // If another range starts where this one ends, merging it into this one is also possible.
     let pairs = map.ranges.windows(2);
     for pair in pairs.filter(|pair| pair[0].to == pair[1].from && pair[0].name == name) {
         changes.push(json!({"do": "merge", "name": pair[1].name, "into": name}));

@@ -10,20 +10,20 @@ pub struct WriterProgress {
     /// Whether it makes retries safe with sessions rather than conditional writes.
     pub has_sessions: bool,
     /// The last acknowledged value.
-    pub done: AtomicU64,
+    pub last_acknowledged: AtomicU64,
 }
 
 impl WriterProgress {
-    fn new(prefixes: &[&str], name: usize, has_sessions: bool) -> WriterProgress {
+    fn new(prefixes: &[&str], number: usize, has_sessions: bool) -> WriterProgress {
         WriterProgress {
             keys: Vec::from_iter(
                 prefixes
                     .iter()
-                    .map(|prefix| format!("{prefix}/writer/{name}")),
+                    .map(|prefix| format!("{prefix}/writer/{number}")),
             ),
             has_sessions,
             // The test starts by writing the values 0, 1 and so on, one to each key.
-            done: AtomicU64::new(prefixes.len() as u64 - 1),
+            last_acknowledged: AtomicU64::new(prefixes.len() as u64 - 1),
         }
     }
 
@@ -42,25 +42,29 @@ impl Progress {
     /// Four writers span the ranges. Three stay in `main`, so that writes continue while a range is
     /// unavailable.
     pub fn new() -> Progress {
-        let crossing = (0..4).map(|name| {
-            let has_sessions = name % 2 == 0;
-            WriterProgress::new(&PREFIXES, name, has_sessions)
+        let across_ranges = (0..4).map(|number| {
+            let has_sessions = number % 2 == 0;
+            WriterProgress::new(&PREFIXES, number, has_sessions)
         });
-        let staying = (4..7).map(|name| WriterProgress::new(&["main"], name, false));
-        let writers = crossing.chain(staying).collect();
+        let in_main = (4..7).map(|number| WriterProgress::new(&["main"], number, false));
+        let writers = across_ranges.chain(in_main).collect();
         Progress { writers }
     }
 
     /// The last acknowledged value of each writer.
-    pub fn done(&self) -> Vec<u64> {
-        Vec::from_iter(self.writers.iter().map(|writer| writer.done.load(SeqCst)))
+    pub fn last_acknowledged(&self) -> Vec<u64> {
+        Vec::from_iter(
+            self.writers
+                .iter()
+                .map(|writer| writer.last_acknowledged.load(SeqCst)),
+        )
     }
 
     /// Waits until every writer has checked and written each of its keys again.
     pub async fn all_keys_are_written(&self) {
-        for (writer, before) in self.writers.iter().zip(self.done()) {
+        for (writer, before) in self.writers.iter().zip(self.last_acknowledged()) {
             let has_advanced =
-                async || writer.done.load(SeqCst) > before + writer.keys.len() as u64;
+                async || writer.last_acknowledged.load(SeqCst) > before + writer.keys.len() as u64;
             wait_for(&format!("{:?} are written", writer.keys), has_advanced).await;
         }
     }

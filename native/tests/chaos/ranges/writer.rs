@@ -39,10 +39,11 @@ pub async fn run(mut caller: Caller, writer_index: usize) {
         let session = None;
         keys.push(Key { known, session });
     }
-    // After the workload stops, one more round verifies the last writes.
+    // Each iteration reads a key, checks that it has its last confirmed state, and writes it. After
+    // the workload stops, `last_round` allows one more iteration per key, to check the last writes.
     let mut last_round = 0..keys.len();
     while shared.workload.is_running() || last_round.next().is_some() {
-        let value = writer.done.load(SeqCst) + 1;
+        let value = writer.last_acknowledged.load(SeqCst) + 1;
         let index = writer.index_of(value);
         let mut was_sent = false;
         let key = &mut keys[index];
@@ -71,7 +72,7 @@ pub async fn run(mut caller: Caller, writer_index: usize) {
                 break;
             }
         }
-        writer.done.store(value, SeqCst);
+        writer.last_acknowledged.store(value, SeqCst);
         shared.workload.acknowledge();
         shared.count("writes");
         random_delay(&mut caller.worker.random, 30).await;
@@ -79,8 +80,9 @@ pub async fn run(mut caller: Caller, writer_index: usize) {
 }
 
 impl Key {
-    /// The key's state after one more write. A `revision` that is too low is raised, so that the
-    /// caller's comparison fails.
+    /// The key's expected state after a write of `value` that the server reported at `revision`.
+    /// Revisions must increase. If `revision` does not, the result has a higher one instead, so
+    /// that the caller's comparison with the server's state fails.
     fn expected_after_write(&self, value: u64, revision: u64) -> Item {
         Item {
             value: value.to_string(),
@@ -105,7 +107,8 @@ impl Key {
         (response.status == 200).then_some(response)
     }
 
-    /// Writes the key in a session. The session is used until its group rejects the key.
+    /// Writes the key in a session, which belongs to one Raft group and is used until the key
+    /// migrates out of that group. Returns `None` if the caller must read the key again and retry.
     async fn put_in_session(
         &mut self,
         caller: &mut Caller,
@@ -155,9 +158,8 @@ impl Key {
         );
         // Close the session, or a delayed attempt could still be applied if the key migrates back.
         let close = format!("/v1/sessions/{}", session.id);
-        caller
-            .retry(Method::DELETE, &close, &headers[..1], "")
-            .await;
+        let range_header = &headers[..1];
+        caller.retry(Method::DELETE, &close, range_header, "").await;
         self.session = None;
         let shared = &caller.shared;
         shared.count("sessions that a migration ended");

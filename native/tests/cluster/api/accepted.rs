@@ -81,6 +81,7 @@ async fn routes_reject_inputs_of_other_routes() {
         moved.status.is_client_error() && message.contains("no range"),
         "{message}"
     );
+    // An empty JSON object counts as no body, and the readiness probe accepts `verbose`.
     for (method, path, body) in [
         (Method::POST, "/v1/sessions", "{}"),
         (Method::GET, "/readyz?verbose", ""),

@@ -138,6 +138,8 @@ async fn past_revisions_are_readable_at_any_node() {
             let sent = cluster.client(node).get(&path).await;
             serde_json::from_slice(&sent.body).expect("a page")
         };
+        // At revision 5, `a` has the value 3 and `b` exists. At revision 2, `a` has its first
+        // value.
         let page = list("revision=5&limit=1").await;
         assert_eq!(
             (page.more, page.revision, &page.items[0].value[..]),

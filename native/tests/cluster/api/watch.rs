@@ -80,9 +80,10 @@ async fn query_parameters_filter_events() {
         cluster.put(1, key, b"1\n\n").await;
     }
     txn(&cluster, json!([{"do": "delete_prefix", "prefix": "a"}])).await;
-    // Each case is a query, a `Last-Event-ID` and the expected event IDs. An event's ID is its
-    // revision, and the store is at revision 5. The first and last IDs belong to progress events,
-    // which report where the stream starts and ends.
+    // The three puts created revisions 2 to 4, and the delete created revision 5. Each case is a
+    // query, a `Last-Event-ID` header and the expected event IDs, which are revisions. The first
+    // and last IDs belong to progress events, which carry no change and report where the stream
+    // starts and ends. So "1 2 5 5" means: start after 1, the put at 2, the delete at 5, end at 5.
     for (query, last, ids) in [
         ("prefix=", None, "5"),
         ("prefix=&from=0", None, "5"),
@@ -103,6 +104,7 @@ async fn query_parameters_filter_events() {
     let mut watch = Watch::open(&cluster, 1, "prefix=a&from=5&prev").await;
     let update = json!(watch.find(|update| update.revision == 5).await.unwrap());
     assert_eq!(update["changes"][0]["previous"]["value"], "1\n\n");
+    // The second key, `a` followed by 0xFF, is not valid UTF-8.
     assert_eq!(update["changes"][1]["key_base64"], "Yf8=");
 
     for query in [

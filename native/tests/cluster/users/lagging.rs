@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use tokio::time::timeout;
 
 /// The node that misses messages. Its long election timeout keeps it following its leaders.
-pub const BEHIND: u64 = 3;
+pub const LAGGING_NODE: u64 = 3;
 /// In each group, this lease has the group's `secret` key attached.
 const LEASE: i64 = 7;
 
@@ -51,39 +51,46 @@ impl Group {
     }
 
     /// Sends a request as root to the leader.
-    pub async fn run(&self, cluster: &Cluster, method: &str, path: &str, body: &str) {
+    pub async fn send_as_root(&self, cluster: &Cluster, method: &str, path: &str, body: &str) {
         let client = self.client(cluster, self.leader, ROOT);
         let response = client.send(method.parse().unwrap(), path, body).await;
         assert!(response.status.is_success(), "{path}: {response:?}");
     }
 
-    pub async fn grant(&self, cluster: &Cluster, id: i64) {
+    pub async fn grant_lease(&self, cluster: &Cluster, id: i64) {
         let lease = json!({"seconds": 3_600, "id": id}).to_string();
-        self.run(cluster, "POST", "/v1/leases", &lease).await;
+        self.send_as_root(cluster, "POST", "/v1/leases", &lease)
+            .await;
     }
 
     async fn attach_secret(&self, cluster: &Cluster, lease: i64) {
         let path = format!("/v1/kv/{}?lease={lease}", self.secret);
-        self.run(cluster, "PUT", &path, "").await;
+        self.send_as_root(cluster, "PUT", &path, "").await;
     }
 
-    /// Stops the leader's messages to [`BEHIND`], once that has caught up in both groups.
-    async fn cut(&self, cluster: &Cluster) {
+    /// Waits until [`LAGGING_NODE`] has caught up in both groups, and then drops the messages that
+    /// this group's leader sends to that node.
+    async fn cut_off_lagging_node(&self, cluster: &Cluster) {
         for group in &GROUPS {
-            let client = group.client(cluster, BEHIND, ROOT);
+            let client = group.client(cluster, LAGGING_NODE, ROOT);
             let path = format!("/v1/kv?prefix={}&read=follower", group.allowed_prefix);
             wait_until(|| client.get(&path), |response| response.status == 200).await;
         }
-        let cut = json!({"fault": "cut", "from": self.leader, "to": BEHIND});
+        let cut = json!({"fault": "cut", "from": self.leader, "to": LAGGING_NODE});
         send_ok(cluster, self.leader, ROOT, &format!("POST /v1/chaos {cut}")).await;
     }
 
-    /// Restores the leader's link to the lagging node ([`BEHIND`]), once `count` requests have
-    /// either finished or are waiting in that node's replicas.
+    /// Restores the leader's link to [`LAGGING_NODE`], but only after `count` requests have reached
+    /// that node, so that they arrive while its permissions are out of date. A request has arrived
+    /// if it is counted in `finished`, or is waiting in one of the node's replicas.
     async fn heal(&self, cluster: &Cluster, count: u64, finished: &Cell<u64>) {
         wait_for("all requests have reached the lagging node", async || {
-            let in_range = cluster.range_metric(BEHIND, "r", "open_requests").await;
-            finished.get() + cluster.metric(BEHIND, "open_requests").await + in_range.unwrap_or(0)
+            let in_range = cluster
+                .range_metric(LAGGING_NODE, "r", "open_requests")
+                .await;
+            finished.get()
+                + cluster.metric(LAGGING_NODE, "open_requests").await
+                + in_range.unwrap_or(0)
                 >= count
         })
         .await;
@@ -97,11 +104,14 @@ impl Group {
     }
 }
 
-pub async fn change(cluster: &Cluster, change: serde_json::Value) {
+/// Changes users, roles or permissions, as root at node 1.
+pub async fn change_access(cluster: &Cluster, change: serde_json::Value) {
     send_ok(cluster, 1, ROOT, &format!("POST /v1/access {change}")).await;
 }
 
-/// Three nodes with the [`GROUPS`], and users for whom authentication is not enabled yet. Ada is root.
+/// Starts three nodes with the [`GROUPS`] and three users, but does not enable authentication. Root
+/// and Ada have the `root` role. Bob has the role `own`, which covers each group's
+/// `allowed_prefix`.
 pub async fn sharded() -> Cluster {
     sharded_with(|_| ()).await
 }
@@ -111,7 +121,7 @@ pub async fn sharded() -> Cluster {
 pub async fn sharded_with(configure: impl Fn(&mut NodeOptions)) -> Cluster {
     let mut cluster = Cluster::new(3);
     // The lagging node's long election timeout keeps it following its leaders while it is cut off.
-    for (id, ms) in [(1, 1_500), (2, 1_500), (BEHIND, 30_000)] {
+    for (id, ms) in [(1, 1_500), (2, 1_500), (LAGGING_NODE, 30_000)] {
         let mut options = cluster.options(id);
         options.election_ms_min = Some(ms);
         options.election_ms_max = Some(2 * ms);
@@ -135,21 +145,21 @@ pub async fn sharded_with(configure: impl Fn(&mut NodeOptions)) -> Cluster {
             |response| response.status == 200,
         )
         .await;
-        group.grant(&cluster, LEASE).await;
+        group.grant_lease(&cluster, LEASE).await;
         group.attach_secret(&cluster, LEASE).await;
     }
-    change(&cluster, json!({"do": "add_role", "role": "own"})).await;
+    change_access(&cluster, json!({"do": "add_role", "role": "own"})).await;
     for group in &GROUPS {
         let permit = json!({"do": "permit", "role": "own", "right": "readwrite", "key": group.allowed_prefix, "prefix": true});
-        change(&cluster, permit).await;
+        change_access(&cluster, permit).await;
     }
     for (user, role) in [("root", "root"), ("ada", "root"), ("bob", "own")] {
-        change(
+        change_access(
             &cluster,
             json!({"do": "add_user", "user": user, "password": "pw"}),
         )
         .await;
-        change(&cluster, json!({"do": "grant", "user": user, "role": role})).await;
+        change_access(&cluster, json!({"do": "grant", "user": user, "role": role})).await;
     }
     cluster
 }
@@ -160,7 +170,7 @@ pub async fn log_in(cluster: &Cluster, user: &str) -> String {
         "POST /v1/tokens {}",
         json!({"user": user, "password": "pw"})
     );
-    let token = send_ok(cluster, BEHIND, "", &request).await;
+    let token = send_ok(cluster, LAGGING_NODE, "", &request).await;
     format!("Bearer {}", token["token"].as_str().unwrap())
 }
 
@@ -234,7 +244,7 @@ fn requests(
     // Fill in the placeholders of each sample request, and add the matching etcd calls.
     let mut all = Vec::new();
     for group in &GROUPS {
-        let client = group.client(cluster, BEHIND, user);
+        let client = group.client(cluster, LAGGING_NODE, user);
         for (route, request, modes, _) in
             ROUTES.iter().filter(|(.., needs)| selected.contains(needs))
         {
@@ -270,7 +280,8 @@ fn path_of(method: &str) -> &'static str {
         .expect(method)
 }
 
-/// Sends the requests while `lagging` is cut, heals it, and expects all of them to be rejected.
+/// Sends the requests to [`LAGGING_NODE`] while that node is cut off from the leader of the group
+/// `lagging`. Then restores the link, and asserts that every request is rejected.
 async fn assert_rejected(
     cluster: &Cluster,
     lagging: &Group,
@@ -309,6 +320,8 @@ async fn assert_all_are_listed(cluster: &Cluster) {
         let target = path
             .replace("{*method}", "kv/range")
             .replace(['{', '*', '}'], "");
+        // No route implements PATCH, so the response lists the route's methods in `Allow`. A route
+        // without that header accepts any method.
         let response = send_as(cluster, 1, "", &format!("PATCH {target}")).await;
         let allowed = response
             .headers
@@ -335,19 +348,19 @@ async fn assert_all_are_listed(cluster: &Cluster) {
 /// every request that needed the permission.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_route_or_method_is_authorized_by_outdated_state() {
-    use Needs::{LeaseKeys, LocalPermission, Permission, PermissionIfKnown, User};
+    use Needs::{LeaseKeys, Permission, PermissionByLocalState, PermissionOnceAuthApplied, User};
     let cluster = &sharded().await;
     let main = &GROUPS[0];
     assert_all_are_listed(cluster).await;
 
-    main.cut(cluster).await;
-    change(cluster, json!({"do": "enable"})).await;
+    main.cut_off_lagging_node(cluster).await;
+    change_access(cluster, json!({"do": "enable"})).await;
     let anonymous = requests(cluster, "", LEASE, &[User, Permission, LeaseKeys]);
     assert_rejected(cluster, main, &anonymous, "authentication was enabled").await;
 
     let ada = log_in(cluster, "ada").await;
-    main.cut(cluster).await;
-    change(
+    main.cut_off_lagging_node(cluster).await;
+    change_access(
         cluster,
         json!({"do": "revoke", "user": "ada", "role": "root"}),
     )
@@ -356,39 +369,41 @@ async fn no_route_or_method_is_authorized_by_outdated_state() {
         cluster,
         &ada,
         LEASE,
-        &[Permission, PermissionIfKnown, LeaseKeys],
+        &[Permission, PermissionOnceAuthApplied, LeaseKeys],
     );
     assert_rejected(cluster, main, &restricted, "the role was revoked").await;
 
-    change(
+    change_access(
         cluster,
         json!({"do": "grant", "user": "ada", "role": "root"}),
     )
     .await;
-    main.cut(cluster).await;
-    change(cluster, json!({"do": "delete_user", "user": "ada"})).await;
+    main.cut_off_lagging_node(cluster).await;
+    change_access(cluster, json!({"do": "delete_user", "user": "ada"})).await;
     let all = requests(
         cluster,
         &ada,
         LEASE,
-        &[User, Permission, PermissionIfKnown, LeaseKeys],
+        &[User, Permission, PermissionOnceAuthApplied, LeaseKeys],
     );
     assert_rejected(cluster, main, &all, "the user was deleted").await;
 
     // An isolated node authorizes diagnostic routes from its local state. They need the root role,
     // which none of these three clients has.
     let bob = log_in(cluster, "bob").await;
-    main.cut(cluster).await;
+    main.cut_off_lagging_node(cluster).await;
     let diagnostics =
-        ["", &ada, &bob].map(|user| requests(cluster, user, LEASE, &[LocalPermission]));
+        ["", &ada, &bob].map(|user| requests(cluster, user, LEASE, &[PermissionByLocalState]));
     let diagnostics = Vec::from_iter(diagnostics.into_iter().flatten());
-    send_ok(cluster, BEHIND, ROOT, "GET /v1/ranges").await;
+    send_ok(cluster, LAGGING_NODE, ROOT, "GET /v1/ranges").await;
     assert_rejected(cluster, main, &diagnostics, "the node was cut off").await;
 
-    // Attaching a secret key to a lease must take the lease away from Bob at once.
+    // A user may use a lease only with permission for all its keys. Root attaches a key that Bob
+    // may not use, so the lagging node must reject Bob's requests with that lease, although it has
+    // missed the write.
     for (lagging, lease) in GROUPS.iter().zip(LEASE + 1..) {
-        lagging.grant(cluster, lease).await;
-        lagging.cut(cluster).await;
+        lagging.grant_lease(cluster, lease).await;
+        lagging.cut_off_lagging_node(cluster).await;
         lagging.attach_secret(cluster, lease).await;
         let mut with_lease = requests(cluster, &bob, lease, &[LeaseKeys]);
         with_lease.retain(|(client, _)| client.headers["raftwerk-range"] == lagging.name);
@@ -400,12 +415,12 @@ async fn no_route_or_method_is_authorized_by_outdated_state() {
 async fn open_streams_of_a_range_stop_at_a_revocation_that_their_node_has_missed() {
     let cluster = &sharded().await;
     let [main, range] = &GROUPS;
-    change(cluster, json!({"do": "enable"})).await;
+    change_access(cluster, json!({"do": "enable"})).await;
     // At the lagging node, Bob opens a watch on each API and a lease renewal stream.
-    let bob = range.client(cluster, BEHIND, &log_in(cluster, "bob").await);
-    range.grant(cluster, 8).await;
+    let bob = range.client(cluster, LAGGING_NODE, &log_in(cluster, "bob").await);
+    range.grant_lease(cluster, 8).await;
     range
-        .run(cluster, "PUT", "/v1/kv/r/own?lease=8", "old")
+        .send_as_root(cluster, "PUT", "/v1/kv/r/own?lease=8", "old")
         .await;
     let mut http = bob.watch("key=r/own").await;
     let mut etcd = bob
@@ -426,14 +441,14 @@ async fn open_streams_of_a_range_stop_at_a_revocation_that_their_node_has_missed
     );
 
     // The node misses the revocation in `main`, but still receives the range's next write.
-    main.cut(cluster).await;
-    change(
+    main.cut_off_lagging_node(cluster).await;
+    change_access(
         cluster,
         json!({"do": "revoke", "user": "bob", "role": "own"}),
     )
     .await;
     range
-        .run(cluster, "PUT", "/v1/kv/r/own?lease=8", "hidden")
+        .send_as_root(cluster, "PUT", "/v1/kv/r/own?lease=8", "hidden")
         .await;
     renewals.send(&renewal).await;
     // To check Bob's permission, the watches share one read of `main`, and the renewal makes
@@ -461,18 +476,18 @@ async fn open_streams_of_a_range_stop_at_a_revocation_that_their_node_has_missed
 async fn a_lagging_node_does_not_pass_an_old_password_on() {
     let cluster = &sharded().await;
     let main = &GROUPS[0];
-    change(cluster, json!({"do": "enable"})).await;
+    change_access(cluster, json!({"do": "enable"})).await;
     // This request changes nothing, because that link is not cut. It is useful here because the
     // receiving node must forward it to another node, with Ada's credentials.
     let fault = r#"POST /v1/chaos?everywhere=true {"fault":"restore","from":2,"to":1}"#;
-    main.cut(cluster).await;
-    send_ok(cluster, BEHIND, ADA, fault).await;
-    change(
+    main.cut_off_lagging_node(cluster).await;
+    send_ok(cluster, LAGGING_NODE, ADA, fault).await;
+    change_access(
         cluster,
         json!({"do": "set_password", "user": "ada", "password": "new"}),
     )
     .await;
-    let response = send_as(cluster, BEHIND, ADA, fault).await;
+    let response = send_as(cluster, LAGGING_NODE, ADA, fault).await;
     assert!(!response.status.is_success(), "{response:?}");
 }
 
@@ -486,7 +501,8 @@ async fn a_snapshot_of_a_range_does_not_hide_that_authentication_was_enabled() {
     })
     .await;
     let [main, range] = &GROUPS;
-    main.cut(cluster).await;
+    main.cut_off_lagging_node(cluster).await;
+    // Cut the lagging node (3) off from the range's leader (2) as well.
     send_ok(
         cluster,
         2,
@@ -494,10 +510,15 @@ async fn a_snapshot_of_a_range_does_not_hide_that_authentication_was_enabled() {
         r#"POST /v1/chaos {"fault":"cut","from":2,"to":3}"#,
     )
     .await;
-    change(cluster, json!({"do": "enable"})).await;
+    change_access(cluster, json!({"do": "enable"})).await;
+    // The range's leader takes snapshots meanwhile, and discards the entries that node 3 lacks.
     for _ in 0..50 {
-        range.run(cluster, "PUT", "/v1/kv/r/new", "hidden").await;
+        range
+            .send_as_root(cluster, "PUT", "/v1/kv/r/new", "hidden")
+            .await;
     }
+    // Restore only the link from the range's leader. Node 3 remains cut off from the leader of
+    // `main`.
     send_ok(
         cluster,
         2,
@@ -505,7 +526,8 @@ async fn a_snapshot_of_a_range_does_not_hide_that_authentication_was_enabled() {
         r#"POST /v1/chaos {"fault":"restore","from":2,"to":3}"#,
     )
     .await;
-    let anonymous = range.client(cluster, BEHIND, "");
+    let anonymous = range.client(cluster, LAGGING_NODE, "");
+    // Node 3 responds with 404 until it has installed the range's snapshot.
     wait_until(
         || anonymous.get("/v1/kv/r/new?read=stale"),
         |response| response.status != 404,
@@ -529,16 +551,17 @@ async fn enabling_waits_for_a_range_that_it_cannot_reach() {
         options.election_ms_max = Some(1_000);
     })
     .await;
-    let anonymous = GROUPS[1].client(cluster, BEHIND, "");
+    let anonymous = GROUPS[1].client(cluster, LAGGING_NODE, "");
     let transfer = || anonymous.post("/v1/cluster/transfer", r#"{"to":3}"#);
+    // Make the lagging node the range's leader, and cut its links to node 1, which leads `main`.
     wait_until(transfer, |response| response.status == 200).await;
-    for (from, to) in [(1, BEHIND), (BEHIND, 1)] {
+    for (from, to) in [(1, LAGGING_NODE), (LAGGING_NODE, 1)] {
         let cut = json!({"fault": "cut", "from": from, "to": to});
         cluster.chaos(from, &cut.to_string()).await;
     }
     let read = || anonymous.get("/v1/kv/r/secret");
     wait_until(read, |response| response.status == 200).await;
-    change(cluster, json!({"do": "enable"})).await;
+    change_access(cluster, json!({"do": "enable"})).await;
     let response = read().await;
     assert!(
         matches!(response.status.as_u16(), 401 | 503 | 504),

@@ -1,7 +1,7 @@
 //! A password change invalidates logins, but not established watches, lease renewals or lock
 //! waiters.
 
-use super::lagging::{BEHIND, GROUPS, change, log_in, sharded};
+use super::lagging::{GROUPS, LAGGING_NODE, change_access, log_in, sharded};
 use crate::common::grpc::{pb, response, watch_request};
 use crate::common::{Client, wait_until};
 use prost::Message;
@@ -26,9 +26,9 @@ async fn grant(client: &Client) -> (i64, String) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn running_work_survives_a_password_change() {
     let cluster = &sharded().await;
-    change(cluster, json!({"do": "enable"})).await;
+    change_access(cluster, json!({"do": "enable"})).await;
     for group in &GROUPS {
-        let bob = group.client(cluster, BEHIND, &log_in(cluster, "bob").await);
+        let bob = group.client(cluster, LAGGING_NODE, &log_in(cluster, "bob").await);
         let prefix = group.allowed_prefix;
         let key_path = format!("/v1/kv/{}", group.allowed_prefix);
         // Bob starts a watch on each API and takes a lock. With a second lease (ID 9), he also
@@ -46,8 +46,8 @@ async fn running_work_survives_a_password_change() {
 
         let (held_lease, token) = grant(&bob).await;
         let held_path = format!("/v1/leases/{held_lease}");
-        let token_client = group.client(cluster, BEHIND, &token);
-        group.grant(cluster, 9).await;
+        let token_client = group.client(cluster, LAGGING_NODE, &token);
+        group.grant_lease(cluster, 9).await;
         let lock = |lease| {
             bob.grpc(
                 "v3lockpb.Lock/Lock",
@@ -75,7 +75,7 @@ async fn running_work_survives_a_password_change() {
 
         // Setting Bob's password, even to the same value, invalidates his login. New requests fail,
         // including a new watch on the open stream. Existing watches and renewals continue.
-        change(
+        change_access(
             cluster,
             json!({"do": "set_password", "user": "bob", "password": "pw"}),
         )
@@ -89,7 +89,9 @@ async fn running_work_survives_a_password_change() {
             rejected.cancel_reason.contains("invalid auth token"),
             "{rejected:?}"
         );
-        group.run(cluster, "PUT", &key_path, "rotated").await;
+        group
+            .send_as_root(cluster, "PUT", &key_path, "rotated")
+            .await;
         assert_eq!(
             response::<pb::WatchResponse>(&mut etcd_watch)
                 .await
@@ -101,9 +103,10 @@ async fn running_work_survives_a_password_change() {
             .contains("rotated")
         {}
 
-        // The token that came with the grant of `held_lease` still works. It can renew that lease,
-        // read that lease's key in the lock's queue, and list the queue. Other keys and past
-        // revisions get 401, and a prefix that is not that queue gets 404.
+        // Granting `held_lease` returned a lease token, a credential for that one lease, which
+        // `token_client` sends. The password change does not affect it. The token can renew the
+        // lease, read the lease's own key in the lock's queue, and list that queue. Other leases,
+        // other keys and past revisions get 401, and any other prefix gets 404.
         assert_eq!(token_client.post(&held_path, "").await.status, 200);
         assert_eq!(token_client.post("/v1/leases/9", "").await.status, 401);
         for (path, status) in [
@@ -119,18 +122,20 @@ async fn running_work_survives_a_password_change() {
             assert_eq!(token_client.get(&path).await.status, status, "{path}");
         }
         // Unlike a password change, revoking the role stops the token and the open stream.
-        change(
+        change_access(
             cluster,
             json!({"do": "revoke", "user": "bob", "role": "own"}),
         )
         .await;
         assert_eq!(token_client.post(&held_path, "").await.status, 403);
         assert!(!renew().await);
-        change(
+        change_access(
             cluster,
             json!({"do": "grant", "user": "bob", "role": "own"}),
         )
         .await;
+        // With the role restored, the token can revoke its lease, which passes the lock to the
+        // waiter.
         assert_eq!(token_client.delete(&held_path).await.status, 204);
         response::<LockResponse>(&mut waiter).await;
     }
@@ -141,18 +146,19 @@ async fn running_work_survives_a_password_change() {
 async fn lease_token_is_invalid_for_a_reused_lease_id() {
     let cluster = &sharded().await;
     let main = &GROUPS[0];
-    change(cluster, json!({"do": "enable"})).await;
+    change_access(cluster, json!({"do": "enable"})).await;
     let bob = main.client(cluster, 1, &log_in(cluster, "bob").await);
     let granted = bob.post("/v1/leases", r#"{"seconds":3600,"id":8}"#).await;
     let renewed = bob.post("/v1/leases/8", "").await;
     assert_eq!(bob.delete("/v1/leases/8").await.status, 204);
-    change(
+    change_access(
         cluster,
         json!({"do": "set_password", "user": "bob", "password": "new"}),
     )
     .await;
-    main.grant(cluster, 8).await;
-    main.run(cluster, "PUT", "/v1/kv/m/own/8?lease=8", "").await;
+    main.grant_lease(cluster, 8).await;
+    main.send_as_root(cluster, "PUT", "/v1/kv/m/own/8?lease=8", "")
+        .await;
     // Lease 8 is now a different lease. A token of the earlier lease must give no access to it, and
     // neither must the token from a renewal that was sent with the old token.
     for response in [granted, renewed] {

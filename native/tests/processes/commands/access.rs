@@ -125,6 +125,8 @@ async fn a_lease_is_guarded_by_its_keys_in_other_groups() {
         run(&format!("access {change} --timeout 60"));
     }
     let ada = [("authorization", "Basic YWRhOnB3".to_string())];
+    // Ada tries to renew, use and revoke each lease. She succeeds only if she may write the lease's
+    // key.
     for (method, path, success) in [
         (Method::POST, "/v1/leases/", 200),
         (Method::PUT, "/v1/kv/s/1?lease=", 200),

@@ -38,11 +38,11 @@ fn cluster_starts_and_restarts_with_kubeadm_flags() {
     let put = format!("put city Basel {client} --endpoint https://@4");
     cluster.expect_cli(&put, "status: 0");
     cluster.expect_log(1, "--experimental-initial-corrupt-check has no effect");
+    // `@3` and `@4` are the client addresses of the two nodes. They require a client certificate.
     cluster.expect_cli(
         "get city --cacert ca.pem --endpoint https://@3",
         "is missing",
     );
-    // `@3` and `@4` are the client addresses of the two nodes.
     let metrics = format!("{client} https://@3/metrics");
     wait_blocking("a round trip to the other node", || {
         let text = cluster.curl(&metrics);
@@ -50,6 +50,7 @@ fn cluster_starts_and_restarts_with_kubeadm_flags() {
         (!rest.starts_with('0')).then_some(())
     });
     drop(second);
+    // A restart must also work with a member list that differs from the original one.
     let changed = kubeadm(2, "m2=https://@2") + " --initial-cluster-state existing";
     let _second = cluster.launch(2, &changed);
     cluster.expect_cli(&put, "status: 0");
@@ -65,6 +66,7 @@ fn peer_port_requires_certificate_independently_of_client_port() {
                 --peer-cert-file=node.pem --peer-key-file=node.key --peer-trusted-ca-file=ca.pem";
     let _node = cluster.launch(1, line);
     cluster.expect_cli("put city Basel --endpoint http://@2", "status: 0");
+    // The client port (`@2`) needed no certificate. The peer port (`@1`) rejects the TLS handshake.
     let response = cluster.curl("--cacert ca.pem https://@1/v1/kv/city");
     assert!(!response.starts_with("HTTP/"), "{response}");
     cluster.expect_log(1, "--require-peer-cert is set");
@@ -80,8 +82,9 @@ fn probe_port_responds_during_bootstrap() {
     cluster.expect_curl("http://@3/readyz", "503 Service");
 }
 
-/// Runs `raftwerk config`. Returns the non-default settings as `NAME=VALUE` if it succeeds, and its
-/// warnings or errors.
+/// Runs `raftwerk config` with a command line, environment variables, and `file` as the content of
+/// `etcd.yml`. Returns the non-default settings as `NAME=VALUE` and the warnings, or `None` and the
+/// error.
 fn config(line: &str, variables: &[(&str, &str)], file: &str) -> (Option<String>, String) {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("etcd.yml"), file).unwrap();
@@ -147,6 +150,8 @@ fn etcd_config_file_precedence() {
     assert_eq!(warnings, expected.concat());
 }
 
+/// Without `--initial-cluster`, etcd's flags imply a default member list. This node was
+/// bootstrapped with another URL, so on a restart it must not advertise the default one.
 #[test]
 fn restart_without_initial_cluster_sets_no_advertise_url() {
     let cluster = Cluster::reserve_addresses(4);
@@ -245,13 +250,16 @@ fn flag_forms_from_real_deployments_are_translated() {
         Err(_) => "=http://0.0.0.0:1",
     };
     for (line, expected) in [
+        // As in Go, one dash is enough, and the last value wins.
         ("-name a -name=b -snapshot-count 7", " name=b"),
         ("--cipher-suites= --tls-min-version TLS1.3", "=TLS1.3"),
+        // These values turn a feature off or select its default, so they only need to be accepted.
         ("--client-cert-auth=0 --enable-v2=F", " data=d"),
         ("--quota-backend-bytes -1 --snapshot-count 0", " data=d"),
         ("--listen-metrics-urls= --discovery-user u", " data=d"),
         ("--listen-client-urls http://0.0.0.0:1", wildcard),
         ("--listen-metrics-urls http://0.0.0.0:1", wildcard),
+        // Of several peer URLs, the advertised one is chosen, or else one that is not loopback.
         (
             "--listen-peer-urls http://127.0.0.1:2,http://0.0.0.0:1",
             wildcard,
@@ -313,8 +321,9 @@ fn a_burst_of_connections_is_queued() {
     }
 }
 
-/// Opens an etcd watch through the JSON gateway, and waits until it is created.
-fn watch(cluster: &Cluster, request: &Value) -> Running {
+/// First writes the key `other`, to wait until the node is ready. That uses up one revision. Then
+/// opens an etcd watch through the JSON gateway, and waits until the watch is created.
+fn put_then_watch(cluster: &Cluster, request: &Value) -> Running {
     stdout_of(cluster, &["put", "other", "", "--timeout", "60"]);
     let request = json!({"create_request": request});
     let mut curl = Command::new("curl");
@@ -330,7 +339,7 @@ fn progress_notifications_follow_the_configured_interval() {
     let cluster = Cluster::start(1, &["--watch-progress-notify-interval=100ms"]);
     // Nothing writes the watched key `k` (`aw==`), so every line is a progress notification.
     let request = json!({"key": "aw==", "progress_notify": true});
-    let watch = watch(&cluster, &request);
+    let watch = put_then_watch(&cluster, &request);
     let deadline = Instant::now() + TIMEOUT;
     // At the default interval, these would take 200 seconds.
     for _ in 0..20 {
@@ -355,7 +364,7 @@ async fn idle_watch_resumes_after_automatic_compaction() {
         // Watch the prefix `k` (`aw==` up to `bA==`), under which nothing is written yet.
         let request = json!({"key": "aw==", "range_end": "bA==", "start_revision": 2});
         // Opening the watch writes revision 2. The four commands then create revisions 3 to 6.
-        let idle = watch(&cluster, &request);
+        let idle = put_then_watch(&cluster, &request);
         for args in [
             &["put", "a", ""][..],
             &["del", "a"],
@@ -375,13 +384,14 @@ async fn idle_watch_resumes_after_automatic_compaction() {
         cluster.wait_for_exit(1).await;
         cluster.restart(1);
 
-        // Key `a` (`YQ==`) can be watched from its delete, but not from before. The idle prefix had
-        // no events, so its old start revision is still valid.
-        let deleted = watch(&cluster, &json!({"key": "YQ==", "start_revision": 4}));
+        // The key `a` (`YQ==`) was put at revision 3 and deleted at 4. Both are compacted now. A
+        // watch from 4 still gets the delete, but one from 3 is canceled. The idle prefix had no
+        // events, so a watch from its old start revision misses nothing and is accepted.
+        let deleted = put_then_watch(&cluster, &json!({"key": "YQ==", "start_revision": 4}));
         assert!(deleted.line().contains("DELETE"));
-        let missed = watch(&cluster, &json!({"key": "YQ==", "start_revision": 3}));
+        let missed = put_then_watch(&cluster, &json!({"key": "YQ==", "start_revision": 3}));
         assert!(missed.line().contains("compact_revision"));
-        let resumed = watch(&cluster, &request);
+        let resumed = put_then_watch(&cluster, &request);
         stdout_of(&cluster, &["put", "k1", ""]);
         assert!(resumed.line().contains("events"), "{flag}");
 
@@ -390,7 +400,7 @@ async fn idle_watch_resumes_after_automatic_compaction() {
             .client(1)
             .post("/v3/kv/compaction", r#"{"revision":3}"#);
         assert_eq!(compact.await.status, 200);
-        let cancelled = watch(&cluster, &json!({"key": "eg==", "start_revision": 2}));
+        let cancelled = put_then_watch(&cluster, &json!({"key": "eg==", "start_revision": 2}));
         assert!(cancelled.line().contains("compact_revision"));
     }
 }
@@ -413,7 +423,7 @@ async fn resumed_watch_fragments_large_revision() {
     for (fragment, responses) in [(false, 1), (true, 2)] {
         let request =
             json!({"key": "aw==", "range_end": "bA==", "start_revision": 2, "fragment": fragment});
-        let resumed = watch(&cluster, &request);
+        let resumed = put_then_watch(&cluster, &request);
         let mut events = 0;
         for left in (0..responses).rev() {
             let response: Value = serde_json::from_str(&resumed.line()).unwrap();
@@ -431,12 +441,14 @@ async fn only_manual_compaction_rejects_a_repeat() {
     for _ in 0..2 {
         stdout_of(&cluster, &["put", "a", "", "--timeout", "60"]);
     }
+    // Calls an etcd method at a node for the key `a` and a revision, and returns the HTTP status.
     let status = async |id, method, revision| {
         let path = format!("/v3/kv/{method}");
         let body = json!({"key": "YQ==", "revision": revision}).to_string();
         cluster.client(id).post(&path, &body).await.status
     };
     wait_for("automatic compaction", async || {
+        // In etcd, `range` is a read. It fails once its revision is compacted.
         status(1, "range", 2).await == 400
     })
     .await;

@@ -29,7 +29,8 @@ fn assert_reported(cluster: &Cluster, kind: &str, severity: &str, text: &str) {
     cluster.expect_log(1, text);
 }
 
-fn raise(cluster: &Cluster, alarm: &str, node: u64) {
+/// Raises an etcd alarm on behalf of the member `node`.
+fn raise_alarm(cluster: &Cluster, alarm: &str, node: u64) {
     let body = format!(r#"{{"action":"ACTIVATE","alarm":"{alarm}","memberID":{node}}}"#);
     cluster.expect_curl(&format!("-d {body} @1/v3/maintenance/alarm"), "200 OK");
 }
@@ -45,6 +46,8 @@ fn a_full_store_is_reported_and_recovers_without_etcdctl() {
             run("range add zoo z..", SUCCESS);
         }
         let put = |key| format!("put {key} {} --timeout 1", "x".repeat(60_000));
+        // The second value exceeds the quota. Its error names the remedy, which the test then
+        // follows.
         run(&put("z1"), SUCCESS);
         run(&put("z2"), "raftwerk compact");
         assert_reported(&cluster, "alarm_nospace", "critical", "NOSPACE");
@@ -66,10 +69,10 @@ fn a_full_store_is_reported_and_recovers_without_etcdctl() {
 fn corruption_and_unfinished_restores_are_critical() {
     let cluster = Cluster::reserve_addresses(4);
     let _node = cluster.launch_node(1, SINGLE_NODE);
-    raise(&cluster, "CORRUPT", 1);
+    raise_alarm(&cluster, "CORRUPT", 1);
     assert_reported(&cluster, "alarm_corrupt", "critical", "CORRUPT");
     cluster.expect_curl("@1/readyz", "503 Service");
-    raise(&cluster, "NOSPACE", 1);
+    raise_alarm(&cluster, "NOSPACE", 1);
     cluster.expect_cli(
         "alarm disarm --endpoint @1",
         "1\tNOSPACE\nCORRUPT is still active",
@@ -149,7 +152,7 @@ async fn memory_monitor_recovers_and_warns_before_limit() {
 fn nospace_alarm_is_cleared_when_member_is_removed() {
     let cluster = Cluster::reserve_addresses(4);
     let _node = cluster.launch_node(1, SINGLE_NODE);
-    raise(&cluster, "NOSPACE", 2);
+    raise_alarm(&cluster, "NOSPACE", 2);
     cluster.expect_cli("member add 2 @2 --endpoint @1", SUCCESS);
     cluster.expect_cli("alarm list --endpoint @1", "2\tNOSPACE");
     cluster.expect_cli("member remove 2 --endpoint @1", SUCCESS);

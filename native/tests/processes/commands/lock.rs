@@ -72,6 +72,8 @@ fn cancelled_waiter_removes_its_key_and_lease() {
     let owner = start(&cluster, "lock job --ttl 600", "");
     let key = owner.line();
     let changes = start(&cluster, "watch job/ --prefix --from 3", "");
+    // Each case is a contender, the signal that it gets while it waits, and its exit status. The
+    // watch `changes` shows when its key is added and removed.
     for (args, signal, status) in [
         ("lock job --ttl 600", Some(Signal::TERM), 1),
         ("elect job me --ttl 600", Some(Signal::USR1), 1),
@@ -131,6 +133,7 @@ fn job_is_killed_when_lock_is_lost() {
     );
     stdout_of(&cluster, &["del", &job.line()]);
     assert_eq!(job.wait_for_exit(), Some(2));
+    // This job ignores SIGTERM, so it must be killed when the node goes down and renewals fail.
     let job = start(
         &cluster,
         "lock job --ttl 3 --timeout 3",
@@ -173,7 +176,9 @@ fn the_next_candidate_leads_when_the_leader_dies() {
 #[test]
 fn lease_is_held_until_process_group_exits() {
     let cluster = started(1);
-    // The worker outlives its shell, and reports when the shell has been reaped.
+    // The job's shell starts a subshell, the worker, which ignores the signals and prints its PID.
+    // The signal kills only the shell. The worker then prints `orphaned` and keeps running, so the
+    // lease must stay until the worker is killed too.
     let script = "(trap '' TERM USR1 ALRM; sh -c 'echo $PPID'; \
                    while kill -0 $$ 2>&-; do sleep 0.05; done; echo orphaned; read end); true";
     for (args, signal) in [
@@ -274,6 +279,8 @@ fn split_inside_queue_preserves_mutual_exclusion() {
     // higher.
     let mut holder = contend();
     let mut token: u64 = holder.line().parse().unwrap();
+    // A contender's key is `job/` followed by its lease ID in hexadecimal. `low` takes all those
+    // keys. `top` takes none, but adds a range boundary inside the prefix `job/`.
     for change in [
         "add low job/0..job/g",
         "add top job/~0..",

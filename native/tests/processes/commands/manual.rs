@@ -110,12 +110,14 @@ async fn http_guide_examples_work() {
     let mut session = String::new();
     for line in page.lines().filter(|line| !line.is_empty()) {
         if !line.starts_with("curl ") {
+            // Other lines set up the shell, so they run again before each `curl` line.
             preamble.push_str(line);
             continue;
         }
         // The session ID depends on earlier requests, so substitute the real one.
         let line = line.replace("Session: 9", &format!("Session: {session}"));
         let line = line.replace("sessions/9", &format!("sessions/{session}"));
+        // Wrap `curl` so that it prints the HTTP status on a last line.
         let curl = r#"curl() { command curl -sS -m 30 -w '\n%{http_code}' "$@"; }"#;
         let output = shell(dir.path(), &format!("{preamble}\n{curl}\n{line}"));
         let text = String::from_utf8_lossy(&output.stdout).to_string();

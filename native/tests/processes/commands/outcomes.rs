@@ -57,6 +57,8 @@ fn a_rejected_retry_does_not_hide_a_lost_response() {
         "alarm disarm",
         "restore --abort",
     ];
+    // The commands alternate between a final rejection and one that the CLI retries, so that both
+    // kinds are covered without running every command twice.
     let kinds = [ErrorKind::NotPossible, ErrorKind::NoLeader]
         .into_iter()
         .cycle();
@@ -90,6 +92,9 @@ fn the_most_informative_error_wins() {
             error(ErrorKind::Stopping, "shutting down"),
         ]
         .into_iter();
+        // After these two errors, the server closes each connection without a response. The CLI
+        // must print the first error, and not its advice for an unreachable cluster, which is to
+        // start `raftwerk play`.
         let (_, text) = run_against(line, move |_| responses.next().flatten());
         assert!(
             text.contains("range users") && !text.contains("play"),

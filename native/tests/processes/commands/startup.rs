@@ -73,6 +73,7 @@ fn majority_bootstraps_only_with_the_listed_directories() {
         let (_, rest) = log.split_once("ID of this data directory is ").unwrap();
         rest.split_whitespace().next().unwrap().to_string()
     });
+    // This flag lets the two listed data directories bootstrap without waiting for node 3.
     let flag = format!("--bootstrap-members {}", bootstrap_ids.join(","));
     let majority = [1, 2].map(|id| launch(id, &flag));
     cluster.expect_cli("put city Basel --endpoint @1", SUCCESS);

@@ -75,6 +75,7 @@ async fn watch_limit_leaves_capacity_for_writes() {
     let client = cluster.client(1);
     let open = async || client.try_watch("key=a").await.unwrap();
     let mut watches = Vec::new();
+    // With 128 file descriptors, a node allows 40 watches.
     for _ in 0..40 {
         watches.push(open().await.unwrap());
     }
@@ -84,6 +85,8 @@ async fn watch_limit_leaves_capacity_for_writes() {
     let deadline = Instant::now() + TIMEOUT;
     while cluster.try_metric(1, "watches").await != Some(0) {
         assert!(Instant::now() < deadline, "the watches stay open");
+        // Each put sends the watches an event, in case the node has not noticed the disconnects
+        // yet.
         stdout_of(&cluster, &["put", "a", "3"]);
         tokio::time::sleep(Duration::from_millis(20)).await;
     }

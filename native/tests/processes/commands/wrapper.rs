@@ -13,10 +13,12 @@ use std::io::Write;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 
+/// The commands that hold a lease while they run a job. The process that the user starts is the
+/// wrapper. It forks a child, the holder, which renews the lease and runs the job.
 const WRAPPERS: [&str; 3] = ["lock job", "elect job me", "register web --port 80"];
 
 /// A `lock`, `elect` or `register` command line that runs a shell script as its job.
-fn wrapped(cluster: &Cluster, args: &str, script: &str) -> Command {
+fn with_shell_job(cluster: &Cluster, args: &str, script: &str) -> Command {
     let mut command = command(cluster, &[1], &Vec::from_iter(args.split(' ')));
     command.args(["--", "sh", "-c", script]);
     command
@@ -34,9 +36,10 @@ fn pid(line: &str) -> Pid {
     Pid::from_raw(line.parse().unwrap()).unwrap()
 }
 
-/// Starts a command in a new session with default signal dispositions, and without a standard input.
+/// Starts a command in a new Unix session, with `terminal` as its controlling terminal, default
+/// signal dispositions and no standard input.
 #[allow(unsafe_code)]
-fn in_session(mut command: Command, terminal: Option<File>) -> Running {
+fn in_new_unix_session(mut command: Command, terminal: Option<File>) -> Running {
     // SAFETY: The closure makes only async-signal-safe calls.
     unsafe {
         command.pre_exec(move || {
@@ -61,12 +64,15 @@ fn on_terminal(mut command: Command) -> (Running, File) {
     let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
     let terminal = File::from(rustix::fs::open(name, flags, Mode::empty()).unwrap());
     command.stderr(terminal.try_clone().unwrap());
-    (in_session(command, Some(terminal)), keyboard.into())
+    (
+        in_new_unix_session(command, Some(terminal)),
+        keyboard.into(),
+    )
 }
 
 fn start(command: Command, has_terminal: bool) -> (Running, Option<File>) {
     if !has_terminal {
-        return (in_session(command, None), None);
+        return (in_new_unix_session(command, None), None);
     }
     let (job, keyboard) = on_terminal(command);
     (job, Some(keyboard))
@@ -83,11 +89,13 @@ fn await_release(cluster: &Cluster) {
 #[test]
 fn killing_the_wrapper_or_its_group_kills_the_whole_job_and_releases_the_lease() {
     let cluster = started(1);
+    // The job ignores signals, and starts descendants in its own process group, in another group
+    // (`timeout`) and in another session (`setsid`). `wait_for_exit` waits for all of them.
     let script = "trap '' HUP TERM; sleep 600 & timeout 600 sleep 600 & \
                   (setsid sh -c 'echo started; exec sleep 600' &); wait";
     for args in WRAPPERS {
         for (has_terminal, kills_group) in [(false, false), (false, true), (true, false)] {
-            let command = wrapped(&cluster, &format!("{args} --ttl 600"), script);
+            let command = with_shell_job(&cluster, &format!("{args} --ttl 600"), script);
             let (wrapper, _keyboard) = start(command, has_terminal);
             assert_eq!(wrapper.line(), "started");
             if kills_group {
@@ -113,7 +121,7 @@ fn killing_the_holder_kills_the_job() {
         [(false, true), (false, false), (true, true), (true, false)]
     {
         let args = format!("lock {has_terminal}-{wrapper_survives}");
-        let (wrapper, _keyboard) = start(wrapped(&cluster, &args, script), has_terminal);
+        let (wrapper, _keyboard) = start(with_shell_job(&cluster, &args, script), has_terminal);
         let holder = pid(&wrapper.line());
         wrapper.signal(Signal::USR1);
         assert_eq!(wrapper.line(), "ready");
@@ -133,7 +141,11 @@ fn killing_the_holder_kills_the_job() {
 #[test]
 fn the_holder_has_another_name_than_the_wrapper() {
     let cluster = started(1);
-    let wrapper = in_session(wrapped(&cluster, "lock job", "cat /proc/$PPID/comm"), None);
+    // The job prints the name of its parent, the holder: the wrapper's child that renews the lease.
+    let wrapper = in_new_unix_session(
+        with_shell_job(&cluster, "lock job", "cat /proc/$PPID/comm"),
+        None,
+    );
     assert_eq!(wrapper.line(), "lease-holder");
     assert_eq!(wrapper.wait_for_exit(), Some(0));
 }
@@ -156,7 +168,7 @@ fn the_signal_that_ends_a_job_does_not_cancel_the_release() {
     for args in WRAPPERS {
         let args = format!("{args} --ttl 600");
         let script = "echo $PPID; echo $$; exec sleep 600";
-        let wrapper = in_session(wrapped(&cluster, &args, script), None);
+        let wrapper = in_new_unix_session(with_shell_job(&cluster, &args, script), None);
         let holder = pid(&wrapper.line());
         let script_pid = wrapper.line();
         // The wrapper's child (the holder) releases the lease. Stop both while the script dies, so
@@ -183,7 +195,7 @@ fn each_signal_is_forwarded_once() {
     let script = "trap '' USR1 USR2; sleep 600 & \
                   for name in USR1 USR2 WINCH CONT; do trap \"echo $name\" $name; done; \
                   echo $PPID; while true; do wait; done";
-    let wrapper = in_session(wrapped(&cluster, "lock job", script), None);
+    let wrapper = in_new_unix_session(with_shell_job(&cluster, "lock job", script), None);
     let holder = pid(&wrapper.line());
     for (name, signal) in [("WINCH", Signal::WINCH), ("CONT", Signal::CONT)] {
         for _ in 0..2 {
@@ -207,7 +219,7 @@ fn a_signal_to_the_group_reaches_a_job_on_a_terminal_once() {
     let script = "trap '' USR1 USR2 ALRM; sleep 600 & \
                   for name in USR1 USR2 ALRM; do trap \"echo $name\" $name; done; \
                   echo $PPID; while true; do wait; done";
-    let (wrapper, _keyboard) = on_terminal(wrapped(&cluster, "lock job", script));
+    let (wrapper, _keyboard) = on_terminal(with_shell_job(&cluster, "lock job", script));
     // The script prints the PID of its parent process. That is the holder, which is
     // the wrapper's child that renews the lease.
     let holder = pid(&wrapper.line());
@@ -234,6 +246,8 @@ fn a_signal_to_the_group_reaches_a_job_on_a_terminal_once() {
 fn a_job_that_stops_itself_returns_to_the_shell() {
     let cluster = started(1);
     for signal in ["TSTP", "STOP"] {
+        // `set -m` turns on job control, and `$0` is the binary. The job stops itself, which must
+        // return control to the outer shell until `fg` resumes the job.
         let script = format!(
             "set -m; \"$0\" lock job -- sh -c 'kill -{signal} $$; echo resumed'; \
              echo suspended; fg >/dev/null"
@@ -250,7 +264,7 @@ fn a_job_with_redirected_input_can_prompt_on_the_terminal() {
     let cluster = started(1);
     for args in WRAPPERS {
         let script = "read answer </dev/tty; echo $answer";
-        let (job, mut keyboard) = on_terminal(wrapped(&cluster, args, script));
+        let (job, mut keyboard) = on_terminal(with_shell_job(&cluster, args, script));
         // No shell could resume this session, so Ctrl-Z must have no effect.
         keyboard.write_all(b"\x1asecret\n").unwrap();
         assert_eq!(job.line(), "secret");
@@ -265,7 +279,7 @@ fn interrupts_reach_a_job_on_a_terminal_once() {
     let script = "trap '' INT USR1; sleep 600 & trap 'echo interrupted' INT; \
                   trap 'echo forwarded' USR1; trap 'kill -KILL $!; exit 7' TERM; \
                   echo started; while true; do wait; done";
-    let (job, mut keyboard) = on_terminal(wrapped(&cluster, "lock job", script));
+    let (job, mut keyboard) = on_terminal(with_shell_job(&cluster, "lock job", script));
     assert_eq!(job.line(), "started");
     // Ctrl-C.
     keyboard.write_all(b"\x03").unwrap();
@@ -280,7 +294,7 @@ fn interrupts_reach_a_job_on_a_terminal_once() {
     assert_eq!(job.wait_for_exit(), Some(7));
 
     let script = "echo $$; exec sleep 600";
-    let (job, mut keyboard) = on_terminal(wrapped(&cluster, "lock job", script));
+    let (job, mut keyboard) = on_terminal(with_shell_job(&cluster, "lock job", script));
     let name_file = format!("/proc/{}/comm", job.line());
     wait_blocking("`sleep` has replaced the shell", || {
         (std::fs::read_to_string(&name_file).unwrap() == "sleep\n").then_some(())
@@ -297,6 +311,8 @@ fn interrupts_reach_a_job_on_a_terminal_once() {
 #[test]
 fn a_suspended_job_keeps_its_lock() {
     let cluster = started(1);
+    // `set -m` turns on job control, and `$0` is the binary. The shell resumes the job with `fg`
+    // after one line of input, and the job ends after another.
     let script = "set -m; \"$0\" lock job --ttl 5 -- sh -c 'echo started; read end </dev/tty'; \
                   echo suspended; read line </dev/tty; fg >/dev/null";
     let (job, mut keyboard) = on_terminal(shell(&cluster, script));
@@ -304,7 +320,10 @@ fn a_suspended_job_keeps_its_lock() {
     // Ctrl-Z. The contender then waits for longer than the TTL.
     keyboard.write_all(b"\x1a").unwrap();
     assert_eq!(job.line(), "suspended");
-    let contender = in_session(wrapped(&cluster, "lock job --wait 6", "echo ran"), None);
+    let contender = in_new_unix_session(
+        with_shell_job(&cluster, "lock job --wait 6", "echo ran"),
+        None,
+    );
     // Exit status 3 means that the lock was still held when `--wait` expired.
     assert_eq!(contender.wait_for_exit(), Some(3));
     keyboard.write_all(b"resume\nend\n").unwrap();
@@ -319,7 +338,7 @@ fn processes_in_other_groups_belong_to_the_job() {
     let script = "timeout 600 sh -c 'while kill -0 $0 2>&-; do sleep 0.05; done; \
                   echo $RAFTWERK_LOCK_KEY; exec sleep 600' $$ &";
     for is_lost in [false, true] {
-        let job = in_session(wrapped(&cluster, "lock job", script), None);
+        let job = in_new_unix_session(with_shell_job(&cluster, "lock job", script), None);
         let key = job.line();
         assert_eq!(stdout_of(&cluster, &["list", "--keys"]).trim(), key);
         if is_lost {
@@ -357,7 +376,7 @@ fn an_ignored_signal_does_not_interrupt_the_wait() {
     let owner = Running::start(command(&cluster, &[1], &["lock", "job"]));
     owner.line();
     let script = "trap '' HUP; exec \"$0\" lock job -- echo ran";
-    let contender = in_session(shell(&cluster, script), None);
+    let contender = in_new_unix_session(shell(&cluster, script), None);
     wait_blocking("the contender waits", || {
         (stdout_of(&cluster, &["list"]).lines().count() == 2).then_some(())
     });

@@ -1,6 +1,9 @@
 //! `raftwerk backup` and `raftwerk restore`.
 
-use super::{content, fill, raftwerk, records, run_captured, run_ok, text, wait_until_writable};
+use super::{
+    fill, key_values_at_node, key_values_in_backup, path_str, put_ready_key_once_writable,
+    raftwerk, run_captured, run_ok,
+};
 use crate::common::members::STABLE_TIMING;
 use crate::common::{Cluster, wait_blocking};
 use raftwerk_wire::ranges::RangesView;
@@ -34,8 +37,14 @@ async fn backup_under_load_restores_to_a_new_cluster() {
             }
         });
         for _ in 0..5 {
-            run_ok(&["backup", text(&file), "--force", "--endpoint", &follower]);
-            let found = records(&file);
+            run_ok(&[
+                "backup",
+                path_str(&file),
+                "--force",
+                "--endpoint",
+                &follower,
+            ]);
+            let found = key_values_in_backup(&file);
             let number = |key: &[u8]| {
                 let item = found.iter().find(|(found, _)| found == key);
                 item.map_or(0, |(_, value)| {
@@ -44,8 +53,6 @@ async fn backup_under_load_restores_to_a_new_cluster() {
             };
             let a = number(b"a");
             let b = number(b"b");
-            // The writer updates `a` and then `b`, so in a point-in-time backup `a` is at most one
-            // round ahead.
             assert!(a == b || a == b + 1, "a is {a}, b is {b}");
         }
         stop.store(true, SeqCst);
@@ -53,21 +60,30 @@ async fn backup_under_load_restores_to_a_new_cluster() {
     });
     assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
     assert!(!temp_dir.path().join("all.backup.partial").exists());
-    let (status, reason) = run_captured(&["backup", text(&file), "--endpoint", &follower]);
+    let (status, reason) = run_captured(&["backup", path_str(&file), "--endpoint", &follower]);
     assert!(status == 1 && reason.contains("--force"), "{reason}");
-    let directory = text(temp_dir.path());
+    let directory = path_str(temp_dir.path());
     let (status, reason) = run_captured(&["backup", directory, "--force", "--endpoint", &follower]);
     assert!(status == 1 && reason.contains("is not a file"), "{reason}");
 
     let piped = raftwerk(&["backup", "-", "--endpoint", &follower]);
     assert_eq!(piped.status.code(), Some(0));
-    run_ok(&["backup", text(&file), "--force", "--endpoint", &follower]);
+    run_ok(&[
+        "backup",
+        path_str(&file),
+        "--force",
+        "--endpoint",
+        &follower,
+    ]);
     std::fs::write(temp_dir.path().join("piped"), piped.stdout).unwrap();
-    assert_eq!(records(&temp_dir.path().join("piped")), records(&file));
+    assert_eq!(
+        key_values_in_backup(&temp_dir.path().join("piped")),
+        key_values_in_backup(&file)
+    );
 
     let other = Cluster::start(1, &[]);
     let url = other.url(1);
-    wait_until_writable(&url);
+    put_ready_key_once_writable(&url);
     run_ok(&["del", "ready", "--endpoint", &url]);
     check_restore_safety(&url, &file, temp_dir.path());
 }
@@ -75,9 +91,9 @@ async fn backup_under_load_restores_to_a_new_cluster() {
 /// Checks that a restore rejects a corrupt file, is idempotent, and overwrites keys only on
 /// request.
 fn check_restore_safety(url: &str, file: &std::path::Path, temp_dir: &std::path::Path) {
-    let all = records(file);
+    let all = key_values_in_backup(file);
     let restore = |more: &[&str]| {
-        let args = [&["restore", text(file), "--endpoint", url], more].concat();
+        let args = [&["restore", path_str(file), "--endpoint", url], more].concat();
         run_captured(&args)
     };
     let corrupt = temp_dir.join("damaged");
@@ -85,15 +101,19 @@ fn check_restore_safety(url: &str, file: &std::path::Path, temp_dir: &std::path:
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     std::fs::write(&corrupt, bytes).unwrap();
-    let (status, reason) = run_captured(&["restore", text(&corrupt), "--endpoint", url]);
+    let (status, reason) = run_captured(&["restore", path_str(&corrupt), "--endpoint", url]);
     assert!(
         status == 1 && reason.contains("Nothing was changed"),
         "{reason}"
     );
-    assert_eq!(content(url, temp_dir), []);
+    assert_eq!(key_values_at_node(url, temp_dir), []);
 
     assert_eq!(restore(&[]).0, 0);
-    assert_eq!(content(url, temp_dir), all, "every byte is there");
+    assert_eq!(
+        key_values_at_node(url, temp_dir),
+        all,
+        "every byte is there"
+    );
     let (status, text) = restore(&[]);
     assert!(status == 0 && text.starts_with("wrote 0 of"), "{text}");
 
@@ -112,7 +132,7 @@ fn check_restore_safety(url: &str, file: &std::path::Path, temp_dir: &std::path:
         .map(|(key, value)| ([b"old/", &key[..]].concat(), value.clone()));
     let mut both: Vec<_> = all.iter().cloned().chain(prefixed).collect();
     both.sort();
-    assert_eq!(content(url, temp_dir), both);
+    assert_eq!(key_values_at_node(url, temp_dir), both);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -120,16 +140,16 @@ async fn a_value_at_a_raised_request_limit_is_restored() {
     let cluster = Cluster::start(1, &["--max-request-bytes", "3000020"]);
     let temp_dir = tempfile::tempdir().unwrap();
     let url = cluster.url(1);
-    wait_until_writable(&url);
+    put_ready_key_once_writable(&url);
     // In base64, `Ymln` is `big` and `eHh4` is `xxx`, so the value has 3,000,000 bytes.
     let put = format!(r#"{{"key":"Ymln","value":"{}"}}"#, "eHh4".repeat(1_000_000));
     let put = cluster.client(1).post("/v3/kv/put", &put).await;
     assert_eq!(put.status, 200);
     let file = temp_dir.path().join("all.backup");
     for [command, argument] in [
-        ["backup", text(&file)],
+        ["backup", path_str(&file)],
         ["del", "big"],
-        ["restore", text(&file)],
+        ["restore", path_str(&file)],
     ] {
         run_ok(&[command, argument, "--endpoint", &url]);
     }
@@ -145,8 +165,8 @@ async fn range_recovery_warns_about_a_foreign_backup() {
     let mut other = Cluster::new(1, &[]);
     other.cluster = "f00".to_string();
     other.restart(1);
-    wait_until_writable(&other.url(1));
-    run_ok(&["backup", text(&file), "--endpoint", &other.url(1)]);
+    put_ready_key_once_writable(&other.url(1));
+    run_ok(&["backup", path_str(&file), "--endpoint", &other.url(1)]);
     cluster.leader().await;
     let client_flags =
         ["--endpoint", &cluster.url(1), "--timeout", "60", "--json"].map(String::from);
@@ -165,7 +185,7 @@ async fn range_recovery_warns_about_a_foreign_backup() {
         .take(2)
         .for_each(|node| cluster.kill(node));
     let output = wait_blocking("the prompt is reached", || {
-        let (_, output) = run(&["range", "recover", "users", "--from", text(&file)]);
+        let (_, output) = run(&["range", "recover", "users", "--from", path_str(&file)]);
         output.contains("add --yes").then_some(output)
     });
     assert!(output.contains("different cluster"), "{output}");

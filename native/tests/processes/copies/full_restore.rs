@@ -1,6 +1,8 @@
 //! A full restore into an empty cluster, and how clients detect that the cluster was replaced.
 
-use super::{PROGRAM, items, raftwerk, run_captured, run_ok, text, wait_until_writable};
+use super::{
+    PROGRAM, items, path_str, put_ready_key_once_writable, raftwerk, run_captured, run_ok,
+};
 use crate::common::{Cluster, problem, wait_blocking, wait_for};
 use raftwerk_disk::backup::{Preamble, Reader};
 use raftwerk_kv::MAX_KEY_BYTES;
@@ -40,8 +42,8 @@ async fn original() -> Cluster {
     let cluster = Cluster::start(1, &[]);
     let url = cluster.url(1);
     // Each call writes the key `ready`, which gives that key two versions.
-    wait_until_writable(&url);
-    wait_until_writable(&url);
+    put_ready_key_once_writable(&url);
+    put_ready_key_once_writable(&url);
     run_ok(&[
         "put",
         &"é".repeat(MAX_KEY_BYTES / 2),
@@ -74,12 +76,12 @@ async fn interrupted_full_restore_can_be_rerun() {
     let old = original().await;
     run_ok(
         &[
-            &["backup", text(&before), "--endpoint", &old.url(1)],
+            &["backup", path_str(&before), "--endpoint", &old.url(1)],
             &ROOT[..],
         ]
         .concat(),
     );
-    let found = json(&["inspect", text(&before)]);
+    let found = json(&["inspect", path_str(&before)]);
     assert_eq!(
         [&found["keys"], &found["leases"], &found["users"]],
         [6, 1, 1]
@@ -111,7 +113,7 @@ async fn interrupted_full_restore_can_be_rerun() {
     // The restored data is replicated: keys, users and the lease survive the leader's loss.
     new.kill(leader);
     let client_flags = [&["--endpoint", &url, "--timeout", "60"], &ROOT[..]].concat();
-    let again = json(&[&["backup", text(&after)], &client_flags[..]].concat());
+    let again = json(&[&["backup", path_str(&after)], &client_flags[..]].concat());
     assert!(items(&after) == items(&before));
     // The revision has jumped to a value derived from the clock, which stays below 10^14.
     assert!(again["revision"].as_u64() > Some(1_000_000_000));
@@ -147,13 +149,14 @@ async fn restored_lease_expires_and_revisions_can_continue() {
     let cluster = Cluster::start(1, &[]);
     cluster.leader_of(&[1]).await;
     let url = cluster.url(1);
+    // An unfinished restore blocks backups and range changes until it is aborted.
     post(&cluster, "/v1/restore?do=begin&id=5", "").await;
-    let empty = cluster.client(1).get("/v1/backup").await;
-    assert_eq!(problem(&empty).kind, "restoring");
+    let blocked = cluster.client(1).get("/v1/backup").await;
+    assert_eq!(problem(&blocked).kind, "restoring");
     let (status, reason) = run_captured(&["range", "add", "users", "u..v", "--endpoint", &url]);
     assert!(status == 1 && reason.contains("being restored"), "{reason}");
     run_ok(&["restore", "--abort", "--endpoint", &url]);
-    wait_until_writable(&url);
+    put_ready_key_once_writable(&url);
     let restore = ["restore", "-", "--continue-revisions", "--endpoint", &url];
     assert_eq!(
         piped(&restore, &backup).status.code(),
@@ -180,7 +183,7 @@ async fn restored_lease_expires_and_revisions_can_continue() {
 async fn backup_format_is_negotiated_by_accept_header() {
     use raftwerk_disk::backup::{MEDIA_TYPE, Reader};
     let cluster = Cluster::start(1, &[]);
-    wait_until_writable(&cluster.url(1));
+    put_ready_key_once_writable(&cluster.url(1));
     post(&cluster, "/v1/leases", r#"{"id":7,"seconds":3600}"#).await;
     let accept = |types: &str| vec![("accept", types.to_string())];
     // Only a client that names the media type gets format 2, which includes leases.
@@ -205,7 +208,7 @@ async fn backup_format_is_negotiated_by_accept_header() {
 fn watch_and_lease_end_when_cluster_is_replaced() {
     let mut cluster = Cluster::start(1, &[]);
     let url = cluster.url(1);
-    wait_until_writable(&url);
+    put_ready_key_once_writable(&url);
     let client_flags = ["--endpoint", &url, "--timeout", "60"];
     let start = |args: &[&str]| {
         let mut command = Command::new(PROGRAM);
@@ -235,7 +238,7 @@ async fn scheduled_backups_rotate_but_keep_those_of_lost_data() {
     let temp_dir = tempfile::tempdir().unwrap();
     let flags = [
         "--backup-dir",
-        text(temp_dir.path()),
+        path_str(temp_dir.path()),
         "--backup-interval",
         "1",
         "--backup-keep",
@@ -247,8 +250,9 @@ async fn scheduled_backups_rotate_but_keep_those_of_lost_data() {
             .path()
             .join(format!("{}-node1-{rest}", cluster.cluster))
     };
-    // These files look like backups of data that the empty node has lost, so rotation must keep
-    // them.
+    // The name of a scheduled backup ends with its revision. The first two files have higher
+    // revisions than the empty node, so they look like backups of data that it has lost. The third
+    // is not a scheduled backup. Rotation must keep all three.
     let kept = [
         file("1-r2.backup"),
         file("3-r99.backup"),
@@ -276,7 +280,7 @@ async fn scheduled_backups_rotate_but_keep_those_of_lost_data() {
         run_ok(&["put", "a", "1", "--endpoint", &cluster.url(1)]);
         let ending = format!("-r{revision}.backup");
         wait_blocking("only the newest backup is kept", || {
-            matches!(&written()[..], [only] if text(only).ends_with(&ending)).then_some(())
+            matches!(&written()[..], [only] if path_str(only).ends_with(&ending)).then_some(())
         });
     }
     assert!(cluster.metric(1, "backup_age_seconds").await < 3_600);
@@ -285,8 +289,8 @@ async fn scheduled_backups_rotate_but_keep_those_of_lost_data() {
     assert_eq!(temp_dir.path().read_dir().unwrap().count(), kept.len() + 1);
     let new = written()
         .into_iter()
-        .find(|path| text(path).ends_with(".backup"));
-    assert_eq!(json(&["inspect", text(&new.unwrap())])["revision"], 3);
+        .find(|path| path_str(path).ends_with(".backup"));
+    assert_eq!(json(&["inspect", path_str(&new.unwrap())])["revision"], 3);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -298,11 +302,11 @@ async fn restore_revision_is_explicit_or_above_later_backups() {
     let file = old.data(1).with_extension("backup");
     let url = new.url(1);
     run_ok(&["put", "a", "1", "--endpoint", &old.url(1)]);
-    run_ok(&["backup", text(&file), "--endpoint", &old.url(1)]);
+    run_ok(&["backup", path_str(&file), "--endpoint", &old.url(1)]);
     let restore = |revision| {
         [
             "restore",
-            text(&file),
+            path_str(&file),
             "--endpoint",
             &url,
             "--revision",
@@ -316,13 +320,15 @@ async fn restore_revision_is_explicit_or_above_later_backups() {
     assert_eq!(too_low.unwrap().status.code(), Some(1));
     assert_eq!(json(&restore("5000"))["new_revision"], 5_000);
 
-    // A scheduled backup next to the file proves that clients saw a higher revision.
+    // The name of a scheduled backup ends with its revision. Such a file next to the restored one
+    // proves that clients saw that revision, so the restore must continue above it. Each case is
+    // the revision in the name, and the warning that so high a revision causes.
     for (seen, warning) in [
         (5 * 10_u64.pow(13), "ahead of this host's clock"),
         (10_u64.pow(15), "above 10^14"),
     ] {
         std::fs::write(file.with_file_name(format!("c-node1-1-r{seen}.backup")), "").unwrap();
-        let (_, revision, warnings) = restored(&[text(&file)]).await;
+        let (_, revision, warnings) = restored(&[path_str(&file)]).await;
         assert!(
             revision > seen && warnings.contains(warning),
             "{revision}: {warnings}"
@@ -355,7 +361,7 @@ async fn revision_lead_is_inherited_by_later_backups() {
     let [original_backup, ahead_backup, latest_backup] =
         ["1", "2", "3"].map(|name| dir.path().join(name));
     let back_up_and_read_lead = |cluster: &Cluster, file: &std::path::Path| {
-        run_ok(&["backup", text(file), "--endpoint", &cluster.url(1)]);
+        run_ok(&["backup", path_str(file), "--endpoint", &cluster.url(1)]);
         Reader::open(std::fs::File::open(file).unwrap())
             .unwrap()
             .preamble
@@ -366,11 +372,11 @@ async fn revision_lead_is_inherited_by_later_backups() {
     assert_eq!(back_up_and_read_lead(&original, &original_backup), 0);
     // Restore far ahead of the clock. Each later restore must continue above the previous one.
     let (ahead_cluster, mut previous_revision, _) =
-        restored(&[text(&original_backup), "--revision", "90000000000000"]).await;
+        restored(&[path_str(&original_backup), "--revision", "90000000000000"]).await;
     let lead = back_up_and_read_lead(&ahead_cluster, &ahead_backup);
     assert!(lead > 0);
     for file in [&ahead_backup, &latest_backup, &ahead_backup] {
-        let (cluster, revision, warnings) = restored(&[text(file)]).await;
+        let (cluster, revision, warnings) = restored(&[path_str(file)]).await;
         assert!(
             revision > previous_revision && !warnings.contains("warning"),
             "{revision}: {warnings}"
@@ -387,7 +393,7 @@ async fn revision_lead_is_inherited_by_later_backups() {
 async fn revision_lead_applies_only_to_clock_derived_revisions() {
     const LEAD: u64 = 50_000_000_000_000;
     let dir = tempfile::tempdir().unwrap();
-    let save = |name: &str, range: &str, lead| {
+    let write_empty_backup = |name: &str, range: &str, lead| {
         let mut backup = Preamble::default();
         let file = dir.path().join(name);
         let head = &mut backup.header;
@@ -398,8 +404,8 @@ async fn revision_lead_applies_only_to_clock_derived_revisions() {
         file
     };
     // A cluster backup that is far ahead of the clock, and a range backup that is not.
-    let cluster_backup = save("ahead", "", LEAD);
-    let range_backup = save("older", "high", 0);
+    let cluster_backup = write_empty_backup("ahead", "", LEAD);
+    let range_backup = write_empty_backup("older", "high", 0);
     let cluster = Cluster::start(1, &[]);
     cluster.leader_of(&[1]).await;
     let url = cluster.url(1);
@@ -409,10 +415,13 @@ async fn revision_lead_applies_only_to_clock_derived_revisions() {
     };
     // The lead has no effect if the revision continues from the backup's (50), or is given.
     assert_eq!(
-        restore(&[text(&cluster_backup), "--continue-revisions"]),
+        restore(&[path_str(&cluster_backup), "--continue-revisions"]),
         51
     );
-    assert_eq!(restore(&[text(&range_backup), "--revision", "5000"]), 5_000);
+    assert_eq!(
+        restore(&[path_str(&range_backup), "--revision", "5000"]),
+        5_000
+    );
 
     // An explicit revision is also exact when a single range is restored through the HTTP API.
     run_ok(&["range", "add", "high", "m..", "--endpoint", &url]);
@@ -430,5 +439,5 @@ async fn revision_lead_applies_only_to_clock_derived_revisions() {
     assert_eq!(finished.headers["raftwerk-revision"], "9000");
 
     // Without a requested revision, the lead that the cluster inherited does apply.
-    assert!(restore(&[text(&range_backup), "--range", "high"]) > LEAD);
+    assert!(restore(&[path_str(&range_backup), "--range", "high"]) > LEAD);
 }

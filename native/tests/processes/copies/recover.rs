@@ -1,6 +1,8 @@
 //! `raftwerk recover`: recovery from permanent quorum loss.
 
-use super::{PROGRAM, content, fill, run_captured, run_ok, text, wait_until_writable};
+use super::{
+    PROGRAM, fill, key_values_at_node, path_str, put_ready_key_once_writable, run_captured, run_ok,
+};
 use crate::common::Cluster;
 use crate::common::members::STABLE_TIMING;
 use raftwerk_launcher::{Process, free_port};
@@ -32,9 +34,9 @@ async fn surviving_directory_becomes_a_new_cluster() {
     let mut cluster = Cluster::start(3, &[STABLE_TIMING, ["--snapshot-entries", "20"]].concat());
     cluster.leader_of(&[1, 2, 3]).await;
     fill(&cluster, 70).await;
-    let all = content(&cluster.url(3), temp_dir.path());
+    let all = key_values_at_node(&cluster.url(3), temp_dir.path());
     let data = cluster.data(3);
-    let (status, reason) = run_captured(&["recover", text(&data), "--yes"]);
+    let (status, reason) = run_captured(&["recover", path_str(&data), "--yes"]);
     assert!(
         status == 1 && reason.contains("another process"),
         "{reason}"
@@ -47,13 +49,13 @@ async fn surviving_directory_becomes_a_new_cluster() {
     }
 
     let before = files(&data);
-    let (status, reason) = run_captured(&["recover", text(&data)]);
+    let (status, reason) = run_captured(&["recover", path_str(&data)]);
     assert!(
         status == 1 && reason.contains("--yes") && reason.contains("Excluded members"),
         "{reason}"
     );
     assert_eq!(files(&data), before);
-    let printed = run_ok(&["recover", text(&data), "--yes", "--cluster", "abc1"]);
+    let printed = run_ok(&["recover", path_str(&data), "--yes", "--cluster", "abc1"]);
     let command = printed
         .lines()
         .find_map(|line| line.trim().strip_prefix("raftwerk "))
@@ -63,9 +65,13 @@ async fn surviving_directory_becomes_a_new_cluster() {
     let log = temp_dir.path().join("log");
     let _first = start(&command.split(' ').collect::<Vec<_>>(), &log);
     let url = format!("http://{address}");
-    wait_until_writable(&url);
+    put_ready_key_once_writable(&url);
     run_ok(&["del", "ready", "--endpoint", &url]);
-    assert_eq!(content(&url, temp_dir.path()), all, "nothing is lost");
+    assert_eq!(
+        key_values_at_node(&url, temp_dir.path()),
+        all,
+        "nothing is lost"
+    );
 
     // A new node can join and receives all the data.
     let other = free_address();
@@ -75,7 +81,7 @@ async fn surviving_directory_becomes_a_new_cluster() {
         "--id",
         "4",
         "--data",
-        text(&new),
+        path_str(&new),
         "--listen",
         &other,
         "--advertise",
@@ -84,8 +90,8 @@ async fn surviving_directory_becomes_a_new_cluster() {
         &url,
     ];
     let _second = start(&[&["node", "--cluster", "abc1"], &join[..]].concat(), &log);
-    wait_until_writable(&joiner_url);
+    put_ready_key_once_writable(&joiner_url);
     run_ok(&["member", "promote", "4", "--endpoint", &url]);
     run_ok(&["del", "ready", "--endpoint", &url]);
-    assert_eq!(content(&joiner_url, temp_dir.path()), all);
+    assert_eq!(key_values_at_node(&joiner_url, temp_dir.path()), all);
 }

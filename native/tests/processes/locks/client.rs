@@ -68,6 +68,7 @@ impl Call {
     }
 }
 
+/// A client that competes for the lock or election `cc`. Its key in the queue is `cc/LEASE`.
 pub struct Contender(pub Client);
 
 impl Contender {
@@ -109,7 +110,7 @@ impl Contender {
     pub async fn wait_for_queue(&self, expected: &[(i64, u64)]) {
         let probe = async || {
             let queue = self.queue().await?.into_iter();
-            let lease = |item: &Item| i64::from_str_radix(&item.key[3..], 16).unwrap();
+            let lease = |item: &Item| i64::from_str_radix(&item.key["cc/".len()..], 16).unwrap();
             Some(
                 queue
                     .map(|item| (lease(&item), item.version))

@@ -158,6 +158,7 @@ fn startup_and_usage_errors_are_explained() {
     std::fs::create_dir_all(temp_dir.path().join("data/play")).unwrap();
     let file = r#"{"format":1,"cluster":"1","nodes":3,"ports":[]}"#;
     std::fs::write(temp_dir.path().join("data/play/cluster.json"), file).unwrap();
+    // The data directory was created for three nodes, so a different count is rejected.
     let (code, reason) = run(&["play", "--no-open", "--port", "0", "--nodes", "5"]);
     assert_eq!(code, Some(1));
     assert!(reason.contains("of 3 nodes, not 5"), "{reason}");

@@ -74,8 +74,8 @@ impl Supervisor {
         serde_json::from_slice(&response.body).ok()
     }
 
-    /// Waits for a node to become leader in `term` or later. Returns its ID and term.
-    pub async fn leader(&self, nodes: u64, term: u64) -> (u64, u64) {
+    /// Waits until one of the nodes 1 to `nodes` leads in `term` or later. Returns its ID and term.
+    pub async fn wait_for_leader(&self, nodes: u64, term: u64) -> (u64, u64) {
         let deadline = Instant::now() + TIMEOUT;
         while Instant::now() < deadline {
             for node in 1..=nodes {

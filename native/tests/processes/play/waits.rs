@@ -51,7 +51,7 @@ async fn request_to_frozen_node_ends_early() {
     let mut attempts = 0;
     loop {
         let min_term = if leader > 0 { term + 1 } else { term };
-        (leader, term) = play.leader(3, min_term).await;
+        (leader, term) = play.wait_for_leader(3, min_term).await;
         let stopped = pid(process(leader).pid.unwrap());
         kill_process(stopped, Signal::STOP).unwrap();
         wait_until_stopped(stopped);
@@ -82,7 +82,7 @@ async fn request_to_frozen_node_ends_early() {
     let reply = String::from_utf8_lossy(&put.body).into_owned();
     assert!(put.status == 503 && reply.contains("is frozen"), "{put:?}");
     play.fault("thaw", leader).await;
-    play.leader(3, term + 1).await;
+    play.wait_for_leader(3, term + 1).await;
 }
 
 /// The first attempt is stuck at a stopped leader, and the next leader rejects the anonymous retry.
@@ -95,7 +95,7 @@ async fn a_denied_retry_leaves_the_outcome_unknown() {
     play.cli_ok(&["access", "grant", "root", "root"]);
     play.cli_ok(&["access", "enable"]);
     let (mut processes, _) = play.observe(1).await;
-    let (leader, _) = play.leader(3, 1).await;
+    let (leader, _) = play.wait_for_leader(3, 1).await;
     // Put the leader at index 0, and the followers at 1 and 2.
     processes.sort_by_key(|process| process.node != leader);
     let signal = |index: usize, signal| {

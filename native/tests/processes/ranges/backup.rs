@@ -86,7 +86,9 @@ async fn partial_restore_resumes_only_with_the_same_backup() {
     let stores = old.backup(1);
     let (main_preamble, _) = &stores[0];
     let (_, low_keys) = &stores[1];
-    // Simulate a restore that was interrupted after the range `low` had activated its keys.
+    // Send the first requests of a restore by hand, as if the command had been interrupted after it
+    // finished the range `low`. The restore's ID includes a hash of the backup's header, which ties
+    // the unfinished restore to its file.
     let nonce = 7;
     let id = main_preamble.header.restore_id(nonce);
     let mut begin = Preamble::default();

@@ -22,15 +22,15 @@ async fn path_or_header_selects_range_at_non_replica_node() {
     };
     // In base64, the keys are `b` and `c` and the value is `v`. Adding the range `low` left it at
     // revision 3, so its first write creates revision 4.
-    let b = json!({"key": "Yg==", "value": "dg=="});
-    let c = json!({"key": "Yw==", "value": "dg=="});
+    let put_b = json!({"key": "Yg==", "value": "dg=="});
+    let put_c = json!({"key": "Yw==", "value": "dg=="});
     let low = ("raftwerk-range", "low".to_string());
     assert_eq!(
-        post("/ranges/low/v3/kv/put", &[], b.clone()).await["header"]["revision"],
+        post("/ranges/low/v3/kv/put", &[], put_b.clone()).await["header"]["revision"],
         "4"
     );
     assert_eq!(
-        post("/v3/kv/put", std::slice::from_ref(&low), c.clone()).await["header"]["revision"],
+        post("/v3/kv/put", std::slice::from_ref(&low), put_c.clone()).await["header"]["revision"],
         "5"
     );
     assert_eq!(cluster.run(1, "get b").unwrap(), "v");
@@ -45,7 +45,7 @@ async fn path_or_header_selects_range_at_non_replica_node() {
         "etcdserver: mvcc: required revision is a future revision"
     );
     assert!(
-        post("/v3/kv/put", &[], b.clone()).await["message"]
+        post("/v3/kv/put", &[], put_b.clone()).await["message"]
             .to_string()
             .contains("in range low")
     );
@@ -100,17 +100,19 @@ async fn path_or_header_selects_range_at_non_replica_node() {
         ),
     ];
     assert_eq!(
-        post("/v3/kv/put", &as_app, b.clone()).await["header"]["revision"],
+        post("/v3/kv/put", &as_app, put_b.clone()).await["header"]["revision"],
         "6"
     );
     assert_eq!(
-        post("/v3/kv/put", &as_app, c).await["message"],
+        post("/v3/kv/put", &as_app, put_c).await["message"],
         "etcdserver: permission denied"
     );
+    let anonymous = &as_app[..1];
     assert_eq!(
-        post("/v3/kv/put", &as_app[..1], b).await["message"],
+        post("/v3/kv/put", anonymous, put_b).await["message"],
         "etcdserver: user name is empty"
     );
+    // The CLI enforces the same permissions. This put creates revision 7 of `low`.
     cluster.run(node, "put b w --user app:a").unwrap();
     cluster.run(node, "put c w --user app:a").unwrap_err();
     cluster
@@ -133,6 +135,7 @@ async fn path_or_header_selects_range_at_non_replica_node() {
     assert_eq!(granted["ID"], "7", "{granted}");
     let put = post("/v3/kv/put", &as_root, json!({"key": "Yw==", "lease": 7})).await;
     assert_eq!(put["header"]["revision"], "8", "{put}");
+    // Each of these requests uses lease 7 or reads `c` (`Yw==`), so `app` is denied.
     for (path, body) in [
         ("lease/revoke", json!({"ID": 7})),
         ("kv/put", json!({"key": "Yg==", "lease": 7})),

@@ -4,6 +4,10 @@ use crate::common::Cluster;
 use rustix::process::Signal;
 use serde_json::Value;
 
+// The HTTP status of a request for a past revision.
+const KEPT: u16 = 200;
+const COMPACTED: u16 = 410;
+
 /// Writes two versions of a key, and returns the revision of the first.
 fn write_twice(cluster: &Cluster, key: &str) -> u64 {
     let written = cluster
@@ -14,7 +18,7 @@ fn write_twice(cluster: &Cluster, key: &str) -> u64 {
     written["revision"].as_u64().unwrap()
 }
 
-/// Reads and watches a key at a past revision. 200 means that it is kept, 410 that it is compacted.
+/// Reads and watches a key at a past revision, and expects `status` for both.
 async fn assert_history(cluster: &Cluster, key: &str, revision: u64, status: u16) {
     let read = format!("/v1/kv/{key}?revision={revision}");
     let watch = format!("/v1/watch?key={key}&from={revision}&follow=false");
@@ -23,33 +27,36 @@ async fn assert_history(cluster: &Cluster, key: &str, revision: u64, status: u16
             crate::contract::send_with_retry(&cluster.url(1), "GET", &path, &[], "").await;
         let body = String::from_utf8_lossy(&response.body);
         assert_eq!(response.status, status, "{path}: {body}");
-        assert_eq!(body.contains("earlier"), status == 200, "{path}: {body}");
+        assert_eq!(body.contains("earlier"), status == KEPT, "{path}: {body}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unmoved_keys_keep_their_history() {
+    // With the second set of flags, the restarts below load a snapshot instead of only the log.
     for flags in [&[][..], &["--snapshot-entries=2"]] {
         let mut cluster = Cluster::start(1, flags);
         cluster.leader_of(&[1]).await;
-        let in_main = write_twice(&cluster, "a");
+        let revision_of_a = write_twice(&cluster, "a");
         cluster.run_all(&["range add low b..t"]);
-        let in_range = write_twice(&cluster, "c");
+        let revision_of_c = write_twice(&cluster, "c");
+        // Each change migrates `n` to another Raft group, which loses its history. `a` stays in
+        // `main` and `c` stays in `low`, so their history must survive the change and a restart.
         for change in [
             "split low m --new high",
             "merge high low",
             "split low m --new top",
             "remove top",
         ] {
-            let moved = write_twice(&cluster, "n");
+            let revision_of_n = write_twice(&cluster, "n");
             cluster.run_all(&[&format!("range {change}")]);
             cluster.signal(1, Signal::TERM);
             cluster.wait_for_exit(1).await;
             cluster.restart(1);
             cluster.leader_of(&[1]).await;
-            assert_history(&cluster, "a", in_main, 200).await;
-            assert_history(&cluster, "c", in_range, 200).await;
-            assert_history(&cluster, "n", moved, 410).await;
+            assert_history(&cluster, "a", revision_of_a, KEPT).await;
+            assert_history(&cluster, "c", revision_of_c, KEPT).await;
+            assert_history(&cluster, "n", revision_of_n, COMPACTED).await;
         }
     }
 }

@@ -3,7 +3,7 @@
 //! A migration's phases last only milliseconds. So these tests stop all nodes and append the log
 //! entries that a power failure in a given phase would have left.
 
-use super::recovery::nodes;
+use super::recovery::nodes_of_range;
 use crate::common::{Cluster, problem};
 use raftwerk_core::{Entry, EntryBody, LogId, NodeId, Write, WriteSeq};
 use raftwerk_disk::recover::Survivor;
@@ -14,19 +14,22 @@ use raftwerk_wire::ranges::{MAIN_GROUP, MigrationEvent, RangesView};
 use raftwerk_wire::record::{self, FileIdentity};
 
 const SPLIT: &str = r#"{"do":"split","name":"low","at":"d","new":"top"}"#;
-/// The lowest revision at which the migration's target may continue.
+/// The revision that the range map records when it switches to the target. The target's own
+/// revisions must continue at or above it.
 const SWITCHED_AT: u64 = 99;
 
-// Whether `stop_during` stops a migration after the range map has switched to the target.
+// Whether `crash_during_migration` stops a migration after the range map has switched to the target.
 const BEFORE_SWITCH: bool = false;
 const AFTER_SWITCH: bool = true;
 
 impl Cluster {
-    /// Stops all nodes and edits their logs, as if power had failed during the migration for `change`.
-    /// The source range has sealed the migrating keys, so it no longer serves them. With `switched`,
-    /// the range map also points to the target already, although the target's replicas lack the
-    /// copied keys. Returns the view with the new map.
-    fn stop_during(
+    /// Kills all nodes and edits their logs, as if power had failed during the migration for
+    /// `change`. Returns the view with the new range map.
+    ///
+    /// A migration seals the keys in the source, which stops serving them, copies them to the
+    /// target, and switches the range map to the target. The edited logs always have the seal. With
+    /// `is_after_switch`, they also have the switch, although the target's replicas lack the keys.
+    fn crash_during_migration(
         &mut self,
         mut view: RangesView,
         change: &str,
@@ -34,10 +37,11 @@ impl Cluster {
     ) -> RangesView {
         self.ids().into_iter().for_each(|id| self.kill(id));
         let dirs = self.ids().into_iter().map(|id| self.data(id));
-        let dirs = dirs.map(|dir| Survivor::read(&dir).unwrap());
+        let contents = dirs.map(|dir| Survivor::read(&dir).unwrap());
         let newest =
-            dirs.max_by_key(|candidate| (candidate.main.last.term, candidate.main.last.index));
-        // Start the migration in the newest range map, and commit that map to the group `main`.
+            contents.max_by_key(|candidate| (candidate.main.last.term, candidate.main.last.index));
+        // The range map is part of the settings that the group `main` replicates. Take it from the
+        // most up-to-date log, start the migration in it, and commit the result.
         let mut settings = Settings::of(&newest.unwrap().main.store);
         view.map = settings.ranges;
         let begin = view.request(&serde_json::from_str(change).unwrap());
@@ -52,9 +56,11 @@ impl Cluster {
             view.map.apply(&switch.unwrap());
         }
         settings.ranges = view.map.clone();
-        let expect = settings.revision;
-        let value = serde_json::to_vec(&settings).unwrap().into();
-        self.commit(MAIN_GROUP, Command::SetSettings { expect, value });
+        let set_settings = Command::SetSettings {
+            expect: settings.revision,
+            value: serde_json::to_vec(&settings).unwrap().into(),
+        };
+        self.append_to_stopped_logs(MAIN_GROUP, set_settings);
         let id = migration.id;
         // Commit the step by which the source stops serving the migrating key intervals.
         let parts = migration.intervals();
@@ -67,13 +73,15 @@ impl Cluster {
             retires_source,
             source_anchor,
         };
-        self.commit(migration.source, Command::Migration { id, step });
+        self.append_to_stopped_logs(migration.source, Command::Migration { id, step });
         view
     }
 
     /// Overwrites the log of every replica of `group` with the most up-to-date one, followed by
     /// `command`.
-    fn commit(&self, group: u32, command: Command) {
+    fn append_to_stopped_logs(&self, group: u32, command: Command) {
+        // Open the WAL of each stopped node that has a replica of the group, and read that
+        // replica's entries.
         let logs = self.ids().into_iter().filter_map(|node| {
             let identity = Survivor::read(&self.data(node)).unwrap().identity;
             let file_identity = FileIdentity {
@@ -90,9 +98,9 @@ impl Cluster {
             Some((log, entries))
         });
         let logs = Vec::from_iter(logs);
-        let all = logs.iter().map(|(_, entries)| entries);
-        let newest =
-            all.max_by_key(|candidate| candidate.last().map(|last| (last.id.term, last.id.index)));
+        let all_entries = logs.iter().map(|(_, entries)| entries);
+        let newest = all_entries
+            .max_by_key(|candidate| candidate.last().map(|last| (last.id.term, last.id.index)));
         let mut newest = newest.unwrap().clone();
         let last = newest.last().unwrap().id;
         newest.push(Entry {
@@ -137,17 +145,17 @@ impl Cluster {
         (cluster, view)
     }
 
-    /// Restarts all nodes except two of the three that have a replica of the migration's `target`.
-    /// Returns the third node once it has detected that `target` has lost quorum, and a majority of
-    /// the replicas of `source` are running.
+    /// Restarts the cluster so that the range `target` has no quorum: two of its three nodes stay
+    /// down. Returns the third node, once that node has detected the lost quorum and sees a
+    /// majority of the replicas of `source` running.
     async fn restart_without_quorum(
         &mut self,
         view: &RangesView,
         target: &str,
         source: &str,
     ) -> u64 {
-        let mut target_nodes = nodes(view, target);
-        let source_nodes = nodes(view, source);
+        let mut target_nodes = nodes_of_range(view, target);
+        let source_nodes = nodes_of_range(view, source);
         // Prefer to lose nodes without a replica of the source, so that the source keeps its
         // quorum.
         target_nodes.sort_by_key(|node| source_nodes.contains(node));
@@ -183,7 +191,7 @@ async fn target_lost_after_switch_recovers_keys_from_source() {
     let backup = format!("backup {}", cluster_backup.display());
     cluster.run(1, &backup).unwrap();
     let merge = r#"{"do":"merge","name":"top","into":"low"}"#;
-    let view = cluster.stop_during(view, merge, AFTER_SWITCH);
+    let view = cluster.crash_during_migration(view, merge, AFTER_SWITCH);
     let node = cluster.restart_without_quorum(&view, "low", "top").await;
 
     // Simulate a recovery of `low` that is interrupted: save the surviving replica, and replace the
@@ -193,8 +201,9 @@ async fn target_lost_after_switch_recovers_keys_from_source() {
     cluster.run(node, &backup).unwrap();
     let saved = crate::common::backup::stores(&cluster.scratch_file());
     let (survivor_preamble, _) = &saved[0];
+    // The saved replica must not fall below the revision that the switch recorded for `low`.
     assert!(survivor_preamble.header.revision >= SWITCHED_AT);
-    cluster.replace_low(node).await;
+    cluster.replace_low_with_empty_group(node).await;
     // An ordinary restore is rejected now. Only `range recover` can complete the recovery.
     let rejected = cluster.run(
         node,
@@ -206,7 +215,7 @@ async fn target_lost_after_switch_recovers_keys_from_source() {
             .contains("`raftwerk range recover low")
     );
     cluster
-        .recover(node, &format!("low --from {file}"))
+        .recover_range(node, &format!("low --from {file}"))
         .unwrap();
     cluster
         .wait_for_ranges(node, |view| view.map.migration.is_none())
@@ -220,10 +229,11 @@ async fn target_lost_after_switch_recovers_keys_from_source() {
 #[tokio::test(flavor = "multi_thread")]
 async fn split_with_lost_target_allows_backup_and_abort() {
     let (mut cluster, view) = Cluster::with_keys_in("low b..f").await;
-    let view = cluster.stop_during(view, SPLIT, BEFORE_SWITCH);
+    let view = cluster.crash_during_migration(view, SPLIT, BEFORE_SWITCH);
     let node = cluster.restart_without_quorum(&view, "top", "low").await;
 
     let backup = cluster.scratch_file();
+    // The key `e` is sealed in the source, so this read waits and then fails.
     let read = tokio::spawn(cluster.client(node).try_get("/v1/kv/e"));
     cluster
         .run(node, &format!("backup {}", backup.display()))
@@ -231,8 +241,14 @@ async fn split_with_lost_target_allows_backup_and_abort() {
     let saved = crate::common::backup::stores(&backup);
     // In the backup, `main` is empty and the source, `low`, still has both keys.
     assert!(saved.iter().map(|(_, keys)| keys.len()).eq([0, 2]));
+    // Both the failed read and an attempt to recover the target must advise an abort instead.
     let remedy = "`raftwerk range abort`";
-    assert!(cluster.recover(node, "top").unwrap_err().contains(remedy));
+    assert!(
+        cluster
+            .recover_range(node, "top")
+            .unwrap_err()
+            .contains(remedy)
+    );
     assert!(
         problem(&read.await.unwrap().unwrap())
             .detail
@@ -249,24 +265,26 @@ async fn cluster_recovery_keeps_sealed_keys_for_missing_target() {
     for line in ["range add low b..f", "put c unmoved", "put e migrated"] {
         cluster.run(1, line).unwrap();
     }
-    let view = cluster
-        .wait_for_ranges(1, |view| view.reports.len() == 1)
-        .await;
-    cluster.stop_during(view, SPLIT, AFTER_SWITCH);
+    let view = cluster.wait_for_range_leaders(1, 1).await;
+    cluster.crash_during_migration(view, SPLIT, AFTER_SWITCH);
     let (printed, _node) = cluster.recover_cluster(1, &[]);
     assert!(
         printed.contains("`raftwerk range recover top`"),
         "{printed}"
     );
 
-    let waits = |view: &RangesView| {
+    // The crash came before the target `top` had stored any keys. After the cluster's recovery,
+    // `top` is empty and waits for an operator.
+    let top_is_empty = |view: &RangesView| {
         view.map
             .named("top")
             .is_some_and(|candidate| view.awaits_keys(candidate))
     };
-    cluster.wait_for_ranges(1, waits).await;
+    cluster.wait_for_ranges(1, top_is_empty).await;
     assert_eq!(cluster.run(1, "get c").unwrap(), "unmoved");
-    cluster.recover(1, "top --empty").unwrap();
+    // Recover `top` without a backup. The migration then completes with the key `e` from the
+    // source.
+    cluster.recover_range(1, "top --empty").unwrap();
     cluster
         .wait_for_ranges(1, |view| view.map.migration.is_none())
         .await;

@@ -154,7 +154,9 @@ async fn rejected_renewals_neither_shorten_nor_extend_the_ttl() {
     ]);
     renewals.abort();
 
-    // `main` lacks its copy, and one node has no replica of `high`.
+    // The lease had a copy in `main` and one in `high`. Only `high` is restored, so every renewal
+    // is rejected for the missing copy. With four nodes, one has no replica of `high`, which also
+    // tests a forwarded renewal.
     let new = Cluster::start(4, &[]);
     new.leader().await;
     new.run_all(&["range add high m.."]);
@@ -207,6 +209,8 @@ async fn etcd_put_with_shared_lease_waits_for_migration() {
         "authorization",
         login["token"].as_str().unwrap().to_string(),
     )];
+    // While the lease's key `n` migrates, keep writing `a` (`YQ==`) with that lease. Each put must
+    // check the user's permission for `n`, and must wait for the migration instead of failing.
     for line in ["range add high m..", "range split high n --new top"] {
         let mut change = cluster
             .command(1, &format!("{line} --user root:r"))
@@ -235,7 +239,7 @@ async fn lease_survives_loss_of_a_range_without_its_keys() {
         })
         .await;
     cluster.run_all(&SPREAD_LEASE);
-    let map = cluster.wait_for_ranges(1, |_| true).await.map;
+    let map = cluster.ranges_view(1).await.map;
     // Kill the two nodes that have a replica of `low` but none of `high`. Only `low` loses quorum.
     let has_replica = |name, node| map.named(name).unwrap().replica_on(node).is_some();
     let (lost, alive): (Vec<u64>, _) =
@@ -253,6 +257,7 @@ async fn lease_survives_loss_of_a_range_without_its_keys() {
         })
         .await;
     }
+    // The renewal must succeed even for an etcd client that selects `low` and requires a leader.
     let headers = [
         ("raftwerk-range", "low".to_string()),
         ("grpc-metadata-hasleader", "true".to_string()),
@@ -280,9 +285,7 @@ async fn lease_survives_loss_of_a_range_without_its_keys() {
 #[tokio::test(flavor = "multi_thread")]
 async fn generated_ids_do_not_prevent_a_merge() {
     let cluster = Cluster::start(1, &["--ranges=low=a..n,high=n.."]);
-    cluster
-        .wait_for_ranges(1, |view| view.reports.len() == 2)
-        .await;
+    cluster.wait_for_range_leaders(1, 2).await;
     cluster.run_all(&[
         "lease grant 600 --range low",
         "lease grant 600 --range high",

@@ -8,7 +8,7 @@ use serde_json::json;
 
 impl Cluster {
     /// Starts a range change without waiting for it to complete.
-    async fn begin(&self, node: u64, change: &str) -> RangesView {
+    async fn start_range_change(&self, node: u64, change: &str) -> RangesView {
         let response = self.client(node).post("/v1/ranges", change).await;
         serde_json::from_slice(&response.body)
             .unwrap_or_else(|_| panic!("{:?}", problem(&response)))
@@ -40,16 +40,18 @@ async fn migration_preserves_revisions_and_leases() {
             .await
     };
     assert_eq!(put_in_session().await.status, 200);
-    // Migrate all keys to a new range, and split it at `m`. No key may change.
+    // The rest of the test migrates the keys several times, which must not change any of them.
     let before = cluster.all_keys(1).await;
 
+    // A dry run lists what clients would notice, even for a range without keys.
     assert!(run("range add all .. --dry-run").contains("Watches on these keys end"));
-    let empty = run("range add none x..y --dry-run");
-    assert!(empty.contains("no keys move") && empty.contains("new boundary"));
-    assert!(empty.contains("snapshot save"));
+    let notice = run("range add none x..y --dry-run");
+    assert!(notice.contains("no keys move") && notice.contains("new boundary"));
+    assert!(notice.contains("snapshot save"));
+    // Migrate all three user keys to the range `all`, and split it at `m`.
     assert!(run("range add all ..").ends_with("keys 3\n"));
     let split = r#"{"do":"split","name":"all","at":"m","new":"all-2"}"#;
-    cluster.begin(1, split).await;
+    cluster.start_range_change(1, split).await;
     let file = cluster.scratch_file();
     let backup = format!("backup {} --force", file.display());
     cluster
@@ -80,6 +82,7 @@ async fn migration_preserves_revisions_and_leases() {
         assert!(String::from_utf8_lossy(&etcd.await.body).contains(expected));
     }
 
+    // A dry run rejects an invalid change, and recognizes one that is already in effect.
     for (line, expected) in [
         ("add more x..y", "overlaps"),
         ("split all x --new more", "must be inside"),
@@ -118,9 +121,7 @@ async fn migration_preserves_revisions_and_leases() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recovery_aborts_a_migration_whose_source_is_lost() {
     let mut cluster = Cluster::start(5, &["--ranges=low=b..f", "--autopilot-dead-ms=600000"]);
-    let view = cluster
-        .wait_for_ranges(1, |view| view.reports.len() == 1)
-        .await;
+    let view = cluster.wait_for_range_leaders(1, 1).await;
     cluster.run(1, "put c 1").unwrap();
     // Kill two of the range's three replicas, then start a migration out of it, which cannot
     // finish.
@@ -132,16 +133,21 @@ async fn a_recovery_aborts_a_migration_whose_source_is_lost() {
     let surviving = Vec::from_iter(cluster.ids().into_iter().filter(|id| !lost.contains(id)));
     cluster.leader_of(&surviving).await;
 
-    cluster.begin(node, r#"{"do":"remove","name":"low"}"#).await;
+    cluster
+        .start_range_change(node, r#"{"do":"remove","name":"low"}"#)
+        .await;
+    // The stuck migration blocks other range changes.
     let error = cluster.run(node, "range add high m..").unwrap_err();
     assert!(error.contains("migrat"), "{error}");
+    // `advice` returns a message once the node has detected that `low` needs an operator.
     cluster
         .wait_for_ranges(node, |view| view.advice(&view.map.ranges[0]).is_some())
         .await;
-    cluster.recover(node, "low").unwrap();
+    cluster.recover_range(node, "low").unwrap();
     let view = cluster
         .wait_for_ranges(node, |view| view.map.migration.is_none())
         .await;
+    // The range map logs its recent changes with their reasons.
     let mut reasons = view.map.decisions.iter();
     let message = reasons.rfind(|reason| reason.contains("aborted")).unwrap();
     assert!(message.contains("recovered"), "{message}");
@@ -164,7 +170,7 @@ async fn etcd_requests_wait_while_source_is_sealed() {
             cluster.json_in("all", Method::POST, &path, key).await
         };
         assert!(send_request("put").await["header"].is_object());
-        let mut view = cluster.begin(1, change).await;
+        let mut view = cluster.start_range_change(1, change).await;
         let mut errors = Vec::new();
         loop {
             let replies: [_; 2] = tokio::join!(send_request("put"), send_request("range")).into();
@@ -178,7 +184,7 @@ async fn etcd_requests_wait_while_source_is_sealed() {
             if view.map.migration.is_none() {
                 return (errors, view.map.ranges.len());
             }
-            view = cluster.wait_for_ranges(1, |_| true).await;
+            view = cluster.ranges_view(1).await;
         }
     };
     // A migration first seals its source, which then makes requests for the migrating keys wait.
@@ -201,6 +207,7 @@ async fn etcd_requests_wait_while_source_is_sealed() {
 async fn waiter_leaves_queue_when_its_key_migrates() {
     let cluster = Cluster::start(1, &[]);
     cluster.leader_of(&[1]).await;
+    // Requests the lock `m` (`bQ==`) with a new lease, and returns whether the call acquired it.
     let lock = async || {
         let lease = cluster.run(1, "lease grant 3600").unwrap();
         let body = format!(r#"{{"name":"bQ==","lease":{}}}"#, lease.trim());
@@ -209,11 +216,13 @@ async fn waiter_leaves_queue_when_its_key_migrates() {
     };
     let has_keys = async |count| cluster.all_keys(1).await.len() == count;
     assert!(lock().await);
-    let split = async {
+    // A second contender queues behind the holder. Migrating its key must end its call and remove
+    // that key.
+    let migrate = async {
         wait_for("the second contender is queued", async || has_keys(2).await).await;
         cluster.run(1, "range add all ..").unwrap();
     };
-    let (is_acquired, ()) = tokio::join!(lock(), split);
+    let (is_acquired, ()) = tokio::join!(lock(), migrate);
     assert!(!is_acquired);
     wait_for("its key is removed", async || has_keys(1).await).await;
 }

@@ -22,9 +22,7 @@ fn voters(view: &RangesView) -> usize {
 
 async fn started(nodes: usize, more: &[&str]) -> Cluster {
     let cluster = Cluster::start(nodes, &[&FLAGS, more].concat());
-    cluster
-        .wait_for_ranges(1, |view| view.reports.len() == 4)
-        .await;
+    cluster.wait_for_range_leaders(1, 4).await;
     cluster
 }
 
@@ -75,6 +73,7 @@ async fn cluster_grows_and_shrinks_without_losing_writes() {
     cluster.restart(3);
     cluster.wait_until_settled(3, 3).await;
     writers.wait_for_writes(100).await;
+    // Exclude the nodes that left from the writers' final check.
     cluster.removed = vec![1, 2];
     writers.finish(&cluster).await;
 }
@@ -136,6 +135,7 @@ async fn replicas_spread_over_zones_but_not_to_a_full_disk() {
         "--zone=north".into(),
         format!("--disk-reserve={}", 1_u64 << 60),
     ];
+    // No disk has room for that reserve, so this node reports its disk as full.
     let full = cluster.join(1);
     let replicas_on_full = cluster
         .wait_for_ranges(1, |view| view.map.label(full).full)
@@ -149,6 +149,7 @@ async fn replicas_spread_over_zones_but_not_to_a_full_disk() {
     // there.
     let view = cluster
         .wait_for_ranges(1, |view| {
+            // Each of the four ranges needs a replica outside the first zone.
             view.map.groups_on(west).count() >= 4 - replicas_on_full
         })
         .await;

@@ -21,6 +21,8 @@ async fn a_rejected_change_prints_no_notice() {
     for key in ["a", "m", "t"] {
         put(key, 55_000);
     }
+    // Each case is a range change and a part of its error. `low` has only one key, so it has no
+    // midpoint to split at. `app` holds the key `a`, which is outside its bounds.
     for (change, expected) in [
         ("add inner n..o", "overlaps"),
         ("remove main", "cannot be removed"),

@@ -17,7 +17,7 @@ const LOCK_ADVICE: &str = "Stop all lock holders";
 const MIN_RECOVERED_REVISION: u64 = 1_000_000_000;
 
 /// The nodes that hold a range's replicas.
-pub(super) fn nodes(view: &RangesView, name: &str) -> Vec<u64> {
+pub(super) fn nodes_of_range(view: &RangesView, name: &str) -> Vec<u64> {
     let range = view.map.groups().find(|range| range.name == name).unwrap();
     range.replicas.iter().map(|replica| replica.node).collect()
 }
@@ -26,7 +26,7 @@ impl Cluster {
     /// Kills two replicas of `low`. Returns the third replica's node, which has the latest write,
     /// once it has detected the loss of quorum.
     async fn lose_quorum_of_low(&mut self, view: &RangesView) -> u64 {
-        let nodes = nodes(view, "low");
+        let nodes = nodes_of_range(view, "low");
         // A follower read makes the surviving replica catch up.
         self.run(nodes[0], "get c --read follower").unwrap();
         nodes[1..].iter().for_each(|node| self.kill(*node));
@@ -41,7 +41,7 @@ impl Cluster {
     }
 
     /// Performs only the first step of recovering `low`: replacing its group with an empty one.
-    pub(super) async fn replace_low(&self, node: u64) {
+    pub(super) async fn replace_low_with_empty_group(&self, node: u64) {
         let range_header = [("raftwerk-range", "low".to_string())];
         let replace = async || {
             let response = self
@@ -56,7 +56,7 @@ impl Cluster {
     }
 
     /// Runs `range recover` with these arguments.
-    pub(super) fn recover(&self, node: u64, arguments: &str) -> Result<String, String> {
+    pub(super) fn recover_range(&self, node: u64, arguments: &str) -> Result<String, String> {
         let dir = tempfile::tempdir().unwrap();
         let save_dir = dir.path().display();
         self.run(
@@ -94,7 +94,8 @@ impl Cluster {
             .as_u16()
     }
 
-    /// Renewals skip a range until its leader has reported.
+    /// Waits until `node` has a report from the leader of `low`. Until then, a lease renewal does
+    /// not contact that range.
     async fn wait_for_leader_of_low(&self, node: u64) {
         let has_reported =
             |view: &RangesView| view.report(view.map.named("low").unwrap().group).is_some();
@@ -116,12 +117,12 @@ async fn range_recovers_from_survivor_and_fences_lost_nodes() {
     let rejected = cluster.run(1, "range recover low --yes").unwrap_err();
     assert!(rejected.contains("has a majority"), "{rejected}");
     let watch = format!("watch b --from {} --count 2", cluster.write(1, "b"));
-    let mut watch = cluster.command(nodes(&view, "low")[0], &watch);
+    let mut watch = cluster.command(nodes_of_range(&view, "low")[0], &watch);
     let mut watch = watch.stderr(Stdio::piped()).spawn().unwrap();
     let mut events = BufReader::new(watch.stdout.take().unwrap()).lines();
     events.next().unwrap().unwrap();
     let survivor = cluster.lose_quorum_of_low(&view).await;
-    let lost = &nodes(&view, "low")[1..];
+    let lost = &nodes_of_range(&view, "low")[1..];
     // Every operation that the lost quorum blocks must name the command that fixes it.
     let remedy = "`raftwerk range recover low`";
 
@@ -146,6 +147,7 @@ async fn range_recovers_from_survivor_and_fences_lost_nodes() {
     assert!(problem(&write).detail.contains(remedy));
     let metrics = cluster.client(survivor).get("/v1/figures").await;
     let metrics: ClusterMetrics = serde_json::from_slice(&metrics.body).unwrap();
+    // The metrics show `low` as unavailable, while `main` still accepts writes.
     assert!(metrics.ranges[1].stopped && metrics.ranges[1].name == "low");
     cluster.write(survivor, "a");
 
@@ -181,12 +183,15 @@ async fn range_recovers_from_survivor_and_fences_lost_nodes() {
             async || cluster.range_metric(*node, "low", "elections_total").await > Some(0);
         wait_for("the old replica campaigns", campaigns).await;
     }
+    // The two old replicas are a majority of the old group, but must not accept a write. A node
+    // pauses its ranges while it has no contact with the leader of `main`.
     let write = cluster.client(lost[0]).put("/v1/kv/e", "").await;
     assert!(problem(&write).detail.contains("low is paused"));
     others
         .iter()
         .for_each(|id| cluster.signal(*id, Signal::CONT));
     for node in lost {
+        // A recovery records the highest replica ID of the old group in the range map.
         let knows_of_recovery = |view: &RangesView| {
             view.map
                 .named("low")
@@ -207,7 +212,7 @@ async fn interrupted_recovery_blocks_range_until_restored() {
         cluster.run(1, line).unwrap();
     }
     let survivor = cluster.lose_quorum_of_low(&view).await;
-    cluster.replace_low(survivor).await;
+    cluster.replace_low_with_empty_group(survivor).await;
     let range_header = [("raftwerk-range", "low".to_string())];
     for (method, path) in [
         (Method::GET, "/v1/kv/c"),
@@ -257,7 +262,7 @@ async fn recover_merges_ranges_from_surviving_directories() {
         cluster.run(1, line).unwrap();
     }
     let view = cluster.wait_until_settled(1, 3).await;
-    assert_eq!(nodes(&view, "low").len(), 3);
+    assert_eq!(nodes_of_range(&view, "low").len(), 3);
     // Node 1 catches up, and then misses the writes to `low`.
     cluster.run(1, "get n --read follower").unwrap();
     cluster.kill(1);
@@ -289,10 +294,8 @@ async fn recover_merges_ranges_from_surviving_directories() {
         assert_eq!(cluster.run(node, &format!("get {key}")).unwrap(), value);
         assert!(cluster.write(node, key) > MIN_RECOVERED_REVISION);
     }
-    let view = cluster
-        .wait_for_ranges(node, |view| view.reports.len() == 2)
-        .await;
-    assert_eq!(nodes(&view, "low"), [node]);
+    let view = cluster.wait_for_range_leaders(node, 2).await;
+    assert_eq!(nodes_of_range(&view, "low"), [node]);
     assert_eq!(cluster.renewal_status(node, "main", 7).await, 200);
     assert_eq!(cluster.run(node, "get z").unwrap(), "leased");
 }
@@ -323,8 +326,10 @@ async fn outdated_backup_is_clipped_to_current_range_bounds() {
     let view = cluster.wait_until_settled(1, 5).await;
     let node = cluster.lose_quorum_of_low(&view).await;
 
+    // The backup of `low` alone predates the merge, so it lacks `c`. The cluster backup has that
+    // key.
     let rejected = cluster
-        .recover(node, &format!("low --from {range}"))
+        .recover_range(node, &format!("low --from {range}"))
         .unwrap_err();
     assert!(
         rejected.contains("may lack keys in") && rejected.contains("full cluster backup"),
@@ -335,7 +340,8 @@ async fn outdated_backup_is_clipped_to_current_range_bounds() {
     let line = format!("range recover low --yes --from {full} --save-to {path}");
     cluster.run(node, &line).unwrap();
     assert_eq!(cluster.run(node, "get c").unwrap(), "first");
-    // The survivor is saved before the backup replaces it.
+    // Before the recovery replaced the surviving replica, it saved that replica to `--save-to`,
+    // with the newer value of `c`.
     let saved = std::fs::read_dir(&directory).unwrap().next().unwrap();
     let (preamble, keys) = &crate::common::backup::stores(&saved.unwrap().path())[0];
     assert_eq!(preamble.header.node, node);
@@ -353,9 +359,10 @@ async fn outdated_backup_is_clipped_to_current_range_bounds() {
     assert!(rejected.contains("handed over"), "{rejected}");
 }
 
-/// The backup is older than the range `low`, so it has each lease only once, in `main`. A recovery of
-/// `low` from it must link the restored lease 7 to its copy in `main`. It must not link the restored
-/// lease 8, because `main` now uses that ID for an unrelated lease.
+/// A lease with keys in several Raft groups has a linked copy in each. This backup is older than
+/// the range `low`, so it has each lease only once, in `main`. A recovery of `low` from it must
+/// link the restored lease 7 to its copy in `main`. It must not link the restored lease 8, because
+/// `main` now uses that ID for an unrelated lease.
 #[tokio::test(flavor = "multi_thread")]
 async fn lease_from_pre_split_backup_is_relinked() {
     let cluster = &mut Cluster::start(5, &["--autopilot-stable-ms=500"]);
@@ -368,9 +375,10 @@ async fn lease_from_pre_split_backup_is_relinked() {
         "lease grant 3600 --id 8",
         "put d leased --lease 8",
         &format!("backup {file}"),
-        // An unrelated lease reuses ID 8. Migrating its key away and back makes it a shared lease,
-        // which records a DNS key as the address of its copy in `main`. That address lies within
-        // the bounds of `low`, but must not be mistaken for a copy in `low`.
+        // An unrelated lease reuses ID 8, and its key migrates away and back. A migrated lease
+        // locates each of its copies by a key that the copy's group owns. For `main`, that is the
+        // prefix of the DNS records. This prefix lies within the bounds of `low` (`..f`), but the
+        // recovery must not conclude that the lease has a copy in `low`.
         "lease revoke 8",
         "lease grant 3600 --id 8",
         "put z other --lease 8",
@@ -383,7 +391,7 @@ async fn lease_from_pre_split_backup_is_relinked() {
     let view = cluster.wait_until_settled(1, 5).await;
     let survivor = cluster.lose_quorum_of_low(&view).await;
     cluster
-        .recover(survivor, &format!("low --from {file}"))
+        .recover_range(survivor, &format!("low --from {file}"))
         .unwrap();
     let renewed = cluster.client(survivor).post("/v1/leases/7", "");
     assert_eq!(renewed.await.status, 200);
@@ -427,7 +435,7 @@ async fn a_recovered_range_renews_exactly_the_leases_in_its_backup() {
         .lose_quorum_of_low(&cluster.wait_until_settled(1, 5).await)
         .await;
     cluster
-        .recover(node, &format!("low --from {file}"))
+        .recover_range(node, &format!("low --from {file}"))
         .unwrap();
     cluster.wait_for_leader_of_low(node).await;
     // The expected HTTP status of a renewal in each group. Lease 8 has lost a key, so it cannot be
@@ -448,7 +456,7 @@ async fn lease_missing_on_survivor_is_not_renewed() {
     cluster.leader().await;
     cluster.run_all(&["range add low b..f", "put c kept"]);
     let view = cluster.wait_until_settled(1, 5).await;
-    let replica_nodes = nodes(&view, "low");
+    let replica_nodes = nodes_of_range(&view, "low");
     let node = super::non_replica_node(&view, "low");
     cluster
         .run(replica_nodes[0], "get c --read follower")
@@ -485,7 +493,7 @@ async fn lease_missing_on_survivor_is_not_renewed() {
             && view.has_lost_majority(view.map.named("low").unwrap())
     };
     cluster.wait_for_ranges(node, has_lost_quorum).await;
-    cluster.recover(node, "low --accept-loss").unwrap();
+    cluster.recover_range(node, "low --accept-loss").unwrap();
     cluster.wait_for_leader_of_low(node).await;
     // The survivor never received the key `g`, so it is lost. The lease must no longer be
     // renewable, or its owner would believe that it still holds that key.
@@ -513,7 +521,7 @@ async fn only_root_revokes_lease_shared_with_lost_range() {
     // leaves leases 7 and 8 with only keys that `app` may access.
     cluster.run_all(&["range add low 0..f", "del 7", "del 8"]);
     let view = cluster.wait_until_settled(1, 5).await;
-    let replica_nodes = nodes(&view, "low");
+    let replica_nodes = nodes_of_range(&view, "low");
     cluster
         .run(replica_nodes[0], "get 9 --read follower")
         .unwrap();

@@ -39,9 +39,7 @@ enum Order {
 
 async fn upgrade(order: Order) {
     let mut cluster = released(3, &FLAGS);
-    cluster
-        .wait_for_ranges(1, |view| view.reports.len() == 4)
-        .await;
+    cluster.wait_for_range_leaders(1, 4).await;
     cluster.wait_until_settled(1, 3).await;
     let writers = Writers::start(&cluster);
     writers.wait_for_writes(WRITES_PER_STEP).await;
@@ -97,13 +95,13 @@ async fn a_stopped_cluster_starts_on_this_build() {
 #[tokio::test]
 #[ignore = "needs the released binary: `cargo xtask test upgrade`"]
 async fn streams_are_forwarded_between_versions() {
-    for is_newer in [true, false] {
+    for is_forwarder_upgraded in [true, false] {
         let mut cluster = released(5, &SHARDED_FLAGS);
         let node = non_replica_node(&cluster.add_test_ranges().await, "low");
         for id in cluster
             .ids()
             .into_iter()
-            .filter(|id| (*id == node) == is_newer)
+            .filter(|id| (*id == node) == is_forwarder_upgraded)
         {
             upgrade_node(&mut cluster, id).await;
         }
@@ -139,6 +137,7 @@ async fn shared_leases_and_out_of_bounds_keys_survive_the_upgrade() {
             cluster.run(1, &transfer).is_ok()
         })
         .await;
+        // Lease 7 was granted in `main`, and its key `n` is now in `top`.
         cluster.assert_renewal_reaches("main", "top").await;
         // Create two leases, each with one key, and migrate those keys to the range `last`. One lease
         // is revoked and the other expires. Both must then disappear from every Raft group.
@@ -156,6 +155,8 @@ async fn shared_leases_and_out_of_bounds_keys_survive_the_upgrade() {
         ]);
         let is_empty = async || cluster.run(1, "list x").is_ok_and(|keys| keys.is_empty());
         wait_for("the other lease expires", is_empty).await;
+        // The two leases have each left a copy in `main`. Once those copies have ended, only lease
+        // 7 remains.
         let is_only_lease = async || {
             cluster
                 .run(1, "lease list --range main")

@@ -16,7 +16,7 @@ fn backup(cluster: &Cluster, name: &str, flags: &str) -> String {
 }
 
 async fn range_names(cluster: &Cluster) -> Vec<String> {
-    let ranges = cluster.wait_for_ranges(1, |_| true).await.map.ranges;
+    let ranges = cluster.ranges_view(1).await.map.ranges;
     ranges.into_iter().map(|range| range.name).collect()
 }
 
@@ -40,6 +40,8 @@ async fn additional_ranges_get_their_keys_and_share_their_leases() {
         &restore,
     ])
     .await;
+    // `low` and `high` remain and get the backup's keys in their bounds. `overlapping` gives way to
+    // the backup's own range `last`.
     assert_eq!(range_names(&new).await, ["low", "high", "last"]);
     assert_eq!(new.all_keys(1).await, old.all_keys(1).await);
     new.assert_renewal_reaches("main", "high").await;

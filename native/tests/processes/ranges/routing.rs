@@ -26,6 +26,7 @@ async fn any_node_serves_keys_of_all_ranges() {
     // A key outside a range's bounds is visible only to clients that select the range.
     cluster.run(1, "put x hidden --range low").unwrap();
     for node in cluster.ids() {
+        // Lease reads are left out, because they need the `--lease-reads` flag.
         for mode in ReadMode::ALL
             .into_iter()
             .filter(|mode| *mode != ReadMode::Lease)
@@ -53,6 +54,8 @@ async fn any_node_serves_keys_of_all_ranges() {
                     .map(|part| (&part.range[..], part.revision));
                 if limit == 100 {
                     // A single page holds all keys, so it reports the revision of every group.
+                    // Adding the ranges used a few revisions, and the groups then got 15, 6 and 5
+                    // puts.
                     assert!(covered.eq([("main", 20), ("low", 9), ("high", 10)]));
                 }
                 listed.extend(page.items.into_iter().map(|item| item.key));
@@ -77,6 +80,7 @@ async fn any_node_serves_keys_of_all_ranges() {
     let lease = cluster.run(node, "lease grant 60 --range low").unwrap();
     let leased = format!("put d 1 --lease {}", lease.trim());
     let backup = format!("backup {}", file.display());
+    // Each case is a command that must fail, and a part of its error.
     for (line, expected) in [
         (&leased[..], "are in range low"),
         (&format!("{backup} --read stale"), "spans the ranges"),
@@ -88,6 +92,7 @@ async fn any_node_serves_keys_of_all_ranges() {
         let error = cluster.run(node, line).unwrap_err();
         assert!(error.contains(expected), "{line}: {error}");
     }
+    // With `--range low`, the leased put and the backup succeed, and a restore brings `b3` back.
     for line in [
         &leased,
         &backup,
@@ -138,6 +143,8 @@ async fn range_leadership_transfer_pins_the_leader() {
     let low = view.map.named("low").unwrap();
     let rejected = cluster.run(via, &format!("transfer {via} --range low"));
     assert!(rejected.unwrap_err().contains("has no replica"));
+    // `preferred` is the replica that should lead the range. Transfer leadership to the other two
+    // in turn, through the CLI and through the etcd API.
     let mut others = low
         .replicas
         .iter()
@@ -156,6 +163,8 @@ async fn range_leadership_transfer_pins_the_leader() {
             }
         };
         wait_for("leadership is transferred", is_transferred).await;
+        // The new leader becomes the preferred one, and is pinned so that load balancing does not
+        // move it.
         let is_pinned = |view: &RangesView| {
             let report = view.report(low.group);
             let low = view.map.named("low").unwrap();
@@ -170,9 +179,7 @@ async fn range_leadership_transfer_pins_the_leader() {
 #[tokio::test]
 async fn multi_range_watch_survives_move_but_not_new_range() {
     let cluster = Cluster::start(5, &[super::SHARDED_FLAGS[0], "--ranges=low=b..f,high=m..t"]);
-    cluster
-        .wait_for_ranges(1, |view| view.reports.len() == 2)
-        .await;
+    cluster.wait_for_range_leaders(1, 2).await;
     let view = cluster.wait_until_settled(1, 5).await;
     let node = view.map.named("low").unwrap().replicas[0].node;
     // The two spaces pass an empty prefix, which matches the keys of all groups.

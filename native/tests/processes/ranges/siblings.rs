@@ -17,9 +17,11 @@ async fn split_siblings_reject_each_others_keys() {
     let file = old.scratch_file().display().to_string();
     old.run_all(&[&format!("backup {file}")]);
     let restore = format!("restore {file}");
-    let used = Cluster::with_commands(&["put a v", "del a", &restore]).await;
-    for cluster in [old, Cluster::with_commands(&[&restore]).await, used] {
-        // Each case is a range, and a key that belongs to the other half of its split.
+    let restored_after_use = Cluster::with_commands(&["put a v", "del a", &restore]).await;
+    let restored_when_new = Cluster::with_commands(&[&restore]).await;
+    for cluster in [old, restored_when_new, restored_after_use] {
+        // Each case is a range, a key that belongs to the other half of its split, and that key in
+        // base64 for the etcd API.
         for (range, key, base64) in [
             ("low", "n", "bg=="),
             ("top", "c", "Yw=="),
@@ -42,7 +44,9 @@ async fn split_siblings_reject_each_others_keys() {
                 assert!(response["code"].is_number(), "{response}");
             }
         }
-        // Outside the interval that was split, a range still acts as a separate store.
+        // A client that selects a range may store keys outside the range's bounds. `top` rejects
+        // only the other half of `b..t`, the interval that was split, so it accepts `z`. Once that
+        // half is merged into `top`, it accepts `c` too.
         cluster.run_all(&[
             "put z own --range top",
             "range merge low top",

@@ -13,16 +13,14 @@ const GROUPS: [(&str, &str); 2] = [("main", "a"), ("users", "u")];
 impl Cluster {
     /// Starts three nodes with the range `users`. A long election timeout lets an isolated leader
     /// accept writes for a while.
-    async fn with_users() -> Cluster {
+    async fn with_range_named_users() -> Cluster {
         let cluster = Cluster::start(3, &["--ranges=users=u..v", "--election-ms-min=1500"]);
         cluster.leader().await;
-        cluster
-            .wait_for_ranges(1, |view| view.reports.len() == 1)
-            .await;
+        cluster.wait_for_range_leaders(1, 1).await;
         cluster
     }
 
-    async fn write_to_both(&self, numbers: std::ops::Range<u64>) {
+    async fn write_to_both_groups(&self, numbers: std::ops::Range<u64>) {
         for number in numbers {
             for (_, prefix) in GROUPS {
                 self.run(1, &format!("put {prefix}{number} v")).unwrap();
@@ -70,11 +68,11 @@ impl Cluster {
 /// Node 3 receives most entries in a single append, and nothing is written after them.
 #[tokio::test]
 async fn survivor_serves_the_same_data_after_restart() {
-    let mut cluster = Cluster::with_users().await;
-    cluster.write_to_both(0..2).await;
+    let mut cluster = Cluster::with_range_named_users().await;
+    cluster.write_to_both_groups(0..2).await;
     cluster.signal(3, Signal::TERM);
     cluster.wait_for_exit(3).await;
-    cluster.write_to_both(2..10).await;
+    cluster.write_to_both_groups(2..10).await;
     cluster.restart(3);
     cluster.until_listed(3, 20).await;
     cluster.kill(1);
@@ -94,15 +92,15 @@ async fn survivor_serves_the_same_data_after_restart() {
 /// An isolated leader cannot tell whether its last entry was committed.
 #[tokio::test]
 async fn stale_backup_reports_or_includes_uncommitted_entries() {
-    let mut cluster = Cluster::with_users().await;
-    cluster.write_to_both(0..2).await;
+    let mut cluster = Cluster::with_range_named_users().await;
+    cluster.write_to_both_groups(0..2).await;
     let view = cluster.wait_until_settled(1, 3).await;
     let range = view.map.named("users").unwrap();
-    let report = &view.reports[0];
+    let leader_report = &view.reports[0];
     let leader_replica = range
         .replicas
         .iter()
-        .find(|candidate| candidate.id == report.replica);
+        .find(|candidate| candidate.id == leader_report.replica);
     let leader = leader_replica.unwrap().node;
     for node in cluster.ids().into_iter().filter(|node| *node != leader) {
         cluster.kill(node);
@@ -134,7 +132,9 @@ async fn stale_backup_reports_or_includes_uncommitted_entries() {
         let printed = warning(&cluster, leader, &line);
         assert!(printed.contains("omits 1 entry") && printed.contains("--uncommitted"));
     }
-    // Operators choose among survivors by the end of the log, which includes the uncommitted entry.
+    // An operator picks the most up-to-date survivor by the term and index that `backup` prints.
+    // They must be those of the last log entry, although it is uncommitted. `replicas[0]` is the
+    // node's replica of the range `users`.
     let log = inspect(&cluster.data(leader), None)
         .unwrap()
         .shared
@@ -148,8 +148,10 @@ async fn stale_backup_reports_or_includes_uncommitted_entries() {
         output.contains(&format!("in term {term} at index {index}")),
         "{output}"
     );
-    let fresh = cluster.run(leader, "backup - --range users --uncommitted");
-    assert!(fresh.unwrap_err().contains("read=stale"));
+    // `--uncommitted` is allowed only together with a stale read.
+    let linearizable = cluster.run(leader, "backup - --range users --uncommitted");
+    assert!(linearizable.unwrap_err().contains("read=stale"));
+    // Restoring the backup that lacks the uncommitted entry repeats the warning.
     let new = Cluster::start(1, &[]);
     assert!(warning(&new, 1, &format!("restore {file}")).contains("omits 1 entry"));
 }

@@ -254,6 +254,8 @@ async fn populate(node: &mut Node, is_sharded: bool, can_split: bool) -> Recorde
             node.run("range add shop s..t", None);
             node.run("range remove shop", None);
         }
+        // Record a third of the keys' revisions, from one round before the range changes and one
+        // after.
         let is_recorded_round = round == 3 || round == 10;
         for (index, path) in paths.iter().enumerate() {
             node.write("PUT", path, &format!("{index}\0{round}")).await;
