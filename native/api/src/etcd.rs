@@ -79,7 +79,7 @@ pub(super) struct Etcd {
     pub version: String,
     /// Raftwerk's own version, for the metrics.
     pub server_version: &'static str,
-    /// The ports of `--etcd-range`, with their ranges.
+    /// The listeners of `--etcd-range`: each port, with the name of the range that it serves.
     range_ports: Vec<(u16, String)>,
     /// The maximum concurrent calls per gRPC connection. As in etcd, the gateway counts as one
     /// connection.
@@ -87,7 +87,8 @@ pub(super) struct Etcd {
     gateway_streams: Arc<Semaphore>,
     /// Request size limits. A whole request may be no larger than the largest value.
     pub limits: Limits,
-    /// A call for a lock holds a permit until its key is granted or removed.
+    /// Limits the calls that wait for a lock. Each holds a permit until it gets the lock, or until
+    /// its key has been removed from the lock's queue.
     lock_calls: Arc<Semaphore>,
     next_lock_call: AtomicU64,
 }
@@ -117,7 +118,8 @@ impl Etcd {
         }
     }
 
-    /// Gives lock calls that shutdown has cancelled a moment to remove their keys.
+    /// On shutdown, waits briefly until the cancelled lock calls have removed their keys. Each
+    /// releases its permit when it is done, so this waits for all permits.
     pub(crate) async fn finish_lock_cleanups(&self) {
         let _ = timeout(LEADERLESS_TIMEOUT, self.lock_calls.acquire_many(LOCK_CALLS)).await;
     }
@@ -137,7 +139,7 @@ pub(super) fn call(
     requests: Messages,
 ) -> Responses {
     let call = EtcdCall::new(etcd, head, Some(Arc::clone(remote)));
-    methods::run(call.at_port(remote.port), requests)
+    methods::run(call.select_range(remote.port), requests)
 }
 
 /// The context of one etcd API call.
@@ -150,10 +152,10 @@ struct EtcdCall {
     /// The connection, whose client certificate may name a user.
     remote: Option<Arc<Remote>>,
     /// The call came through the JSON gateway, where etcd ignores the certificate's name.
-    is_json: bool,
+    is_from_gateway: bool,
     caller: Caller,
-    /// See [`RequestContext::unconfirmed_settings`].
-    unconfirmed: Option<u64>,
+    /// The revision of the users and roles that identified the caller, if they may be outdated.
+    unconfirmed_settings: Option<u64>,
     /// The listener's port, if `--etcd-range` selected the range.
     range_port: Option<u16>,
 }
@@ -165,9 +167,9 @@ impl EtcdCall {
             etcd,
             head,
             remote,
-            is_json: false,
+            is_from_gateway: false,
             caller: Caller::Anonymous,
-            unconfirmed: None,
+            unconfirmed_settings: None,
             range_port: None,
         }
     }
@@ -192,7 +194,7 @@ impl EtcdCall {
         self.header(0)
     }
 
-    /// The local store's revision after the last loop iteration.
+    /// The local store's revision, as of the event loop's last iteration.
     fn revision(&self) -> u64 {
         self.group.local().inbox.progress().revision()
     }
@@ -201,8 +203,9 @@ impl EtcdCall {
         self.group.leader.borrow().leader.is_some()
     }
 
-    /// Whether this node reports itself as a learner. etcd tools promote such a node, so a learner
-    /// that the cluster will promote by itself is reported as a voter.
+    /// Whether this node reports itself as a learner. etcd's tools try to promote such a node. So a
+    /// learner is reported as a voter if the cluster will promote it by itself: in a range, in a
+    /// cluster that scales automatically, or if the member was added as a voter.
     fn reports_as_learner(&self) -> bool {
         !self.names_range()
             && self.group.local().inbox.progress().is_learner()
@@ -236,6 +239,8 @@ impl EtcdCall {
             .validate_within(self.etcd.limits)
             .map_err(errors::invalid)?;
         let write = Write::new(command, Detail::Revisions);
+        // If the cost of a transaction depends on the data, estimate it first, and reject a
+        // transaction that is too expensive.
         let applied = match LargeWrite::of(&write, &self.group) {
             Some(large) => self.submit(&large).await?.map_err(Status::from)?,
             None => self.submit(&write).await?,
@@ -341,7 +346,8 @@ impl EtcdCall {
         }
     }
 
-    /// Opens a watch. Returns the revision of the store, and the subscription.
+    /// Opens a watch. Returns the revision of the store, and either the subscription or the
+    /// compaction that has discarded its start revision.
     async fn watch(
         &self,
         watch: Watch,
@@ -388,7 +394,7 @@ impl Requester for EtcdCall {
     fn origin(&self) -> RequestContext<'_> {
         RequestContext {
             caller: &self.caller,
-            unconfirmed_settings: self.unconfirmed,
+            unconfirmed_settings: self.unconfirmed_settings,
             deadline: self.head.deadline,
             retry_window: if self.head.needs_leader {
                 RetryWindow::WithLeader
@@ -404,7 +410,8 @@ impl Requester for EtcdCall {
     }
 
     fn credentials(&self) -> Credentials {
-        let remote = self.remote.as_ref().filter(|_| !self.is_json);
+        // As in etcd, a client certificate identifies a user only over gRPC, not at the gateway.
+        let remote = self.remote.as_ref().filter(|_| !self.is_from_gateway);
         let name = remote.and_then(|remote| remote.common_name.as_deref());
         Credentials::new(Some(&self.head.token), name, self.address())
     }

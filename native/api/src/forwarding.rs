@@ -37,12 +37,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use tokio::sync::{mpsc, oneshot};
 
-/// The feature level from which a leader honors [`ForwardedRequest::settings`].
+/// The first feature level at which a leader checks [`ForwardedRequest::settings`]. A node's
+/// feature level is the newest request format that its version can read.
 const SETTINGS_CHECK_LEVEL: u8 = LEASE_LOG_VERSION;
 
-/// The error kind that stands for [`ErrorKind::StaleSettings`] between nodes. Older versions know
-/// only this one.
-pub(crate) const STALE_SETTINGS: ErrorKind = ErrorKind::PreconditionFailed;
+/// Nodes send this error kind to each other in place of [`ErrorKind::StaleSettings`], which older
+/// versions do not know.
+pub(crate) const STALE_SETTINGS_ON_WIRE: ErrorKind = ErrorKind::PreconditionFailed;
 
 /// The connections to all peers, opened on demand.
 pub struct Forwarder {
@@ -54,7 +55,7 @@ pub struct Forwarder {
     /// A send queue for each peer and traffic class. The limits on requests in progress keep these
     /// queues bounded.
     connections: BTreeMap<(u64, TrafficClass), mpsc::UnboundedSender<Queued>>,
-    /// The envelope for the node's own writes.
+    /// The envelope (forwarding options) for writes that the node itself issues.
     default_envelope: Arc<Envelope>,
 }
 
@@ -71,8 +72,11 @@ impl Forwarder {
         }
     }
 
-    /// Sends an attempt without blocking. The inbox gets exactly one result. The node's own writes have
-    /// no envelope.
+    /// Sends one attempt of a request to a peer, without blocking. The inbox gets exactly one
+    /// result.
+    ///
+    /// `envelope` holds the message to send. The client's task owns it, so it is gone if the client
+    /// has cancelled the request. Writes that the node itself issues have no envelope.
     pub fn forward(&mut self, attempt: Attempt, envelope: Option<Weak<Envelope>>) {
         let Attempt {
             id,
@@ -94,7 +98,8 @@ impl Forwarder {
         // A feature level is the newest request format that a node's version can read.
         let supports = |level| level <= MIN_PEER_LEVEL || self.peers.levels.of(node) >= Some(level);
         // The request asks the leader to verify that this node's users and roles are current, which
-        // an older leader cannot do. The error makes this node update them first, and retry.
+        // an older leader cannot do. This error makes the service update them first. The retry then
+        // needs no such check.
         if message.settings.is_some() && !supports(SETTINGS_CHECK_LEVEL) {
             return waiter.fail(AttemptOutcome::Rejected, &stale_settings());
         }
@@ -106,9 +111,9 @@ impl Forwarder {
             if command.len() > BUDGET_SMALL {
                 traffic_class = TrafficClass::LargeWrites;
             }
-            // The `head` names the caller, so that the leader can check permissions. A write that
-            // this node has fully authorized has no head, and travels in the field `command`
-            // instead of `payload`.
+            // If the leader has to check permissions, the message has a `head` that names the
+            // caller, and the entry goes in `payload`. A write that this node has fully authorized
+            // has no head, and its entry goes in `command`.
             let field = if message.head.is_empty() {
                 &mut message.command
             } else {
@@ -127,7 +132,8 @@ impl Forwarder {
         self.send(node, traffic_class, (message, waiter));
     }
 
-    /// Sends a request that concerns one node instead of a group. It has no retries and no timeout.
+    /// Sends a request to a particular node, instead of to a group's leader or replica. The request
+    /// is not retried, and the caller must set its own timeout.
     pub(crate) fn send_to_node(
         &mut self,
         node: u64,
@@ -149,17 +155,22 @@ impl Forwarder {
             // Dropping the envelope would cancel the request.
             let _envelope = envelope;
             let result = result.await.map_err(|_| ApiError::stopping())?;
-            Ok(result
-                .map_err(|failure| ApiError::from_problem(failure.1))?
-                .result)
+            let response = result.map_err(|failure| {
+                let (_outcome, problem) = *failure;
+                ApiError::from_problem(problem)
+            })?;
+            Ok(response.result)
         }
     }
 
-    /// Uses new connections to a peer that has not responded in time.
+    /// Drops the connections to a peer that has not responded in time. The next request opens a new
+    /// one.
     pub fn reconnect(&mut self, node: u64) {
         self.connections.retain(|(peer, _), _| *peer != node);
     }
 
+    /// Queues a request on the connection for this peer and traffic class, which is opened if
+    /// necessary.
     fn send(&mut self, node: u64, traffic_class: TrafficClass, mut queued: Queued) {
         let term = self.inbox.progress().term();
         // An election often means that a peer has failed, so start with new connections.
@@ -170,6 +181,7 @@ impl Forwarder {
             let Err(closed) = queue.send(queued) else {
                 return;
             };
+            // The connection has ended. Take the request back, and open a new connection below.
             queued = closed.0;
         }
         let (queue, receiver) = mpsc::unbounded_channel();

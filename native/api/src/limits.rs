@@ -15,23 +15,25 @@ pub(crate) const MEMORY_LIMIT_INTERVAL: Duration = Duration::from_secs(1);
 /// A subscriber that does not accept a write within this time is disconnected.
 pub(crate) const OBSERVE_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The interval between batches, in microseconds.
+/// The interval between the batches of events that an observer gets, in microseconds.
 pub(crate) const OBSERVE_BATCH_INTERVAL: u64 = 200_000;
 
-/// The sampling window in microseconds. Batches include one routine item of each kind per window.
+/// The sampling window for observers, in microseconds. Routine events are too frequent to send them
+/// all, so an observer gets one of each kind per window.
 pub(crate) const OBSERVE_SAMPLE_WINDOW: u64 = 1_000_000;
 
-/// Items per kind and window for events that are neither routine nor essential, such as votes.
+/// How many events of one kind an observer gets per sampling window, if they are neither routine
+/// nor essential. Votes are an example.
 pub(crate) const OBSERVE_DETAILS: usize = 8;
 
-/// Routine items are dropped while this many items are queued. At four times as many, only
-/// essential events and node states are added.
+/// Routine events are dropped while this many items are queued for an observer. At four times as
+/// many, only essential events and node states are still added.
 pub(crate) const OBSERVE_QUEUED_ITEMS: usize = 512;
 
 /// A subscriber is disconnected if its pending batch exceeds this size.
 pub(crate) const OBSERVE_BATCH_BYTES: usize = 4 << 20;
 
-/// Concurrent requests for the whole cluster's recording.
+/// Concurrent requests for the recorded event history of the whole cluster.
 pub(crate) const HISTORY_REQUESTS: usize = 4;
 
 /// The timeout for collecting one node's event history.
@@ -40,40 +42,42 @@ pub(crate) const HISTORY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longest frame accepted from a subscriber; subscribers have nothing to send.
 pub(crate) const OBSERVE_INCOMING_BYTES: usize = 4_096;
 
-/// The timeout for forwarding a fault to another node.
+/// The timeout for asking another node to inject a fault.
 pub(crate) const CHAOS_FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The maximum size of an item relayed from another node's observe stream.
 pub const OBSERVE_ITEM_BYTES: usize = 4 << 20;
 
-/// See [`forward::REQUEST_TIMEOUT`].
+/// The timeout of one attempt at the local replica.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_micros(forward::REQUEST_TIMEOUT.0);
 
-/// See [`forward::FORWARD_TIMEOUT`].
+/// The timeout of an attempt that is forwarded to another node.
 pub(crate) const FORWARD_TIMEOUT: Duration = Duration::from_micros(forward::FORWARD_TIMEOUT.0);
 
 /// Bytes of keys and values per migration entry, unless one key is larger.
 pub const MIGRATION_CHUNK_BYTES: u64 = 2 << 20;
 
-/// See [`forward::RETRY_DELAY`].
+/// The pause before a request is sent to the same leader again.
 pub(crate) const RETRY_DELAY: Duration = Duration::from_micros(forward::RETRY_DELAY.0);
 
-/// See [`forward::LEADERLESS_TIMEOUT`].
+/// How long a request waits while no leader is known.
 pub const LEADERLESS_TIMEOUT: Duration = Duration::from_micros(forward::LEADERLESS_TIMEOUT.0);
 
-/// See [`forward::GRACE`].
+/// How long to wait for a response that is in flight from a deposed leader.
 pub const GRACE: Duration = Duration::from_micros(forward::DEPOSED_LEADER_GRACE.0);
 
-/// Bytes of large writes in flight per group and node. Further ones wait. Small writes queue behind
-/// these in the log, but a lower limit would hurt throughput on high-latency links.
-pub(crate) const WRITES_BYTES: usize = 4 << 20;
+/// The bytes of large writes that one node may have in flight per group. Further large writes wait.
+/// Small writes queue behind the large ones in the log, so a lower limit would reduce their
+/// latency, but it would hurt throughput on high-latency links.
+pub(crate) const LARGE_WRITES_BYTES: usize = 4 << 20;
 
-/// See [`forward::FORWARDED_QUEUE_WAIT`].
+/// How long a forwarded request queues at an overloaded leader before its sender has to resend it.
 pub(crate) const FORWARDED_QUEUE_WAIT: Duration =
     Duration::from_micros(forward::FORWARDED_QUEUE_WAIT.0);
 
-/// How long an executed HTTP transaction waits for response memory. After that its reads are omitted,
-/// because a client that timed out would not learn the outcome.
+/// How long an HTTP transaction that has already executed waits for memory for its response. After
+/// that, the response is sent without the keys that were read, because a client that timed out
+/// would not learn the outcome at all.
 pub(crate) const EXECUTED_WAIT: Duration = Duration::from_secs(1);
 
 /// The timeout for connecting to another node.
@@ -100,7 +104,7 @@ pub(crate) const STATS_PEER_REQUESTS: usize = 64;
 /// The maximum size of the statistics or recording collected from one node.
 pub(crate) const COLLECTED_BYTES: usize = 16 << 20;
 
-/// How long `/healthz` waits for the event loop.
+/// How long `/healthz`, and other checks that need no leader, wait for the event loop.
 pub(crate) const HEALTH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long `/readyz` waits for its read. Many probes time out after one second.
@@ -115,7 +119,8 @@ pub(crate) const HTTP_REQUESTS_PER_CONNECTION: usize = HTTP_REQUESTS / 4;
 /// Concurrent etcd API calls, including streams.
 pub(crate) const ETCD_CALLS: usize = 65_536;
 
-/// A message up to this much above `--max-request-bytes` is read, so that it gets etcd's own error.
+/// A gRPC message that exceeds `--max-request-bytes` by at most this much is still read, so that it
+/// is rejected with etcd's own "request is too large" error.
 pub(crate) const GRPC_EXCESS_BYTES: usize = 512 << 10;
 
 /// The maximum keys read by a write transaction. Every member executes it, and later writes wait.
@@ -134,20 +139,21 @@ pub(crate) const RANGE_STREAM_BYTES: usize = 1 << 20;
 /// The maximum request body for etcd's JSON gateway, unless twice `--max-request-bytes` is larger.
 pub(crate) const GATEWAY_BODY_BYTES: usize = 4 << 20;
 
-/// The maximum WebSocket frame that the gateway sends, and the maximum request that carries no
-/// value.
+/// The largest WebSocket frame that etcd's JSON gateway sends. It is also the largest streamed or
+/// WebSocket request, except for methods that carry values, such as `Put`.
 pub(crate) const GATEWAY_FRAME_BYTES: usize = 64 << 10;
 
 /// Gateway WebSockets that may hold memory for a large request at once. Further ones wait.
 pub(crate) const GATEWAY_LARGE_SOCKETS: usize = 3;
 
-/// A stream that requires a leader ends after this long without one.
-pub(crate) const ETCD_LEADERLESS: Duration = Duration::from_secs(3);
+/// If an etcd client requires a leader, its streams end after this long without one.
+pub(crate) const ETCD_LEADERLESS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A watch response takes no further revisions once it reaches this size.
 pub(crate) const WATCH_BATCH_BYTES: usize = 512 << 10;
 
-/// The same limit as an event count. Events are read before their memory is charged.
+/// A watch response also takes no further revisions once it has this many events. The count is low
+/// because events are read before memory is reserved for them.
 pub(crate) const WATCH_BATCH_EVENTS: usize = 64;
 
 /// The maximum interval between progress notifications on an idle etcd watch that requests them.
@@ -180,5 +186,6 @@ pub const WATCH_SILENCE: Duration = Duration::from_secs(7);
 /// The largest node ID. JSON numbers are exact up to this value.
 pub const MAX_NODE_ID: u64 = (1 << 53) - 1;
 
-/// Lock and election calls per node that are waiting, or whose keys have yet to be removed.
+/// The maximum number of etcd lock and election calls per node. A call counts while it waits, and
+/// after a cancellation until its key has been removed.
 pub const LOCK_CALLS: u32 = 16_384;

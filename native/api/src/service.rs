@@ -1,14 +1,16 @@
 //! The service under the HTTP and etcd APIs.
 //!
-//! A handler parses its request into an [`Operation`], submits it, and encodes the typed reply. Every
-//! operation passes through [`GroupRouter::submit`], which selects the group, keeps the caller's identity
-//! current and reserves memory for the response. The node finds the leader, retries, and decides when
-//! and how often a request is rerouted.
+//! A handler parses its request into an [`Operation`], submits it, and encodes the typed reply.
+//! Every operation passes through [`GroupRouter::submit`], which selects the group, keeps the
+//! caller's identity current and reserves memory for the response. The node finds the leader,
+//! retries, and decides when and how often a request is rerouted.
 //!
 //! Permissions must be current, but confirming them with a quorum read would double the cost of a
-//! request. So a key-value request first runs with the local settings and carries their revision
-//! ([`RequestContext::unconfirmed_settings`]), which it confirms as it runs ([`Confirmation`]). Only if that fails, or access
-//! is denied, does the service update the settings, authenticate the caller again and repeat it.
+//! request. So a key-value request first runs with this node's copy of the settings, and carries
+//! the revision of that copy ([`RequestContext::unconfirmed_settings`]). The request's own read or
+//! write then shows whether the copy was current ([`Confirmation`]). Only if the copy was outdated,
+//! or access is denied, does the service update the settings, authenticate the caller again and
+//! repeat the request.
 
 mod cost;
 pub(crate) mod group;
@@ -71,9 +73,9 @@ impl GroupRouter {
                 Scope::ByKeys => self.owner(origin.forwarded, &|| operation.keys())?,
             };
             let is_main = group.range.is_none();
-            // The settings that identified the caller need no confirmation if the caller was
-            // identified again, or if this is a stale read of `main`, which trusts the local
-            // settings.
+            // The caller may have been identified by an outdated copy of the users and roles. That
+            // needs no confirmation if an earlier attempt has identified the caller again, or if
+            // this is a stale read of `main`, which must work without a leader.
             if new_caller.is_some() || (confirmation == Confirmation::Never && is_main) {
                 origin.unconfirmed_settings = None;
             }
@@ -83,7 +85,8 @@ impl GroupRouter {
             let confirms_settings = confirmation == Confirmation::ByRead
                 || (confirmation == Confirmation::ByCommit && is_main);
             let result = match origin.unconfirmed_settings {
-                // This error leads to the first arm of the match below, which updates the settings.
+                // The operation cannot confirm the settings, so do not run it yet. This error leads
+                // to the first arm of the match below, which updates the settings and retries.
                 Some(_) if !confirms_settings => Err(stale_settings()),
                 _ => {
                     operation
@@ -109,15 +112,16 @@ impl GroupRouter {
                 {
                     new_caller = Some(Box::pin(self.reauthenticate(client)).await?);
                 }
-                // The caller's permissions have changed during the request.
+                // The caller's permissions may have changed during the request. Update the
+                // settings, and retry if the caller is still a valid user.
                 StaleSettings => {
                     Box::pin(self.main.sync_settings(origin)).await?;
-                    self.node.authorize(origin.caller, |_| Ok(()))?;
+                    self.node.check_authenticated(origin.caller)?;
                 }
                 // Only a stale read of `main` gets here. The local settings may have changed since
-                // its caller was identified, for example during the first page of a stream.
-                // Identify the caller again without updating them, because a stale read must not
-                // wait for a leader.
+                // the caller was identified, for example during the first page of a stream.
+                // Identify the caller again from the local settings as they are, because a stale
+                // read must not wait for a leader.
                 Unauthenticated
                     if new_caller.is_none() && client.origin().unconfirmed_settings.is_some() =>
                 {
@@ -126,6 +130,8 @@ impl GroupRouter {
                         .identify(client.credentials(), RequiredAccess::User);
                     new_caller = Some(Box::pin(caller).await?);
                 }
+                // The request went to the wrong group or replica. Only the client's node routes it
+                // again, so a forwarded request returns the error to its sender.
                 OldMap | NotLeader if !origin.forwarded => {
                     rerouting = Some(Box::pin(reroute(&group, origin, rerouting, error)).await?);
                 }
@@ -134,8 +140,8 @@ impl GroupRouter {
         }
     }
 
-    /// Identifies a client by up-to-date settings. Its password or certificate may now map to a
-    /// different identity.
+    /// Updates the users and roles, and identifies the client again. The client's password or
+    /// certificate may now map to a different identity.
     async fn reauthenticate(&self, client: &dyn Requester) -> Result<Caller, ApiError> {
         self.main.sync_settings(client.origin()).await?;
         Ok(self
@@ -158,6 +164,7 @@ async fn reroute(
         .deadline
         .map(|end| Span((end - Instant::now()).as_micros() as u64));
     let mut state = state.unwrap_or_else(|| Rerouting::new(clock::now(), time_left));
+    // Here, `NotLeader` means that a proxied stream could not be opened at the chosen replica.
     if error.kind() == NotLeader {
         state = state.after_unreachable();
     }

@@ -16,10 +16,11 @@ const PAUSE_FACTOR: u32 = 100;
 const MIN_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 
-/// The problem lists at most this many keys, each truncated to `LISTED_KEY_BYTES`.
+/// The health problem lists at most this many invalid keys, each truncated to `LISTED_KEY_BYTES`.
 const LISTED_KEYS: usize = 5;
 const LISTED_KEY_BYTES: usize = 128;
 
+/// The number of keys that a scan reads at a time.
 const PAGE_KEYS: usize = 1_024;
 
 /// Scans the records whenever the store has changed. Never returns.
@@ -45,6 +46,7 @@ pub async fn run(main: &GroupHandle) {
     }
 }
 
+/// Returns a health problem that lists the invalid records, if there are any.
 fn scan(store: &Store) -> Option<HealthProblem> {
     let prefix = format!("{ROOT}/");
     let mut listed = Vec::new();
@@ -93,6 +95,8 @@ mod tests {
     #[test]
     fn reports_invalid_records_without_their_values() {
         let large = format!(r#"{{"text":"{}"}}"#, "x".repeat(5_000));
+        // Each case is a stored value, and part of the reason for skipping it (`None` if it is
+        // valid).
         for (value, reason) in [
             (r#"{"host":"10.0.0.5","Port":5432,"other":1}"#, None),
             (r#"{"host":"db.example.com"}"#, None),
@@ -106,6 +110,8 @@ mod tests {
             (&large, Some("larger than")),
         ] {
             let mut store = Store::new();
+            // The newline in the key must be escaped in the message. The second key is outside
+            // `/skydns/`, and must be ignored.
             put(&mut store, "/skydns/test/a\n", value);
             put(&mut store, "/skydnsx", "other");
             let message = scan(&store).map(|problem| problem.message);
@@ -125,6 +131,7 @@ mod tests {
             put(&mut store, &format!("/skydns/test/{number}"), "");
         }
         let message = scan(&store).unwrap().message;
+        // All 1,030 values are invalid, and the first 5 keys are listed.
         assert!(message.ends_with("and 1025 more"), "{message}");
     }
 }

@@ -20,7 +20,8 @@ pub struct NodeUrls {
     pub client: PeerUrl,
 }
 
-/// The address and SRV services of all members.
+/// The service records of all members. Each member gets one for its address, and one for each of
+/// etcd's two SRV names, such as `_etcd-client._tcp`.
 pub fn services(nodes: &[NodeUrls]) -> Vec<ServiceRecord> {
     let mut services = Vec::new();
     for NodeUrls { id, peer, client } in nodes {

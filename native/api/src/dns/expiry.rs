@@ -34,7 +34,8 @@ struct Expiry {
 }
 
 impl Expiries {
-    /// The number of whole seconds for which all these leases are certain to exist.
+    /// The number of whole seconds until the first of these leases can expire. A lease whose TTL is
+    /// unknown counts as 0. Without any lease, the result is `u32::MAX`.
     pub async fn shortest(&self, source: &impl DnsSource, leases: &BTreeSet<i64>) -> u32 {
         join_all(
             self.take_due(leases)
@@ -55,7 +56,8 @@ impl Expiries {
             .unwrap_or(u32::MAX)
     }
 
-    /// Selects the leases to refresh now, earliest expiry first.
+    /// Selects the leases to ask the leader about now, earliest expiry first, and marks them as
+    /// checked.
     fn take_due(&self, leases: &BTreeSet<i64>) -> Vec<i64> {
         let mut known = self.lock();
         let now = Instant::now();
@@ -85,7 +87,9 @@ impl Expiries {
         due
     }
 
+    /// Asks the leader for a lease's remaining TTL, and updates the cached expiry.
     async fn refresh(&self, source: &impl DnsSource, lease: i64) -> Option<()> {
+        // Count the TTL from before the request, so that the expiry is never overestimated.
         let checked_at = Instant::now();
         let seconds = timeout(LEADER_TIMEOUT, source.seconds_left(lease))
             .await

@@ -37,7 +37,7 @@ pub struct Lookup {
     pub is_truncated: bool,
     /// The shortest time to live of the services that were used.
     pub ttl: u32,
-    /// The leases of those services.
+    /// The leases that the keys of those services are attached to.
     pub leases: BTreeSet<i64>,
 }
 
@@ -59,6 +59,7 @@ impl Lookup {
             leases: BTreeSet::new(),
         };
         lookup.follow(query.name.clone(), query.query_type, rotation)?;
+        // Several services may yield the same record, so remove duplicates.
         for records in [&mut lookup.answers, &mut lookup.additionals] {
             let mut seen = HashSet::new();
             records.retain(|record| seen.insert((record.name.clone(), record.data.clone())));
@@ -76,8 +77,9 @@ impl Lookup {
     ) -> Result<(), ResponseCode> {
         for _ in 0..MAX_CNAME_CHAIN {
             if !self.directory.has_domain(&name) {
-                // Outside our domains, REFUSED applies only to the queried name, not to a CNAME
-                // target, which the resolver follows itself.
+                // This server does not have the name's domain. Refuse if it is the queried name. If
+                // it is the target of a CNAME, return the answers so far, and the resolver follows
+                // the CNAME itself.
                 return match self.answers.is_empty() {
                     true => Err(ResponseCode::Refused),
                     false => Ok(()),
@@ -93,6 +95,7 @@ impl Lookup {
             let mut services = self.directory.find(&name);
             self.is_truncated = self.directory.is_truncated;
             match services.len() {
+                // A domain exists even without services of its own, so it gets no NXDOMAIN.
                 0 if is_domain => {}
                 0 => self.code = ResponseCode::NXDomain,
                 count => services.rotate_left(rotation % count),
@@ -111,6 +114,7 @@ impl Lookup {
             if self.answers.len() > before {
                 return Ok(());
             }
+            // The name has no record of the requested type. It may be an alias for another name.
             let Some((service, alias)) = alias(&name, &services) else {
                 // The keys that were not read may hold the answer, so do not claim that none
                 // exists.
@@ -134,11 +138,14 @@ impl Lookup {
         let services = || services.iter().filter(|service| !service.host.is_empty());
         let priority = |service: &ServiceRecord| or_default(service.priority, PRIORITY);
         let weight = |service: &ServiceRecord| u32::from(or_default(service.weight, WEIGHT));
+        // The total weight of the services at each priority.
         let mut sums = BTreeMap::<u16, u32>::new();
         for service in services() {
             *sums.entry(priority(service)).or_default() += weight(service);
         }
         for service in services() {
+            // The target of an SRV record must be a name. A service whose host is an IP address is
+            // therefore its own target, under the name that its key spells.
             let has_address = address(service).is_some();
             let target = if has_address {
                 service.target_name()
@@ -158,7 +165,7 @@ impl Lookup {
                         .push(Record::from_rdata(target.clone(), 0, data));
                 }
             }
-            // CoreDNS reports weights as percentages.
+            // Like CoreDNS, report the weight as a percentage of its priority's total.
             let share = (100 * weight(service) / sums[&priority(service)]).max(1) as u16;
             let srv = SRV::new(priority(service), share, service.port, target);
             self.answer(name, service, RData::SRV(srv));
@@ -189,11 +196,12 @@ fn or_default<T: Default + PartialEq>(value: T, default: T) -> T {
     }
 }
 
-/// The CNAME of a name. There is at most one, and none alongside other records (RFC 1034, section
-/// 3.6.2).
+/// The service that makes `name` an alias, and the target of its CNAME record. A name has at most
+/// one CNAME, and none if it has other records (RFC 1034, section 3.6.2).
 fn alias<'a>(name: &Name, services: &'a [ServiceRecord]) -> Option<(&'a ServiceRecord, Name)> {
-    // A name such as `_http._tcp.example` gets no CNAME. Resolvers query its A record before its
-    // SRV records (RFC 9156), so they would follow the CNAME and miss the other SRV targets.
+    // A name such as `_http._tcp.example` gets no CNAME if it has SRV records. A resolver may query
+    // the name's A record first (RFC 9156). It would then follow the CNAME, and miss the other SRV
+    // targets.
     let is_for_srv = name
         .iter()
         .next()
@@ -236,6 +244,7 @@ pub fn check_target(service: &ServiceRecord) -> Result<(), RecordError> {
     }
 }
 
+/// The MX record of a mail server. An MX record needs a host name, so an IP address yields none.
 fn mail(service: &ServiceRecord) -> Option<RData> {
     let is_named = service.mail && address(service).is_none();
     let host = is_named.then(|| host_name(service))??;

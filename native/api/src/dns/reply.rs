@@ -52,10 +52,11 @@ impl<S: DnsSource> Responder<S> {
         reply.add_query(query.clone());
         if let Some(request_edns) = &question.edns {
             let edns = reply.edns.insert(Edns::new()).set_max_payload(UDP_BYTES);
-            // RFC 3225, section 3.
+            // The "DNSSEC OK" bit must be copied to the response (RFC 3225, section 3).
             edns.set_dnssec_ok(request_edns.flags().dnssec_ok);
         }
         let is_transfer = matches!(query.query_type, RecordType::AXFR | RecordType::IXFR);
+        // Only EDNS version 0 exists.
         let code = if question.version() > 0 {
             ResponseCode::BADVERS
         } else if question.op_code != OpCode::Query {
@@ -83,7 +84,8 @@ impl<S: DnsSource> Responder<S> {
         encode(&reply, limit)
     }
 
-    /// Adds the records for `query` to `reply`.
+    /// Adds the records for `query` to `reply`, and returns the response code. `Err` holds the code
+    /// of a query that failed without any records.
     async fn fill(&self, query: &Query, reply: &mut Message) -> Result<ResponseCode, ResponseCode> {
         let store = self
             .source
@@ -98,6 +100,7 @@ impl<S: DnsSource> Responder<S> {
         let directory = Directory::new(store, cluster::services(&nodes));
         // Rotate by the query ID, to spread clients that always use the first address.
         let lookup = Lookup::run(directory, query, reply.id.into())?;
+        // A resolver must not cache a record for longer than the lease of its key lasts.
         let ttl = lookup
             .ttl
             .min(self.expiries.shortest(&*self.source, &lookup.leases).await);

@@ -80,7 +80,9 @@ impl ServiceRecord {
         })
     }
 
-    /// The name that resolves to this service's address.
+    /// The name that resolves to this service's address. For example, the key
+    /// `/skydns/com/example/web/1` gives `1.web.example.com`, or `web.example.com` if `targetstrip`
+    /// is 1.
     pub fn target_name(&self) -> Option<Name> {
         let labels = self
             .key
@@ -91,7 +93,7 @@ impl ServiceRecord {
     }
 }
 
-/// The store key for a DNS name.
+/// The store key for a DNS name: `web.example.com` becomes `/skydns/com/example/web`.
 #[must_use]
 pub fn key_of(name: &str) -> String {
     let labels = name.rsplit('.').filter(|label| !label.is_empty());
@@ -105,6 +107,7 @@ pub struct Directory {
     store: Store,
     /// The services of the cluster's own nodes.
     built_in: Vec<ServiceRecord>,
+    /// How many more keys the query may scan, and how many more values it may parse.
     keys_left: usize,
     records_left: usize,
     /// A search has reached a limit, so services may be missing.
@@ -135,9 +138,12 @@ impl Directory {
         let page = self.store.range(prefix.as_bytes(), None, self.keys_left);
         let mut items = page.items;
         self.keys_left -= items.len();
+        // If there are no keys below the name, use the key of the name itself.
         if items.is_empty() && !page.more {
             items.extend(self.store.get(key.as_bytes()));
         }
+        // A key matches if it starts with the segments of `key`, where a wildcard matches any
+        // segment.
         let matches = |found: &[u8]| {
             let mut labels = found.split(|byte| *byte == b'/');
             key.split('/').all(|wanted| {
@@ -167,8 +173,8 @@ impl Directory {
             return false;
         }
         let key = key_of(&name.trim_to(2).to_ascii());
-        // PTR records are not supported, and one such key would make all other reverse lookups
-        // fail.
+        // PTR records are not supported. If a stray key made this server claim a reverse lookup
+        // domain, it would answer NXDOMAIN for all other addresses.
         if key == key_of("in-addr.arpa") || key == key_of("ip6.arpa") {
             return false;
         }

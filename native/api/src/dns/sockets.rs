@@ -18,7 +18,7 @@ use tracing::info;
 /// The maximum number of concurrent UDP queries. More wait in the socket's buffer.
 const MAX_UDP_QUERIES: usize = 128;
 
-/// Open TCP connections. More wait in the socket's backlog.
+/// The maximum number of open TCP connections. More wait in the socket's backlog.
 const MAX_CONNECTIONS: usize = 32;
 
 /// The time limit for one TCP query, measured from the previous response.
@@ -112,6 +112,7 @@ impl Sockets {
                 sleep(ERROR_BACKOFF).await;
                 continue;
             };
+            // The kernel may have coalesced several datagrams, each of `stride` bytes.
             for question in buffer[..meta.len].chunks(meta.stride.max(1)) {
                 if tasks.len() >= MAX_UDP_QUERIES {
                     tasks.join_next().await;

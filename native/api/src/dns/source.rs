@@ -16,7 +16,7 @@ pub(crate) async fn serve(main: &Arc<GroupHandle>, sockets: Option<Sockets>) {
 
 impl DnsSource for GroupHandle {
     async fn local_store(&self) -> Option<Store> {
-        self.node.check_admitted(false).ok()?;
+        self.node.check_admitted(/* forwarded */ false).ok()?;
         self.try_stale_store().await
     }
 
@@ -26,6 +26,7 @@ impl DnsSource for GroupHandle {
         let nodes = members.iter().filter_map(|member| {
             let id = member.id;
             let peer = PeerUrl::parse(&member.url).ok()?;
+            // Clients use the member's first published client URL, or else its peer URL.
             let listed = settings
                 .members
                 .get(&id)
@@ -44,6 +45,7 @@ impl DnsSource for GroupHandle {
             .await
             .ok()?
             .seconds;
+        // A lease that no longer exists has no time left.
         Some(seconds.unwrap_or(0))
     }
 }

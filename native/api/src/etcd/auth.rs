@@ -52,7 +52,7 @@ pub async fn authenticate(
     call: EtcdCall,
     request: pb::AuthenticateRequest,
 ) -> Result<pb::AuthenticateResponse, Status> {
-    let (header, _) = current(&call).await?;
+    let (header, _) = latest_settings(&call).await?;
     let token = call
         .etcd
         .users
@@ -65,7 +65,7 @@ pub async fn status(
     call: EtcdCall,
     _: pb::AuthStatusRequest,
 ) -> Result<pb::AuthStatusResponse, Status> {
-    let (header, settings) = current(&call).await?;
+    let (header, settings) = latest_settings(&call).await?;
     let enabled = settings.access.enabled;
     // etcd counts auth revisions from 1.
     let auth_revision = settings.access.revision + 1;
@@ -81,7 +81,7 @@ pub async fn user(
     call: EtcdCall,
     request: pb::AuthUserGetRequest,
 ) -> Result<pb::AuthUserGetResponse, Status> {
-    let (header, settings) = current(&call).await?;
+    let (header, settings) = latest_settings(&call).await?;
     if !matches!(&call.caller, Caller::User(name, _) if *name == request.name) {
         settings.access.permissions(&call.caller)?.root()?;
     }
@@ -95,7 +95,7 @@ pub async fn role(
     call: EtcdCall,
     request: pb::AuthRoleGetRequest,
 ) -> Result<pb::AuthRoleGetResponse, Status> {
-    let (header, settings) = current(&call).await?;
+    let (header, settings) = latest_settings(&call).await?;
     let access = &settings.access;
     let role = &request.role;
     let has_role = |name| {
@@ -120,7 +120,7 @@ pub async fn users(
     call: EtcdCall,
     _: pb::AuthUserListRequest,
 ) -> Result<pb::AuthUserListResponse, Status> {
-    let (header, settings) = current(&call).await?;
+    let (header, settings) = latest_settings(&call).await?;
     let users = settings.access.users.keys().cloned().collect();
     Ok(pb::AuthUserListResponse { header, users })
 }
@@ -129,24 +129,28 @@ pub async fn roles(
     call: EtcdCall,
     _: pb::AuthRoleListRequest,
 ) -> Result<pb::AuthRoleListResponse, Status> {
-    let (header, settings) = current(&call).await?;
+    let (header, settings) = latest_settings(&call).await?;
     let roles = settings.access.roles.keys().cloned().collect();
     Ok(pb::AuthRoleListResponse { header, roles })
 }
 
 /// A response header, and settings that include every change completed before this call.
-async fn current(call: &EtcdCall) -> Result<(Option<pb::ResponseHeader>, Arc<Settings>), Status> {
+async fn latest_settings(
+    call: &EtcdCall,
+) -> Result<(Option<pb::ResponseHeader>, Arc<Settings>), Status> {
     let revision = call.linearizable_store().await?.revision();
     Ok((call.header(revision), call.group.node.settings()))
 }
 
 async fn change(call: &EtcdCall, change: Change) -> Result<Option<pb::ResponseHeader>, Status> {
-    // The linearizable read in `current` also waits until there is a leader.
-    let (header, _) = current(call).await?;
+    // The linearizable read in `latest_settings` also waits until there is a leader.
+    let (header, _) = latest_settings(call).await?;
     call.submit(&ChangeAccess(change)).await??;
     Ok(header)
 }
 
+/// Hashes a new password. etcd also lets a client send a ready bcrypt hash instead, which is not
+/// supported.
 async fn hashed(password: String, bcrypt: &str) -> Result<Password, Status> {
     if password.is_empty() && !bcrypt.is_empty() {
         return Err(

@@ -23,7 +23,7 @@ const URL_IN_USE: Status = FailedPrecondition.with_static("etcdserver: Peer URLs
 /// The number of IDs that one call tries for a new member.
 const MAX_ID_ATTEMPTS: usize = 8;
 
-/// Peer URLs of one member. Only the first is dialled.
+/// The maximum number of peer URLs for one member. Peers connect only to the first.
 const MAX_URLS: usize = 8;
 
 pub async fn list(
@@ -51,11 +51,14 @@ pub async fn add(
     let id = add_with_free_id(&call, &peer_urls[0]).await?;
     let record = |settings: &mut Settings| {
         let member = settings.members.entry(id).or_default();
-        // Concurrent calls with one URL pick the same ID, and are then the same membership change.
+        // Two concurrent calls with the same URL pick the same ID, so both succeed as one
+        // membership change. Only the first to get here reports success.
         if !member.peer_urls.is_empty() {
             return Err(URL_IN_USE);
         }
         member.peer_urls.clone_from(&peer_urls);
+        // Every member joins as a learner. If the client asked for a voter, the leader promotes the
+        // member once it is running.
         member.promote = !request.is_learner;
         Ok::<_, Status>(())
     };
@@ -69,7 +72,8 @@ pub async fn add(
     })
 }
 
-/// Concurrent calls may pick the same ID. Only one gets it, and the others try the next.
+/// Adds a member under the lowest ID that was never used, and returns that ID. If a concurrent call
+/// takes the ID first, this tries the next one.
 async fn add_with_free_id(call: &EtcdCall, url: &str) -> Result<u64, Status> {
     let node = &call.group.node;
     let used = node.peers.roster.used_ids();
@@ -93,7 +97,8 @@ pub async fn remove(
         change: MemberChange::Remove { id },
         force: false,
     };
-    // etcd's own error for a rejected removal would hide the remedy.
+    // Check first, so that the client gets Raftwerk's error, which says what to do. `change` would
+    // convert it to etcd's, which does not.
     check_removal(&call.group.node, &removal)?;
     let members = change(&call, removal.change).await?;
     Ok(pb::MemberRemoveResponse {
@@ -160,7 +165,7 @@ fn to_proto_members(call: &EtcdCall, members: Vec<MemberStatus>) -> Vec<pb::Memb
             .get(&id)
             .cloned()
             .unwrap_or_else(|| Member::unnamed(id));
-        // A node's port serves both peers and clients.
+        // A node serves peers and clients on one port, so its URL is the default for both.
         let or_node_url = |urls: Vec<String>| {
             if urls.is_empty() && !url.is_empty() {
                 vec![url.clone()]
@@ -170,7 +175,8 @@ fn to_proto_members(call: &EtcdCall, members: Vec<MemberStatus>) -> Vec<pb::Memb
         };
         pb::Member {
             id,
-            // A member that was added as a voter is a learner until the leader promotes it.
+            // A member that was added as a voter is a Raft learner until the leader promotes it.
+            // Clients see it as a voter from the start, as in etcd.
             is_learner: kind == "learner" && !member.promote,
             client_ur_ls: if member.has_started() {
                 or_node_url(member.client_urls)
@@ -236,6 +242,7 @@ async fn submit(call: &EtcdCall, change: MemberChange) -> Result<Vec<MemberStatu
     Ok(changed?.1.result.members)
 }
 
+/// Converts the error of a membership change to the status that etcd returns in that case.
 fn rejection(error: ApiError) -> Status {
     match error.kind() {
         ErrorKind::UnknownMember => NOT_FOUND,

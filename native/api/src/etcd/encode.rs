@@ -21,7 +21,8 @@ pub trait Encode: Send + 'static {
     fn into_outgoing(self) -> Outgoing;
 }
 
-/// Hands a message to the transport. Every method's responses pass through here.
+/// Encodes a response for the transport, and charges it to the memory budget. Every method's
+/// responses pass through here.
 pub fn encode(message: impl Encode) -> impl Future<Output = Result<Outgoing, Status>> {
     Outgoing::charged(message.memory(), move || message.into_outgoing())
 }
@@ -96,7 +97,8 @@ pub fn field<M: Split>(
     })
 }
 
-/// Encodes `response` with `keys` as its `kvs` field.
+/// Encodes `response` with `keys` as its `kvs` field. Fields are sent in the order of their
+/// numbers: the header, the keys, and then the rest of `response`.
 pub fn range_with(
     mut response: pb::RangeResponse,
     keys: impl Iterator<Item = mvccpb::KeyValue> + Send + 'static,
@@ -130,6 +132,7 @@ impl Split for mvccpb::KeyValue {
         let value = take(&mut self.value);
         // Field 5 of `KeyValue` is `value`, which is sent without a copy.
         let head = (!value.is_empty()).then(|| Bytes::from(field_head(5, value.len(), 0)));
+        // The only field after `value` is `lease`. What remains in `self` comes before `value`.
         let after = mvccpb::KeyValue {
             lease: take(&mut self.lease),
             ..Default::default()
@@ -154,6 +157,7 @@ impl Split for pb::ResponseOp {
     }
 
     fn split(self) -> Chunks {
+        // The numbers are the field numbers of the `response` oneof in etcd's `ResponseOp`.
         match self.response {
             Some(Response::ResponseRange(range)) => Box::new(field(1, [range])),
             Some(Response::ResponsePut(put)) => Box::new(field(2, [put])),
@@ -164,7 +168,9 @@ impl Split for pb::ResponseOp {
     }
 }
 
-/// Implements [`Split`] for messages whose keys are in their last fields.
+/// Implements [`Split`] for messages whose keys are in their last fields. Each line names a
+/// message, followed by those fields with their protobuf field numbers. The other fields are
+/// encoded first, as one chunk.
 macro_rules! split_last {
     ($($message:ty: $($name:ident = $number:literal),+;)*) => {$(
         impl Split for $message {
@@ -193,6 +199,7 @@ split_last! {
 pub(super) mod tests {
     use super::*;
 
+    /// A key whose value has `length` bytes.
     fn key(length: usize) -> mvccpb::KeyValue {
         mvccpb::KeyValue {
             key: "key".into(),
@@ -240,6 +247,7 @@ pub(super) mod tests {
         ])
     }
 
+    /// Encodes a message in chunks, and checks that they add up to prost's own encoding.
     fn encode_chunks(message: impl Split) -> Vec<Bytes> {
         let expected = encode_to_bytes(&message);
         let outgoing = Shared(message).into_outgoing();
@@ -265,6 +273,8 @@ pub(super) mod tests {
             }],
             ..Default::default()
         });
+        // The two values are the only large chunks, and were not copied: their addresses are the
+        // same.
         let large = chunks.iter().filter(|chunk| chunk.len() > BUDGET_SMALL);
         assert!(large.map(|chunk| chunk.as_ptr()).eq(values));
     }

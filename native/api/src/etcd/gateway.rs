@@ -41,8 +41,9 @@ const JSON_HEADERS: [(&str, &str); 2] = [
     ("grpc-metadata-content-type", "application/grpc"),
 ];
 
-/// Calls that are cancelled when the client disconnects, because they may wait forever or act on a
-/// lock. Other calls still respond to a half-closed connection.
+/// Parts of the paths of the calls that are cancelled as soon as the client closes its side of the
+/// connection, because they may wait forever or act on a lock. Other calls still respond to a
+/// half-closed connection.
 const ENDED_BY_HANGUP: [&str; 6] = [
     ".Lock/",
     "/Campaign",
@@ -69,13 +70,13 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
         head.range = range.to_string().into();
     }
     let remote = request.extensions().get::<Arc<raftwerk_net::tls::Remote>>();
-    // Base64 makes values a third larger.
+    // Base64 makes values a third larger, so twice the value limit leaves enough space.
     let max_bytes = GATEWAY_BODY_BYTES.max(2 * etcd.limits.value_bytes);
     let call = EtcdCall {
-        is_json: true,
+        is_from_gateway: true,
         ..EtcdCall::new(etcd, head, remote.cloned())
     };
-    let call = call.at_port(remote.map_or(0, |remote| remote.port));
+    let call = call.select_range(remote.map_or(0, |remote| remote.port));
     if let Some((response, upgrade)) = websocket::accept(&mut request) {
         let socket = websocket::serve(call, method, upgrade, max_bytes);
         tokio::spawn(background::serve(share::scope(socket)));
@@ -118,6 +119,7 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
         return respond(call, method, requests, hangup).await;
     }
     let mut lines = lines(call, method, requests, hangup).boxed();
+    // The first line determines the HTTP status, so wait for it before sending the headers.
     let (status, first) = lines.next().await.unwrap_or_default();
     if !status.is_success() {
         return (status, JSON_HEADERS, first).into_response();
@@ -129,9 +131,10 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
         response.extensions_mut().insert(Duplex);
     }
     // `Endless` marks a long-lived response, and adds `Connection: close`. That header breaks
-    // Patroni, which reuses one connection for its lease renewals and cannot interrupt a watch that
-    // has the header. So those two methods are not marked. The cost is that a watch without events
-    // counts as an idle connection, which the node may close when it runs short of connections.
+    // Patroni, which reuses one connection for its lease renewals, and cannot interrupt a watch
+    // that has the header. So renewals and watches are not marked. The cost is that a watch without
+    // events counts as an idle connection, which the node may close when it runs short of
+    // connections.
     if !path.ends_with("KeepAlive") && !path.ends_with("Watch") {
         response.extensions_mut().insert(Endless);
     }
@@ -140,6 +143,7 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
 
 /// Looks up a gateway path, and returns the method's gRPC path and descriptor.
 fn find(path: &str) -> Option<(&'static str, MethodDescriptor)> {
+    // Remove the version, such as `/v3/` or `/v3beta/`.
     let name = path.splitn(3, '/').nth(2).filter(|name| !name.is_empty())?;
     // etcd also serves lease methods under `kv/lease/`.
     let legacy = name
@@ -160,7 +164,7 @@ fn find(path: &str) -> Option<(&'static str, MethodDescriptor)> {
 /// Builds the gRPC call metadata from HTTP headers.
 fn head(path: &'static str, headers: &HeaderMap) -> CallHeaders {
     let get = |name| headers.get(name).map(|value| value.as_bytes());
-    // This is the only WebSocket header that a browser can set.
+    // A browser can set no other header on a WebSocket, so it sends its token in this one.
     let websocket_token = || get("sec-websocket-protocol")?.strip_prefix(b"Bearer,");
     let token = get("authorization")
         .or_else(websocket_token)
@@ -179,11 +183,13 @@ fn head(path: &'static str, headers: &HeaderMap) -> CallHeaders {
 fn requests(method: &MethodDescriptor, mut text: Bytes) -> Messages {
     let input = method.input();
     let is_streaming = method.is_client_streaming();
+    // The status code for malformed JSON.
     let code = if is_streaming {
         Code::Unknown
     } else {
         Code::InvalidArgument
     };
+    // An empty body stands for a request whose fields all have their defaults.
     if text.trim_ascii().is_empty() && !is_streaming {
         text = Bytes::from_static(b"{}");
     }
@@ -206,6 +212,7 @@ fn requests(method: &MethodDescriptor, mut text: Bytes) -> Messages {
 /// Removes the first JSON object from `text`, and returns it as a protobuf message.
 fn first_message(text: &mut Bytes, input: MessageDescriptor) -> Option<serde_json::Result<Bytes>> {
     let mut objects = serde_json::Deserializer::from_slice(text).into_iter::<IgnoredAny>();
+    // If the JSON is malformed, take all of the text. Parsing it below then reports the error.
     let length = objects
         .next()?
         .map_or(text.len(), |_| objects.byte_offset());
@@ -215,8 +222,9 @@ fn first_message(text: &mut Bytes, input: MessageDescriptor) -> Option<serde_jso
         *text = Bytes::new();
     }
     let mut json = serde_json::Deserializer::from_slice(&object);
-    // etcd ignores unknown fields but rejects unknown enum values, whereas the library has one
-    // switch for both. Ignoring an invalid `result` would change what a comparison tests.
+    // etcd ignores unknown fields but rejects unknown enum values. The library can only ignore both
+    // or neither, and ignoring an invalid enum value could change what a comparison tests. So parse
+    // strictly, and if that fails, remove the unknown fields and parse again.
     let message = match DynamicMessage::deserialize(input.clone(), &mut json) {
         Err(error) if error.is_data() => serde_json::from_slice(&object).and_then(|mut json| {
             drop_unknown_fields(&mut json, &input);
@@ -232,7 +240,8 @@ fn first_message(text: &mut Bytes, input: MessageDescriptor) -> Option<serde_jso
     }))
 }
 
-/// A translated request. It holds on to its JSON, and with it the memory reservation.
+/// A request that was converted to protobuf. It keeps the original JSON alive, because the
+/// request's memory reservation is released with that buffer.
 struct Translated {
     message: Vec<u8>,
     _json: Bytes,
@@ -262,7 +271,8 @@ fn drop_unknown_fields(json: &mut Value, message: &MessageDescriptor) {
     }
 }
 
-/// Runs a call.
+/// Runs a call, within the gateway's limit on concurrent calls. `hangup` cancels the call when the
+/// client disconnects.
 fn responses(call: EtcdCall, requests: Messages, hangup: Option<Hangup>) -> Responses {
     let messages = stream::once(async move {
         // If the deadline passes first, the call runs without a permit and only reports the
@@ -270,6 +280,7 @@ fn responses(call: EtcdCall, requests: Messages, hangup: Option<Hangup>) -> Resp
         let permit = Arc::clone(&call.etcd.gateway_streams).acquire_owned();
         let permit = deadline::before(call.head.deadline, permit).await;
         methods::run(call, requests).inspect(move |_| {
+            // Capturing the permit holds it until the response stream is dropped.
             let _held = &permit;
         })
     });
@@ -338,14 +349,16 @@ async fn line(
     let message = message?;
     let length = message.length();
     let is_write = message.reservation.is_write();
+    // Reserve memory for the JSON text, unless the response is too small to count.
     let json_bytes = if length > BUDGET_SMALL {
         JSON_GROWTH * length
     } else {
         0
     };
     let reservation = OUTBOUND.wait_shared(json_bytes, &message.reservation).await;
-    // Only watch events are worth caching. A reservation that exceeds the memory budget (an
-    // overdraft) must be released soon, so the cache must not hold one.
+    // Convert without the cache in two cases. Only watch events go to many clients, so other
+    // responses are not worth caching. And if the reservation exceeds the memory budget (an
+    // overdraft), other requests wait for its release, so the cache must not keep it.
     if reservation.is_overdraft() || !matches!(method.name(), "Watch" | "Observe") {
         let text = translate(message, method, reservation).await?;
         return Ok(delivery::track_buffered(text, is_write));
@@ -356,6 +369,8 @@ async fn line(
         true => background::run(move || (message.collect(), reservation)).await?,
         false => (message.collect(), reservation),
     };
+    // The protobuf bytes are the cache key. `translate` runs only if the cache has no text for
+    // them.
     let source = CacheKey::Message(method.clone(), chunks.clone());
     let message = Outgoing::from_chunks(length, Box::new(chunks.into_iter()));
     let text = EVENT_CACHE.text(source, translate(message, method, reservation));
@@ -399,9 +414,10 @@ fn has_details(call: &EtcdCall) -> bool {
     !call.etcd.version.starts_with("3.4.")
 }
 
-/// Formats an error as JSON: etcd 3.5's fields in their order, followed by those of later versions.
-/// A streaming method nests the error in an object, which always has an empty `details` field. A
-/// unary method has that field only if `details` is set.
+/// Formats an error as JSON, and returns it with its HTTP status. The fields are those of etcd 3.5
+/// in their order, followed by those of later versions. For a streaming method, the error is nested
+/// in an object, and always has an empty `details` field. For a unary method, it has that field
+/// only if `details` is set.
 fn error(status: &Status, is_streaming: bool, details: bool) -> (StatusCode, Bytes) {
     let http = match status.code {
         Code::InvalidArgument | Code::OutOfRange | Code::FailedPrecondition => {

@@ -26,8 +26,9 @@ pub async fn put(
         operation => single_operation(operation),
     };
     let written = call.write(command).await;
-    // If neither the key nor the lease exists, the store reports the missing key, as etcd does for
-    // a transaction. For a plain put, etcd reports the missing lease.
+    // A put with `ignore_value` needs an existing key. If both the key and the lease are missing,
+    // the store reports the key, as etcd does within a transaction. But for a single put, etcd
+    // reports the lease.
     if request.lease != 0
         && matches!(written, Err(RequestError::Rejected(StoreError::NoSuchKey)))
         && lease::remaining_ttl(&call, request.lease).await?.is_none()
@@ -85,14 +86,14 @@ pub async fn compact(
     // Compact a large history in steps, so that no single log entry takes long to apply.
     for step in background::run(move || steps_before(&store, revision)).await? {
         match call.write(Command::Compact { revision: step }).await {
-            // The leader or another client may have got there first.
+            // Automatic compaction or another client may already have compacted this far.
             Ok(_) | Err(RequestError::Rejected(StoreError::Compacted { .. })) => {}
             Err(error) => return Err(error.into()),
         }
     }
     let current = match call.write(Command::Compact { revision }).await {
         Ok(CommandResult::Compacted { revision: current }) => {
-            // The compaction has succeeded, even if it cannot be recorded.
+            // Report success even if recording the request fails, because the compaction is done.
             let _ = record_compaction(&call, revision).await;
             current
         }
@@ -115,12 +116,12 @@ pub async fn compact(
 /// client has already requested this compaction or a later one.
 async fn record_compaction(call: &EtcdCall, revision: u64) -> Result<bool, Status> {
     let group = call.group.number();
-    // Also drops the entries of ranges that no longer exist.
     let record = |Settings {
                       compacted, ranges, ..
                   }: &mut Settings| {
         let is_new = compacted.get(&group) < Some(&revision);
         if is_new {
+            // Also drop the entries of ranges that no longer exist.
             compacted.retain(|group, _| *group == MAIN || ranges.group(*group).is_some());
             compacted.insert(group, revision);
         }

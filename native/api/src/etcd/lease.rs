@@ -15,7 +15,7 @@ use raftwerk_net::grpc::Status;
 /// The minimum TTL in seconds, as in etcd. It outlasts an election.
 const MIN_TTL: i64 = 2;
 
-/// Concurrent keep-alives per stream, which can share one quorum round.
+/// The maximum number of concurrent keep-alives per stream. They can share one quorum round.
 const MAX_CONCURRENT_RENEWALS: usize = 64;
 
 pub async fn grant(
@@ -23,7 +23,8 @@ pub async fn grant(
     request: pb::LeaseGrantRequest,
 ) -> Result<pb::LeaseGrantResponse, Status> {
     let ttl = request.ttl.max(MIN_TTL);
-    // The store would assign a small ID, which another client may want to choose explicitly.
+    // If the client leaves the ID to the server, pick a random one. The store would assign a small
+    // ID, which another client may want to choose explicitly.
     let command = Command::GrantLease {
         lease: if request.id == 0 {
             random_id()
@@ -72,6 +73,7 @@ async fn renew(
         .await
         .map_err(|error| lease_error(&call, error))?;
     let header = call.header(renewed.revision);
+    // etcd reports a TTL of 0 for a lease that has ended.
     let ttl = renewed
         .result
         .map_or(0, |lease| lease.seconds.cast_signed());
@@ -89,6 +91,7 @@ pub async fn time_to_live(
         true => call.submit(&LeaseKeys(id)).await?.0,
         false => call.linearizable_store().await?,
     };
+    // The lease may have ended between the two reads. It counts only if both found it.
     let lease = store.lease(id).zip(left);
     let keys = match request.keys {
         true => keys_of(store.clone(), id).await?,

@@ -19,7 +19,9 @@ const PAGE_KEYS: u64 = 128;
 
 /// The response to `Range`.
 pub enum List {
+    /// All keys have been read into memory.
     Read(Shared<pb::RangeResponse>),
+    /// The keys are read from a copy of the store, one page at a time, while the response is sent.
     Paged(Outgoing),
 }
 
@@ -68,8 +70,9 @@ async fn scan(call: &EtcdCall, range: Range, linearizable: bool) -> Result<List,
     Ok(List::Read(Shared(response)))
 }
 
-/// The key count of a large list that can be paged cheaply. With a filter, custom order or past
-/// revision, each page could scan all keys.
+/// Decides whether to send a list page by page, and if so returns its key count. Only a large list
+/// is paged. It must have no filter, custom order or past revision, because each of those could
+/// make every page scan all keys.
 fn count_if_paged(store: &Store, range: &Range) -> Option<u64> {
     let is_large = |keys| keys > LIST_MAX as u64;
     if matches!(range.keys, Keys::One(_)) || !(range.limit == 0 || is_large(range.limit)) {
@@ -86,7 +89,8 @@ fn count_if_paged(store: &Store, range: &Range) -> Option<u64> {
     Some(count_keys(store, &range.keys)).filter(|count| is_cheap && is_large(*count))
 }
 
-/// gRPC sends the length first, so the keys are read twice.
+/// Encodes the response page by page while it is sent. `count` is the number of keys in the
+/// interval. gRPC sends the length first, so the keys are read twice.
 fn paged(store: Store, range: Range, header: Option<pb::ResponseHeader>, count: u64) -> Outgoing {
     let sent = match range.limit {
         0 => count,
@@ -107,6 +111,7 @@ fn paged(store: Store, range: Range, header: Option<pb::ResponseHeader>, count: 
     Outgoing::from_chunks(length, coalesce(range_with(response, keys())))
 }
 
+/// Iterates over all keys of `range`, ignoring its limit, and reads them one page at a time.
 fn keys(store: Store, mut range: Range) -> impl Iterator<Item = KeyValue> {
     range.limit = PAGE_KEYS;
     let pages = from_fn(move || {

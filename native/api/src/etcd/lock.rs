@@ -17,9 +17,10 @@ use raftwerk_net::grpc::{Code, Status};
 use raftwerk_node::locks::{KeyUpdate, queue_head};
 use raftwerk_wire::access::PermissionType;
 
-const NO_KEY: Status = Code::Unknown.with_static("\"leader\" field must be provided");
+const MISSING_LEADER_FIELD: Status = Code::Unknown.with_static("\"leader\" field must be provided");
 
 pub async fn lock(call: EtcdCall, request: LockRequest) -> Result<LockResponse, Status> {
+    // A lock is an election whose candidates have no value.
     let name = request.name;
     let lease = request.lease;
     let value = Bytes::new();
@@ -60,7 +61,7 @@ pub async fn proclaim(
     call: EtcdCall,
     request: ProclaimRequest,
 ) -> Result<ProclaimResponse, Status> {
-    let leader = request.leader.ok_or(NO_KEY)?;
+    let leader = request.leader.ok_or(MISSING_LEADER_FIELD)?;
     let update = KeyUpdate::proclaim(
         &leader.key,
         leader.rev.cast_unsigned(),
@@ -76,7 +77,7 @@ pub async fn proclaim(
 }
 
 pub async fn resign(call: EtcdCall, request: ResignRequest) -> Result<ResignResponse, Status> {
-    let leader = request.leader.ok_or(NO_KEY)?;
+    let leader = request.leader.ok_or(MISSING_LEADER_FIELD)?;
     let update = KeyUpdate::resign(&leader.key, leader.rev.cast_unsigned());
     let header = change(&call, update).await?.header;
     Ok(ResignResponse { header })
@@ -135,14 +136,15 @@ fn leader_response(call: &EtcdCall, revision: u64, leader: KeyValue) -> LeaderRe
     }
 }
 
-/// Reads a lock key and updates it conditionally. Retries after a conflict, unless the key now
-/// belongs to a later acquisition of the lock.
+/// Reads a lock's key, and then updates it in a transaction that fails if the key has changed.
+/// Retries after such a conflict, unless the key was deleted or now belongs to a later acquisition
+/// of the lock.
 async fn change(call: &EtcdCall, mut update: KeyUpdate) -> Result<pb::TxnResponse, Status> {
     loop {
         let (_, found) = call
             .range(update.range(), /* linearizable */ true)
             .await
-            .map_err(unknown)?;
+            .map_err(with_unknown_code)?;
         let response = transact(call, update.command(found.items.first())).await?;
         if response.succeeded || !update.is_same_acquisition() {
             return Ok(response);
@@ -151,7 +153,7 @@ async fn change(call: &EtcdCall, mut update: KeyUpdate) -> Result<pb::TxnRespons
 }
 
 async fn transact(call: &EtcdCall, command: Command) -> Result<pb::TxnResponse, Status> {
-    kv::txn_response(call, call.write(command).await.map_err(unknown)?)
+    kv::txn_response(call, call.write(command).await.map_err(with_unknown_code)?)
 }
 
 /// Waits for the first change after a revision. Returns `None` if that revision is compacted.
@@ -169,8 +171,9 @@ async fn next_change(call: &EtcdCall, keys: Keys, after: u64) -> Result<Option<C
     }
 }
 
-/// These etcd services report every error as `Unknown`, and keep only its message.
-fn unknown(error: impl Into<Status>) -> Status {
+/// Changes an error's code to `Unknown`, as etcd's lock and election services do, and keeps its
+/// message.
+fn with_unknown_code(error: impl Into<Status>) -> Status {
     Status {
         code: Code::Unknown,
         ..error.into()

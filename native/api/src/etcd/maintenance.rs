@@ -1,4 +1,5 @@
-//! etcd's `Maintenance` service. Except for alarms, each method concerns only the contacted node.
+//! etcd's `Maintenance` service. Except for alarms and `MoveLeader`, each method concerns only the
+//! contacted node.
 
 use super::errors::{COMPACTED, NO_LEADER, TIMED_OUT};
 use super::pb::alarm_request::AlarmAction;
@@ -35,7 +36,7 @@ pub async fn status(call: EtcdCall, _: pb::StatusRequest) -> Result<pb::StatusRe
         .alarms
         .iter()
         .map(|&(id, alarm)| format!("memberID:{id} alarm:{} ", alarm_type(alarm).as_str_name()));
-    // Never 0, since clients divide by it.
+    // Never report a size of 0, because clients divide by it.
     let size = call
         .group
         .local()
@@ -49,6 +50,7 @@ pub async fn status(call: EtcdCall, _: pb::StatusRequest) -> Result<pb::StatusRe
         version: call.etcd.version.clone(),
         db_size: size,
         db_size_in_use: size,
+        // A range numbers its replicas itself, but etcd clients expect the ID of the leader's node.
         leader: status.leader.map_or(0, |id| {
             call.group
                 .node
@@ -80,6 +82,7 @@ pub async fn alarm(call: EtcdCall, request: pb::AlarmRequest) -> Result<pb::Alar
         pb::AlarmType::Nospace => Some(Alarm::NoSpace),
         pb::AlarmType::Corrupt => Some(Alarm::Corrupt),
     };
+    // The alarm to raise or disarm. With the type `None`, those actions do nothing.
     let entry = alarm_filter.map(|alarm| (request.member_id, alarm));
     let apply = |Settings { alarms, access, .. }: &mut Settings| {
         let permissions = access.permissions(&call.caller)?;
@@ -121,7 +124,7 @@ pub async fn defragment(
 /// A hash of the whole state, which is equal at nodes that have applied the same entries.
 pub async fn hash(call: EtcdCall, _: pb::HashRequest) -> Result<pb::HashResponse, Status> {
     let header = call.header(call.revision());
-    let digest = hashing(&call, Store::state_digest).await?;
+    let digest = hash_in_background(&call, Store::state_digest).await?;
     Ok(pb::HashResponse {
         header,
         hash: crc32c::crc32c(&digest.to_le_bytes()),
@@ -133,13 +136,15 @@ pub async fn hash_kv(
     call: EtcdCall,
     request: pb::HashKvRequest,
 ) -> Result<pb::HashKvResponse, Status> {
-    hashing(&call.clone(), move |store| {
+    hash_in_background(&call.clone(), move |store| {
         let newest = store.revision();
-        // A store that has never been written reports no compaction, as in etcd.
+        // A store that has never been written (revision 1, no history) reports no compaction, as in
+        // etcd.
         let unused = newest == 1 && !store.keeps_versions();
         let oldest = store.oldest_revision_of(&Keys::all());
         let compacted = Some(oldest).filter(|oldest| *oldest > 0 && !unused);
         let revision = match u64::try_from(request.revision) {
+            // 0 means the latest revision. Any other must lie after the last compaction.
             Ok(0) => newest,
             Ok(requested) if requested > newest => {
                 return Err(rejected(StoreError::Future { revision: newest }));
@@ -149,6 +154,7 @@ pub async fn hash_kv(
         };
         Ok(pb::HashKvResponse {
             header: call.header(newest),
+            // etcd's hash starts with the name of its bucket, `key`.
             hash: store
                 .records(revision)
                 .fold(crc32c::crc32c(b"key"), |hash, (position, change)| {
@@ -162,7 +168,7 @@ pub async fn hash_kv(
 }
 
 /// Runs a hash function on a copy of the store, in the background.
-async fn hashing<T: Send + 'static>(
+async fn hash_in_background<T: Send + 'static>(
     call: &EtcdCall,
     work: impl FnOnce(&Store) -> T + Send + 'static,
 ) -> Result<T, Status> {
@@ -175,7 +181,8 @@ async fn hashing<T: Send + 'static>(
     Ok(done.await?)
 }
 
-/// Continues a hash with the bytes that etcd stores for a change.
+/// Continues a hash with the bytes that etcd stores for a change. `position` numbers the changes
+/// within one revision.
 fn add_record(hash: u32, position: u64, change: Change) -> u32 {
     let revision = change.revision().to_be_bytes();
     let position = position.to_be_bytes();
@@ -196,6 +203,8 @@ pub fn snapshot(
     _: pb::SnapshotRequest,
 ) -> impl Stream<Item = Result<pb::SnapshotResponse, Status>> {
     let start = move |permit: SemaphorePermit<'static>| async move {
+        // A client that names no range expects the snapshot to have all keys, so fail if ranges own
+        // some. A client that names a group gets that group's keys.
         let range_check = if call.head.range.is_empty() {
             RangeCheck::Always
         } else {
@@ -215,6 +224,7 @@ pub fn snapshot(
                 // The stream ends early if the client reads too slowly.
                 let Ok(blob) = chunks.next().await.ok_or(TIMED_OUT)?;
                 let left = left - blob.len() as u64;
+                // etcd does not count the trailing checksum among the remaining bytes.
                 let remaining_bytes = left.saturating_sub(CHECKSUM_BYTES);
                 let response = pb::SnapshotResponse {
                     header: None,
@@ -225,8 +235,8 @@ pub fn snapshot(
             },
         ))
     };
-    // Use a separate task, so that if the call is cancelled, the permit is held until the work
-    // ends.
+    // The permit limits concurrent backups. Building the snapshot cannot be interrupted, so run it
+    // on a separate task, which keeps the permit even if the client cancels the call.
     stream::once(async move {
         let permit = backup::queued_permit().await?;
         tokio::spawn(start(permit)).await?

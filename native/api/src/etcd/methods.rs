@@ -6,7 +6,7 @@ use super::proto::grpc::health::v1::health_check_response::ServingStatus;
 use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
 use super::{EtcdCall, auth, cluster, kv, lease, list, lock, maintenance, pb, range_stream, watch};
 use crate::encoding::decoding;
-use crate::limits::{ETCD_CALLS, ETCD_LEADERLESS};
+use crate::limits::{ETCD_CALLS, ETCD_LEADERLESS_TIMEOUT};
 use crate::service::group::GroupHandle;
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
@@ -32,6 +32,8 @@ pub struct Method {
 /// The decoded messages of a client's stream.
 pub type Requests<Q> = BoxStream<'static, Result<Q, Status>>;
 
+/// Builds [`METHODS`]. Each line has the gRPC path, the gateway path, and the handler inside the
+/// adapter for its kind of call.
 macro_rules! methods {
     ($($path:literal, $gateway:literal, $form:ident($handler:expr);)*) => {
         /// All methods. Lookup is linear, so frequent ones come first.
@@ -97,7 +99,7 @@ methods! {
 }
 
 /// Status codes that count as server failures.
-const FAILURES: [Code; 5] = [
+const SERVER_FAILURES: [Code; 5] = [
     Code::DataLoss,
     Code::DeadlineExceeded,
     Code::Internal,
@@ -108,14 +110,16 @@ const FAILURES: [Code; 5] = [
 /// On shutdown, a watch stream has this long to send its final progress notifications and end itself.
 const WATCH_DRAIN: Duration = Duration::from_millis(500);
 
+/// Limits the concurrent etcd calls on this node.
 static CALLS: Semaphore = Semaphore::const_new(ETCD_CALLS);
 
 /// Records a call's metrics when dropped, because a cancelled call never runs to completion.
 struct RunningCall {
     main: Arc<GroupHandle>,
     path: &'static str,
+    /// The error code to record, or `None` for success. It is `Canceled` until the call has ended.
     code: Option<Code>,
-    /// Its start time, if the console charts its latency.
+    /// When the call started, if its latency is recorded.
     started: Option<Instant>,
     _permit: Option<SemaphorePermit<'static>>,
 }
@@ -125,7 +129,9 @@ impl Drop for RunningCall {
         let calls = &self.main.local().metrics.calls;
         calls.count(self.path, self.code);
         if let Some(started) = self.started {
-            let failed = self.code.is_some_and(|code| FAILURES.contains(&code));
+            let failed = self
+                .code
+                .is_some_and(|code| SERVER_FAILURES.contains(&code));
             let took = started.elapsed();
             self.main.node.activity.record_request(took, failed);
             calls.time(self.path, took);
@@ -139,11 +145,13 @@ pub fn run(call: EtcdCall, requests: Messages) -> Responses {
     if !call.head.needs_leader || main.local().inbox.progress().has_seen_leader() {
         return dispatch(call, requests);
     }
-    // etcd serves nothing before its first election, so clients treat "no leader" as final.
+    // The client requires a leader, and this node has not seen one since it started. etcd accepts
+    // no calls before its first election, so its clients do not expect "no leader" at this point
+    // and would give up. Wait briefly for the election.
     let mut leaders = main.leader.clone();
     let delayed = async move {
         let elected = raftwerk_channels::leadership::wait_for_leader(&mut leaders);
-        let _ = timeout(ETCD_LEADERLESS, elected).await;
+        let _ = timeout(ETCD_LEADERLESS_TIMEOUT, elected).await;
         dispatch(call, requests)
     };
     stream::once(delayed).flatten().boxed()
@@ -171,15 +179,16 @@ fn dispatch(mut call: EtcdCall, requests: Messages) -> Responses {
     } else if (call.group.node.local_settings.may_require_auth() && !auth::recognize(&mut call))
         || call.names_range()
     {
-        // The slow path: the call first waits for authentication, or for its range.
+        // The slow path, for a call that has to wait before it can run. Either the local copy of
+        // the users could not identify the caller, or the call's range must be looked up.
         let admitted = async move {
             let may_require_auth = call.group.node.local_settings.may_require_auth();
-            let call = if may_require_auth && call.unconfirmed.is_none() {
+            let call = if may_require_auth && call.unconfirmed_settings.is_none() {
                 auth::admit(call).await?
             } else {
                 call
             };
-            call.in_range(method.path, method.run, requests).await
+            call.run_in_range(method.path, method.run, requests).await
         };
         stream::once(admitted).try_flatten().boxed()
     } else {
@@ -194,6 +203,7 @@ fn dispatch(mut call: EtcdCall, requests: Messages) -> Responses {
         started,
         _permit: permit.ok(),
     });
+    // The account tracks the memory that the handler reserves for its responses.
     let mut account = Account::default();
     let counted = stream::poll_fn(move |context| {
         let Some(call) = &mut running else {
@@ -209,6 +219,7 @@ fn dispatch(mut call: EtcdCall, requests: Messages) -> Responses {
             Some(Err(status)) => Some(status.code),
             None => None,
         };
+        // The call has ended. Dropping this records its metrics and releases its permit.
         running = None;
         Poll::Ready(response)
     });
@@ -233,7 +244,8 @@ where
     stream::once(response).boxed()
 }
 
-/// Like [`unary`]. Only a transaction has lists, so only it can take long to decode.
+/// Like [`unary`], but decodes a large request in the background. A transaction may have very many
+/// operations, so decoding it can take long.
 fn unary_txn<R, F>(
     call: EtcdCall,
     requests: Messages,
@@ -316,11 +328,13 @@ where
     interruptible(call, responses.and_then(encode).boxed())
 }
 
-/// Ends a long-running call when its client should use another node.
+/// Ends a long-running call when its client should use another node: this node or its replica is
+/// stopping, or the client requires a leader and there is none.
 pub fn interruptible(call: EtcdCall, responses: Responses) -> Responses {
     let end = async move {
         let closed = async {
             call.group.closed().await;
+            // Let a local watch stream send its last responses and end by itself.
             if call.head.path.ends_with(b".Watch/Watch") && call.group.has_local_replica() {
                 sleep(WATCH_DRAIN).await;
             }
@@ -355,7 +369,7 @@ async fn leaderless(call: &EtcdCall) {
         .is_ok()
     {
         if timeout(
-            ETCD_LEADERLESS,
+            ETCD_LEADERLESS_TIMEOUT,
             raftwerk_channels::leadership::wait_for_leader(&mut leaders),
         )
         .await
@@ -396,6 +410,8 @@ async fn health(_: EtcdCall, request: HealthCheckRequest) -> Result<HealthCheckR
     Ok(HealthCheckResponse { status })
 }
 
+/// Sends the health status once, and keeps the stream open. As gRPC's health protocol requires, an
+/// unknown service is a status here, not an error.
 fn watch_health(
     call: EtcdCall,
     request: HealthCheckRequest,

@@ -16,8 +16,8 @@ use tokio::time::timeout;
 /// `GET /version`.
 pub async fn version(State(etcd): State<Arc<Etcd>>) -> Response<Body> {
     let version = &etcd.version;
-    let (line, _patch) = version.rsplit_once('.').unwrap_or_default();
-    let body = json!({"etcdserver": version, "etcdcluster": format!("{line}.0")});
+    let (major_minor, _patch) = version.rsplit_once('.').unwrap_or_default();
+    let body = json!({"etcdserver": version, "etcdcluster": format!("{major_minor}.0")});
     json(StatusCode::OK, &body)
 }
 
@@ -28,7 +28,7 @@ pub async fn health(State(etcd): State<Arc<Etcd>>, uri: Uri) -> Response<Body> {
         None => (StatusCode::OK, json!({"health": "true"})),
         Some(_) => (StatusCode::SERVICE_UNAVAILABLE, json!({"health": "false"})),
     };
-    // Probes compare the whole text, and etcd 3.4 gives no reason.
+    // etcd 3.4 has no `reason` field, and probes written for it compare the whole response text.
     if !etcd.version.starts_with("3.4.") {
         body["reason"] = reason.unwrap_or_default().into();
     }

@@ -1,7 +1,7 @@
 //! How a node appears in etcd's member list, and the task that keeps that list up to date.
 //!
-//! A node without a name or client URLs of its own needs no entry in the settings. So a cluster that
-//! uses none of these flags writes nothing.
+//! A node without a name or client URLs of its own needs no entry in the settings. So a cluster in
+//! which no node has either writes nothing.
 
 use crate::http::members::ids::sync_used_ids;
 use crate::http::members::{Reservations, make_change};
@@ -48,11 +48,14 @@ pub(crate) async fn maintain_member_list(main: &GroupHandle, profile: &Profile) 
             logged = true;
             info!("published to the etcd member list as {:?}", profile.name);
         }
+        // Release the IDs and URLs that were reserved for new members, but never added.
         reservations.expire(main).await;
         if leader == Some(main.node.id) {
             sync_used_ids(main).await;
             let _ = apply_pending_actions(main).await;
         }
+        // Wait for the next round, or for a change of leader. A closed channel returns at once, so
+        // sleep in that case.
         if let Ok(Err(_ended)) = timeout(POLL_INTERVAL, leaders.changed()).await {
             sleep(POLL_INTERVAL).await;
         }
@@ -82,8 +85,9 @@ async fn publish(main: &GroupHandle, profile: &Profile) -> Result<bool, ApiError
 /// Runs on the leader. Deletes removed members from the etcd member list in the settings, and
 /// promotes the learners that a client asked to add as voters.
 async fn apply_pending_actions(main: &GroupHandle) -> Result<(), ApiError> {
-    // Read the list before the Raft membership. A node joins the membership before it is listed, so
-    // in this order a new member is never mistaken for a removed one.
+    // Read etcd's member list before the Raft membership. A new node enters the membership first
+    // and the list second. So in this order, a listed node that is not in the membership has really
+    // been removed.
     let listed = main.node.settings();
     if listed.members.is_empty() {
         return Ok(());
@@ -102,6 +106,8 @@ async fn apply_pending_actions(main: &GroupHandle) -> Result<(), ApiError> {
             make_change(main, RequestContext::NODE, &request).await?;
         }
         main.change_settings(|settings: &mut Settings| {
+            // After a promotion, clear the request for it. Otherwise the member is gone, so delete
+            // its entry.
             match settings.members.get_mut(&id) {
                 Some(entry) if due == MemberAction::Promote => entry.promote = false,
                 _ => drop(settings.members.remove(&id)),

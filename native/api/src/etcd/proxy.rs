@@ -18,8 +18,9 @@ use raftwerk_wire::ranges::HEADER_RANGE;
 use std::future::pending;
 use std::sync::Arc;
 
-/// The methods that may write and return large responses.
-const WRITES: [&str; 3] = ["/Put", "/DeleteRange", "/Txn"];
+/// The methods that may write. A slow client gets more time to read their responses, because a lost
+/// response would hide that the write was executed.
+const WRITE_METHODS: [&str; 3] = ["/Put", "/DeleteRange", "/Txn"];
 
 /// Opens a call at a replica.
 struct Connect<'a> {
@@ -38,14 +39,14 @@ impl Operation for Connect<'_> {
     }
 }
 
-/// Returns the replica's responses.
+/// Proxies a call to a node that hosts a replica of its range, and returns that node's responses.
 pub(super) async fn forward(
     call: EtcdCall,
     path: &str,
     requests: Messages,
 ) -> Result<Responses, Status> {
     let (upstream, responses) = call.submit(&Connect { call: &call, path }).await?;
-    let may_write = WRITES.iter().any(|name| path.ends_with(name));
+    let may_write = WRITE_METHODS.iter().any(|name| path.ends_with(name));
     let sending = send(requests, upstream, call.etcd.limits.value_bytes);
     let responses = until(sending, receive(responses, may_write));
     // A stopping node lets KV calls finish, and interrupts only long-running ones.
@@ -70,11 +71,13 @@ pub(crate) fn call_as(
     methods::run(call, requests)
 }
 
+/// The headers of the proxied call.
 fn metadata(call: &EtcdCall, caller: &Caller) -> HeaderMap {
     let head = &call.head;
     let value = |bytes: &[u8]| HeaderValue::from_bytes(bytes).ok();
-    // A watch stream is accepted even with an invalid token. No relay token can be issued then, so
-    // the client's own token is passed on for the replica to reject.
+    // Issue a token with which the other node identifies the caller. That fails for a watch stream
+    // whose client has an invalid token, because such a stream is accepted without a caller. Then
+    // pass on the client's own token, for the other node to reject.
     let settings = call.group.node.settings();
     let token = Authenticator::relay_token(&settings.access, caller, &call.credentials());
     let token = token.ok().and_then(|token| value(token.as_bytes()));
@@ -93,7 +96,8 @@ fn metadata(call: &EtcdCall, caller: &Caller) -> HeaderMap {
     .collect()
 }
 
-/// Sends the client's messages. Returns only if one is invalid.
+/// Passes the client's messages on to the replica. Returns only if a message is invalid, with the
+/// status that ends the call.
 async fn send(mut requests: Messages, mut upstream: channel::Requests, max_bytes: usize) -> Status {
     while let Some(message) = requests.next().await {
         match message {
@@ -106,7 +110,8 @@ async fn send(mut requests: Messages, mut upstream: channel::Requests, max_bytes
     pending().await
 }
 
-/// Reserves memory for each response before reading it. Until then, flow control keeps it at the replica.
+/// Receives the replica's responses, and reserves memory for each before reading it. While this
+/// node waits for memory, HTTP/2 flow control holds the response back at the replica.
 fn receive(responses: channel::Responses, may_write: bool) -> Responses {
     let next = move |mut responses: channel::Responses| async move {
         let Some(length) = responses.next_length().await.map_err(status)? else {

@@ -18,8 +18,9 @@ pub fn split(path: &str) -> Option<(&str, &str)> {
 }
 
 impl EtcdCall {
-    /// Sets the call's range from its path, or from the port on which it arrived.
-    pub(super) fn at_port(mut self, port: u16) -> EtcdCall {
+    /// Determines the call's range. A path that starts with `/ranges/NAME` takes precedence, then
+    /// the range header, and then the `--etcd-range` listener on `port`.
+    pub(super) fn select_range(mut self, port: u16) -> EtcdCall {
         let path = self.head.path.clone();
         if let Some((name, rest)) = str::from_utf8(&path).ok().and_then(split) {
             self.head.range = path.slice_ref(name.as_bytes());
@@ -27,8 +28,7 @@ impl EtcdCall {
         }
         let mut listeners = self.etcd.range_ports.iter();
         if self.head.range.is_empty()
-            && let Some((_, name)) =
-                listeners.find(|(range_port_number, _)| *range_port_number == port)
+            && let Some((_, name)) = listeners.find(|(listener_port, _)| *listener_port == port)
         {
             self.head.range = Bytes::from(name.clone());
             self.range_port = Some(port);
@@ -56,14 +56,15 @@ impl EtcdCall {
             && matches!(keys, Keys::One(key) if **key == *b"health")
     }
 
-    /// Whether this is a lease renewal or revocation. Any group with a copy of the lease can serve
-    /// those.
+    /// Whether this is a lease renewal or revocation. Key migrations can copy a lease to several
+    /// groups, and any of those can serve such a call.
     fn may_use_lease_copy(&self) -> bool {
         let path = &self.head.path;
         path.ends_with(b"/LeaseKeepAlive") || path.ends_with(b"/LeaseRevoke")
     }
 
-    /// The group that must have a leader if the client requires one.
+    /// The group that must have a leader if the client requires one. For a lease renewal or
+    /// revocation that is `main`, because another group may stand in for a leaderless range.
     pub(super) fn required_group(&self) -> &GroupHandle {
         match self.may_use_lease_copy() {
             true => &self.etcd.groups.main,
@@ -71,8 +72,9 @@ impl EtcdCall {
         }
     }
 
-    /// Runs an admitted call in its range, on this node or another.
-    pub(super) async fn in_range(
+    /// Runs an authenticated call in its range: with `run` on this node, or else by proxying it to
+    /// a node that has a replica.
+    pub(super) async fn run_in_range(
         mut self,
         path: &str,
         run: fn(EtcdCall, Messages) -> Responses,

@@ -14,7 +14,7 @@ use raftwerk_kv::{KeyValue, Order, Range};
 use raftwerk_net::budget::{Reservation, response};
 use raftwerk_net::grpc::{Code, Status};
 
-const SORTED: Status =
+const UNSUPPORTED_ORDER: Status =
     Code::Unimplemented.with_static("RangeStream returns keys only in ascending order; use Range");
 
 type Response = Shared<pb::RangeStreamResponse>;
@@ -42,11 +42,13 @@ async fn next(reader: Option<Reader>) -> Result<Option<(Response, Option<Reader>
         response.count = reader.count.cast_signed();
     }
     let range_response = Some(response);
+    // The response's memory is already covered by the reservation for its page.
     response::share(&reader.reservation);
     let response = Shared(pb::RangeStreamResponse { range_response });
     Ok(Some((response, (!is_last).then_some(reader))))
 }
 
+/// Reads the keys of one call page by page. A page may fill several responses.
 struct Reader {
     call: EtcdCall,
     /// The store revision and the total key count when the call started.
@@ -66,7 +68,7 @@ impl Reader {
     async fn open(call: EtcdCall, request: pb::RangeRequest) -> Result<Reader, Status> {
         let range = requests::range(&request)?;
         if range.order != Order::Key || range.descending {
-            return Err(SORTED);
+            return Err(UNSUPPORTED_ORDER);
         }
         let mut reader = Reader {
             call,
@@ -83,7 +85,8 @@ impl Reader {
         Ok(reader)
     }
 
-    /// Reads the first page of a range. Returns the revision of the store, and the count of the range.
+    /// Reads the first page of `range` into `self.page`, and stores the remainder in `self.rest`.
+    /// Returns the revision of the store, and the number of keys in `range`.
     async fn read(&mut self, mut range: Range, linearizable: bool) -> Result<(u64, u64), Status> {
         // A limit of 0 means no limit.
         let limit = if range.limit == 0 {
@@ -126,6 +129,7 @@ impl Reader {
         if self.page.as_slice().is_empty()
             && let Some(rest) = self.rest.take()
         {
+            // `rest` names a revision that this replica already has, so a stale read is enough.
             self.read(rest, /* linearizable */ false).await?;
         }
         let mut response = pb::RangeResponse::default();

@@ -11,7 +11,8 @@ use std::ops::RangeInclusive;
 const BAD_SORT: Status = InvalidArgument.with_static("etcdserver: invalid sort option");
 const BAD_COMPARE: Status = InvalidArgument.with_static("unknown result or target in a comparison");
 
-/// The keys that `key` and `range_end` name.
+/// The keys that etcd's `key` and `range_end` fields name. An empty end means just `key`, and a
+/// single zero byte means all keys from `key` on.
 pub fn keys(key: &[u8], end: &[u8]) -> Result<Keys, Status> {
     Ok(match end {
         _ if key.is_empty() => return Err(super::errors::invalid(CommandError::EmptyKey)),
@@ -31,8 +32,8 @@ pub fn range(request: &pb::RangeRequest) -> Result<Range, Status> {
         keys: keys(&request.key, &request.range_end)?,
         revision: unsigned(request.revision),
         limit: unsigned(request.limit),
-        modified: between(request.min_mod_revision, request.max_mod_revision),
-        created: between(request.min_create_revision, request.max_create_revision),
+        modified: revision_bounds(request.min_mod_revision, request.max_mod_revision),
+        created: revision_bounds(request.min_create_revision, request.max_create_revision),
         order: match request.sort_target.try_into().or(Err(BAD_SORT))? {
             SortTarget::Key => Order::Key,
             SortTarget::Version => Order::Version,
@@ -46,7 +47,8 @@ pub fn range(request: &pb::RangeRequest) -> Result<Range, Status> {
     })
 }
 
-fn between(min: i64, max: i64) -> RangeInclusive<u64> {
+/// Converts the bounds of a revision filter. A `max` of 0 means no upper bound.
+fn revision_bounds(min: i64, max: i64) -> RangeInclusive<u64> {
     unsigned(min)..=if max == 0 { u64::MAX } else { unsigned(max) }
 }
 
@@ -75,7 +77,8 @@ pub fn delete(request: &pb::DeleteRangeRequest) -> Result<Operation, Status> {
     })
 }
 
-/// The protobuf decoder has already bounded the nesting depth.
+/// Converts a transaction. The recursion is safe, because the protobuf decoder has already limited
+/// the nesting depth.
 pub fn transaction(request: &pb::TxnRequest) -> Result<Transaction, Status> {
     let branch =
         |operations: &[pb::RequestOp]| operations.iter().map(operation).collect::<Result<_, _>>();
@@ -91,6 +94,7 @@ pub fn transaction(request: &pb::TxnRequest) -> Result<Transaction, Status> {
 }
 
 fn operation(operation: &pb::RequestOp) -> Result<Operation, Status> {
+    // etcd reports an empty operation as "key not found".
     match operation
         .request
         .as_ref()

@@ -78,6 +78,7 @@ fn operation(result: OperationResult) -> Response {
             prev_kvs: previous.into_iter().map(key_value).collect(),
         }),
         OperationResult::Transaction { succeeded, results } => {
+            // The header of a nested transaction carries no revision.
             Response::ResponseTxn(transaction(header(0), succeeded, results))
         }
     }

@@ -25,6 +25,7 @@ use super::proto::authpb::{Permission, UserAddOptions};
 use bytes::Bytes;
 use prost::Message;
 
+/// The names of the buckets (tables) in the file.
 const KEYS: &str = "key";
 const META: &str = "meta";
 const LEASES: &str = "lease";
@@ -33,6 +34,7 @@ const USERS: &str = "authUsers";
 const ROLES: &str = "authRoles";
 const RAFTWERK_BUCKET: &str = "raftwerk";
 
+/// The keys in the `meta` bucket that hold the revision of the last compaction.
 const COMPACTIONS: [&[u8]; 2] = [b"finishedCompactRev", b"scheduledCompactRev"];
 const AUTH_ENABLED: &[u8] = b"authEnabled";
 const AUTH_REVISION: &[u8] = b"authRevision";

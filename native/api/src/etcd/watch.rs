@@ -31,15 +31,15 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 /// The watch ID of a response that concerns no watch, or all of them.
 const NO_WATCH: i64 = -1;
 
-/// The attempts to bring all watches up to date for a progress request. After that the request is
-/// dropped, as for a lagging watch, and the client asks again.
+/// A progress request is answered only once all watches of the stream have caught up. This limits
+/// the attempts to get there. After that the request is dropped, and the client asks again.
 const PROGRESS_ATTEMPTS: u8 = 8;
 
 /// etcd's lower bound for `--watch-progress-notify-interval`.
 const MIN_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Before a watch is created, a linearizable read of the `main` group updates the permissions.
-/// These limit the number and size of the requests that can share one such read.
+/// Requests that arrive together share that read, up to this number and total size.
 const REQUESTS_PER_SYNC: usize = 256;
 const BYTES_PER_SYNC: usize = 64 << 10;
 
@@ -56,7 +56,7 @@ struct WatchStream {
     permission_sync: Fuse<BoxFuture<'static, Result<(), Status>>>,
     watches: BTreeMap<i64, OpenWatch>,
     next_id: i64,
-    /// Watches that may have events.
+    /// The IDs of the watches to poll next, because they may have events.
     due: VecDeque<i64>,
     /// Each future yields its watch's ID when that watch may have events.
     sleeping: FuturesUnordered<BoxFuture<'static, i64>>,
@@ -152,7 +152,8 @@ impl WatchStream {
             }
             response = tokio::select! {
                 () = &mut self.closed => None,
-                // Watches continue after the client half-closes the stream.
+                // Once the client has finished sending, this branch never matches. The open watches
+                // continue.
                 Some(request) = self.requests.next(), if self.received.is_empty() => {
                     self.receive(request?)?;
                     None
@@ -171,6 +172,8 @@ impl WatchStream {
                     self.tick();
                     None
                 }
+                // Poll the next watch that is due. When none is left, try to answer the pending
+                // progress request. `consume_budget` lets other tasks run now and then.
                 () = tokio::task::consume_budget(), if self.has_work() => match self.due.pop_front() {
                     Some(id) => self.events(id).await?,
                     None => self.progress(),
@@ -209,7 +212,8 @@ impl WatchStream {
         Ok(())
     }
 
-    /// Whether the stream was opened with a password that has since changed. Its open watches continue.
+    /// Whether the stream was opened with a password that has since changed. Such a stream may
+    /// create no more watches, but its open watches continue.
     fn has_old_password(&self) -> bool {
         let access = &self.call.group.node.settings().access;
         access.enabled
@@ -276,14 +280,15 @@ impl WatchStream {
         // A start revision of 0 asks for new events only.
         let from_now = start == 0;
         let mut opened = self.call.watch(watch.clone(), from_now).await;
-        // The inner error means that the start revision was compacted. If automatic compaction did
-        // that, try to resume past it.
+        // `Ok((_, Err(_)))` means that the start revision was compacted. If automatic compaction
+        // did that, try to start after the compaction, which is possible if no event is lost.
         let is_compacted = matches!(opened, Ok((_, Err(_))));
         if is_compacted && let Some(watch) = resume(&self.call, watch).await? {
             opened = self.call.watch(watch, /* from_now */ false).await;
         }
         let (revision, subscription) = match opened {
             Ok(opened) => opened,
+            // A temporary failure ends the whole stream, so that the client reconnects and retries.
             Err(status) if status.code == Code::Unavailable => return Err(status),
             Err(status) => return Ok(self.rejection(&reason(status))),
         };
@@ -292,6 +297,7 @@ impl WatchStream {
             id => id,
         };
         match subscription {
+            // As in etcd, the watch is first reported as created, and then cancelled.
             Err(compacted) => self.queued_response = Some(self.compacted(id, compacted)),
             Ok(subscription) => {
                 let watch = OpenWatch {
@@ -303,8 +309,9 @@ impl WatchStream {
                     is_due: false,
                     is_sleeping: false,
                 };
-                // A watch that was resumed past a compaction may have events buffered. Send them
-                // first, so that a stream buffers the events of only one such watch.
+                // A watch that was resumed past a compaction may already hold events in memory.
+                // Send those before handling the next request, so that only one such watch per
+                // stream holds any.
                 self.priority_watch = is_compacted.then_some(id);
                 self.watches.insert(id, watch);
                 self.schedule(id);
@@ -372,8 +379,9 @@ impl WatchStream {
             .await
         {
             Ok(batch) => batch,
-            // This failure is temporary, so fail the whole stream. A client resumes its watches
-            // after that, but never resumes a cancelled watch.
+            // A server error is temporary, so end the whole stream instead of cancelling the watch.
+            // A client resumes its watches after a stream error, but never resumes a cancelled
+            // watch.
             Err(WatchError::Rejected(error)) if error.kind().status() >= 500 => {
                 return Err(self.call.status(error));
             }
@@ -382,6 +390,7 @@ impl WatchStream {
         let events = batch.events;
         let fragment = batch.fragment;
         self.highest_revision = self.highest_revision.max(batch.revision);
+        // The events after this batch were compacted. Send the batch, and then cancel the watch.
         if let Some(compacted) = batch.compacted {
             self.queued_response = Some(self.cancel(id, WatchError::Compacted(compacted)));
             return Ok(Some(self.with_events(id, events)));
@@ -404,6 +413,7 @@ impl WatchStream {
             self.highest_revision = self.highest_revision.max(progress);
             return Ok(Some(self.response_at(id, progress)));
         }
+        // The rest of a split revision must come next. After a full batch, other watches go first.
         if fragment {
             self.priority_watch = Some(id);
         } else if batch.is_full {
@@ -444,7 +454,8 @@ impl WatchStream {
         None
     }
 
-    /// The header has the revision of the last event, since some clients resume after the header's.
+    /// A response with these events. Its header has the revision of the last event, not that of the
+    /// store, because some clients resume a watch after the header's revision.
     fn with_events(&self, id: i64, events: Vec<mvccpb::Event>) -> WatchResponse {
         let last = events.last().and_then(|event| event.kv.as_ref());
         let revision = last.map_or(0, |last| last.mod_revision.cast_unsigned());
@@ -480,6 +491,7 @@ impl WatchStream {
     fn compacted(&self, id: i64, compacted: Compacted) -> WatchResponse {
         WatchResponse {
             canceled: true,
+            // etcd reports the first revision at which a watch can still start.
             compact_revision: compacted.revision.cast_signed() + 1,
             ..self.response_at(id, 0)
         }
@@ -492,6 +504,7 @@ impl WatchStream {
 async fn resume(call: &EtcdCall, watch: Watch) -> Result<Option<Watch>, Status> {
     let store = call.stale_store().await?;
     let settings = call.group.node.settings();
+    // `settings.compacted` has the last compaction that a client requested in each group.
     if settings.compacted.get(&call.group.number()) > Some(&(watch.progress() + 1)) {
         return Ok(None);
     }

@@ -22,6 +22,7 @@ pub fn messages<M: Message + Default>(
                     if length > limit {
                         return None;
                     }
+                    // A large message moves this connection's task to a background thread.
                     background::report_message_size(length);
                     if length <= rest.len() {
                         // Skip the length prefix.
@@ -30,6 +31,7 @@ pub fn messages<M: Message + Default>(
                         return Some((message, (reader, input)));
                     }
                 }
+                // The message is incomplete, so read more. The stream ends on an error or at EOF.
                 input.reserve(16 << 10);
                 reader
                     .read_buf(&mut input)

@@ -1,6 +1,6 @@
 //! One outgoing forwarding connection. It reports each request as completed, not sent, or unknown.
 
-use super::{ForwardedRequest, ForwardedResponse, STALE_SETTINGS, encode, messages, write};
+use super::{ForwardedRequest, ForwardedResponse, STALE_SETTINGS_ON_WIRE, encode, messages, write};
 use crate::limits::{
     CONNECT_TIMEOUT, FORWARD_TIMEOUT, FORWARDED_BATCH, FORWARDED_REPLY_BYTES, REQUEST_TIMEOUT,
 };
@@ -31,26 +31,30 @@ const CLOSED: &str = "connection closed";
 /// How often a response that is waiting for memory checks whether its request was cancelled.
 const CANCEL_CHECK: Duration = Duration::from_millis(50);
 
-/// How long responses may still arrive after the last request. An idle connection closes after four times
-/// as long, before a firewall can forget it.
+/// How long a connection waits for outstanding responses after its queue has been closed. An idle
+/// connection is closed after four times as long, before a firewall can forget it.
 const LINGER: Duration = REQUEST_TIMEOUT;
 
 pub(super) type Queued = (ForwardedRequest, PendingForward);
 
-/// A request that has no result yet.
+/// A forwarded request that has no result yet.
 pub(super) struct PendingForward {
     pub kind: RequestKind,
+    /// Owned by the requester, which cancels the request by dropping it.
     pub envelope: Weak<Envelope>,
     pub recipient: Recipient,
 }
 
+/// Who gets the result of a forwarded request.
 pub(super) enum Recipient {
-    /// The event loop, for this attempt at this peer.
+    /// The event loop, with the ID of the attempt and of the peer that it was sent to.
     Node(Arc<Inbox>, AttemptId, u64),
+    /// A task that sent a request to one particular node.
     Task(oneshot::Sender<ForwardResult>),
 }
 
 impl PendingForward {
+    /// Fails a request that the peer has certainly not executed, so that it can be retried.
     pub fn not_sent(self, reason: &str) {
         let message = format!("cannot reach the leader ({reason}). Nothing was done; try again");
         self.fail(
@@ -71,7 +75,8 @@ impl PendingForward {
             .map(serde_json::from_str::<Problem>)
         {
             None => self.finish(Ok(Box::new(reply))),
-            Some(Ok(problem)) if problem.error_kind() == STALE_SETTINGS => {
+            // Between nodes, "stale settings" travels under another error kind. Convert it back.
+            Some(Ok(problem)) if problem.error_kind() == STALE_SETTINGS_ON_WIRE => {
                 self.fail(AttemptOutcome::Rejected, &stale_settings());
             }
             Some(Ok(problem)) => self.finish(Err(Box::new((
@@ -98,7 +103,8 @@ impl PendingForward {
         self.envelope.strong_count() == 0
     }
 
-    /// A task has its own timeout, which may be far longer than the event loop's.
+    /// Whether this request keeps an idle connection open. The event loop's requests time out soon,
+    /// but a task sets its own timeout, which may be far longer.
     fn keeps_connection(&self) -> bool {
         matches!(self.recipient, Recipient::Task(_)) && !self.is_cancelled()
     }
@@ -136,7 +142,7 @@ pub(super) async fn run(
 }
 
 /// Sends queued requests and receives responses concurrently. When the connection ends, fails every
-/// request that has no response.
+/// request that has no response. See [`LINGER`] for `linger`.
 async fn exchange(
     socket: impl AsyncRead + AsyncWrite,
     queue: &mut mpsc::UnboundedReceiver<Queued>,
@@ -161,7 +167,8 @@ async fn exchange(
                 Err(_) if is_needed() => continue,
                 Err(_) => return None,
             }
-            // Lets `receive` notice a closed connection first, and more requests join the batch.
+            // Yield before writing. The `receive` future below can then notice a closed connection
+            // first, and more requests can join the batch.
             yield_now().await;
             batch.extend(from_fn(|| queue.try_recv().ok()).take(FORWARDED_BATCH - batch.len()));
             let bytes = encode(batch.drain(..).filter_map(|(request, waiter)| {
@@ -194,7 +201,8 @@ async fn exchange(
                     .for_each(|waiter| waiter.not_sent("it is stopping"));
             }
             throttled = waiters().take(reply.id);
-            // Stop reading until there is memory for this response, which throttles the peer.
+            // Stop reading until the memory budget has space for this response, which throttles the
+            // peer. The reservation itself is not kept.
             if traffic_class == TrafficClass::LargeReads
                 && let Some(waiter) = &throttled
             {
@@ -213,6 +221,8 @@ async fn exchange(
         () = receive => {}
         _ = send => {}
     }
+    // The connection has ended. The requests in `batch` were never written, so they are safe to
+    // retry. All others may have been executed.
     for (_, waiter) in batch {
         waiter.not_sent(CLOSED);
     }
@@ -241,6 +251,7 @@ mod tests {
         };
         queue.send((ForwardedRequest::default(), waiter)).unwrap();
         let mut connection = pin!(exchange(local, &mut queued, TrafficClass::Small, linger));
+        // The connection stays open far beyond its idle timeout, until the request is cancelled.
         assert!(timeout(100 * linger, &mut connection).await.is_err());
         drop(envelope);
         connection.await;
@@ -255,9 +266,11 @@ mod tests {
             (vec![2, 0], AttemptOutcome::NotExecuted, "Nothing was done"),
             (vec![2], AttemptOutcome::Unknown, "the write may"),
         ] {
+            // A tiny buffer splits the messages across several reads.
             let (local, mut remote) = tokio::io::duplex(7);
             let (queue, mut queued) = mpsc::unbounded_channel();
             let live_envelope = Arc::default();
+            // A request whose envelope no longer exists counts as cancelled.
             let [cancelled, first, second] = [
                 Weak::new(),
                 Arc::downgrade(&live_envelope),
@@ -291,10 +304,8 @@ mod tests {
             });
             write(&mut remote, &encode(replies)).await.unwrap();
             drop(remote);
-            assert_eq!(
-                cancelled.await.unwrap().unwrap_err().0,
-                AttemptOutcome::NotExecuted
-            );
+            let (cancelled_outcome, _) = *cancelled.await.unwrap().unwrap_err();
+            assert_eq!(cancelled_outcome, AttemptOutcome::NotExecuted);
             assert_eq!(second.await.unwrap().unwrap().id, 2);
             let (outcome, problem) = *first.await.unwrap().unwrap_err();
             assert_eq!(outcome, expected_outcome);

@@ -39,7 +39,8 @@ pub(crate) async fn serve(api: &Api, upgrade: OnUpgrade) -> Option<()> {
     let requests = forwarding::messages::<ForwardedRequest>(reader, MAX_FRAME_BYTES);
     let groups = &*api.groups;
     let mut requests = pin!(requests.peekable());
-    // An older node (feature level 6) opens a separate connection for its streams.
+    // A node of an older version (feature level 6) forwards watches and other streams on a separate
+    // connection, with its own protocol. The first request tells the two kinds apart.
     let has_streams = tokio::select! {
         first = requests.as_mut().peek() => first?.step.is_some(),
         () = groups.main.closed() => false,
@@ -53,7 +54,8 @@ pub(crate) async fn serve(api: &Api, upgrade: OnUpgrade) -> Option<()> {
             .buffer_unordered(FORWARDED_REQUESTS as usize)
             .right_stream()
     };
-    // The final response has ID 0, which tells the peer that no other request was executed.
+    // The last response has the default ID, 0. It tells the peer that the requests that are still
+    // without a response were not executed.
     let replies = replies.chain(stream::iter([ForwardedResponse::default()]));
     let mut batches = pin!(replies.ready_chunks(FORWARDED_BATCH));
     loop {
@@ -61,6 +63,7 @@ pub(crate) async fn serve(api: &Api, upgrade: OnUpgrade) -> Option<()> {
     }
 }
 
+/// Executes a request, and returns its result or error as a response with the request's ID.
 async fn reply(groups: &GroupRouter, request: ForwardedRequest) -> ForwardedResponse {
     let id = request.id;
     let error = match execute(groups, request).await {
@@ -68,8 +71,9 @@ async fn reply(groups: &GroupRouter, request: ForwardedRequest) -> ForwardedResp
             return ForwardedResponse { id, ..reply };
         }
         Ok(_) => too_large(),
+        // Older versions do not know this error kind, so nodes exchange another in its place.
         Err(error) if error.kind() == ErrorKind::StaleSettings => {
-            ApiError::new(forwarding::STALE_SETTINGS, &error.problem().detail)
+            ApiError::new(forwarding::STALE_SETTINGS_ON_WIRE, &error.problem().detail)
         }
         Err(error) => error,
     };
@@ -91,9 +95,9 @@ async fn execute(
             .with_replica(number)
             .ok_or_else(ApiError::not_leader)?,
     };
-    // The sender has already authorized a user's request, so it runs with full permissions here. An
-    // anonymous request is checked again, because the sender may not know yet that authentication
-    // is enabled.
+    // Unless the request has a `head` (see below), its sender has already authorized the user, so
+    // it runs with full permissions here. An anonymous request is checked again, because the sender
+    // may not know yet that authentication is enabled.
     let caller = if request.anonymous {
         Caller::Anonymous
     } else {
@@ -112,9 +116,11 @@ async fn execute(
         let (reply, reservation) =
             response::scope(Box::pin(perform(&groups.main, &group, origin, request))).await;
         let mut reply = ForwardedResponse {
+            // Older versions require this flag in the reply to a request with a head.
             performed: true,
             ..reply?
         };
+        // If memory was reserved for a large result, hold it until the result has been sent.
         if reservation.is_counted() {
             reply.result = reservation.attach_to(reply.result);
         }
@@ -122,20 +128,23 @@ async fn execute(
     }
     if request.anonymous {
         groups.main.refresh_settings_if_stale().await?;
-        group.node.authorize(&caller, |_| Ok(()))?;
+        group.node.check_authenticated(&caller)?;
     }
     // Without a command, the request is a lease lookup.
     if request.command.is_empty() {
         return Box::pin(time_to_live(&group, origin, request.lease, request.renew)).await;
     }
-    decode(&request.command)?;
+    // Decode the write only to validate it.
+    decode_write(&request.command)?;
+    // Copy the command, and release the receive buffer before waiting for the commit.
     let command = request.command[..].into();
     drop(request);
     written(&group.propose(origin, command, TrafficClass::Small).await?)
 }
 
-/// Returns a lease's TTL. Only an older node (feature level 6) sets `renew`, after checking
-/// permissions itself.
+/// Returns a lease's remaining TTL, and whether it has copies in other groups. If `renew` is set,
+/// the lease is renewed first. Only a node of an older version (feature level 6) asks for that,
+/// after checking permissions itself.
 async fn time_to_live(
     group: &GroupHandle,
     origin: RequestContext<'_>,
@@ -163,6 +172,8 @@ async fn time_to_live(
     })
 }
 
+/// Parses the caller and operation of a request. Only a newer version can have sent a head that
+/// this node cannot parse, so the error says that this node is too old.
 pub(crate) fn decode_head<O: DeserializeOwned>(
     main: &GroupHandle,
     request: &ForwardedRequest,
@@ -175,13 +186,16 @@ pub(crate) fn decode_head<O: DeserializeOwned>(
     })
 }
 
-/// Waits until the local settings are as new as the sender's, in which users may have changed.
+/// Waits until the local users and roles are at least as new as those with which the sender
+/// identified the caller. `sender_revision` is `None` if the sender believes that authentication is
+/// disabled.
 pub(crate) async fn catch_up(
     main: &GroupHandle,
     sender_revision: Option<u64>,
 ) -> Result<(), ApiError> {
     let is_behind = match sender_revision {
         Some(revision) => revision > main.node.settings().revision,
+        // If this node believes that authentication is enabled, one of the two nodes is outdated.
         None => main.node.local_settings.may_require_auth(),
     };
     if is_behind {
@@ -283,8 +297,9 @@ async fn perform(
     }
 }
 
-/// Validates a request before it is proposed, because an undecodable entry would stop every member.
-fn decode(request: &[u8]) -> Result<Request, ApiError> {
+/// Decodes a write. This must precede proposing it, because an undecodable log entry would stop
+/// every member.
+fn decode_write(request: &[u8]) -> Result<Request, ApiError> {
     Request::decode(request).map_err(|err| {
         let message = format!("the leader cannot decode this request: {err}. Nothing was done");
         ApiError::new(ErrorKind::Damaged, message)
@@ -295,8 +310,8 @@ fn too_large() -> ApiError {
     ApiError::outcome_unknown("the response is too large to forward")
 }
 
-/// Encodes the result of a write. No memory is reserved here: the sender has reserved it for a
-/// large response, which also limits how many such responses this node can hold.
+/// Encodes the result of a write. This reserves no memory. The sending node has reserved memory for
+/// a large response, which also limits how many such responses this node holds at once.
 fn written(applied: &AppliedWrite) -> Result<ForwardedResponse, ApiError> {
     if applied.result.value_bytes() >= FORWARDED_REPLY_BYTES as u64 / 2 {
         return Err(too_large());
@@ -316,13 +331,14 @@ async fn write(
     request: &[u8],
     paged: bool,
 ) -> Result<ForwardedResponse, ApiError> {
-    let command = decode(request)?.command;
+    let command = decode_write(request)?.command;
     group.check_command(origin.caller, &command)?;
     let write = group.write_command(origin, &command, request.into(), TrafficClass::Small);
     let mut applied = write.await?;
     if paged {
-        // Truncate the reads to one page, and reserve memory for that. If none becomes available,
-        // `max_bytes` is 0, and the second truncation drops all keys.
+        // Truncate the reads to one page, and reserve memory for that page. The write has been
+        // executed, so a lack of memory must not fail it. In that case `max_bytes` is 0, and the
+        // second truncation drops all keys from the response.
         let page_bytes = truncate_reads(&mut applied.result, LIST_BYTES);
         let max_bytes = crate::http::txn::page_bytes(page_bytes).await;
         truncate_reads(&mut applied.result, max_bytes);
@@ -353,7 +369,8 @@ async fn read(
     encoded(served.with(result), LIST_BYTES).await
 }
 
-/// Wraps a range result in a transaction result, which is the form that the store can encode.
+/// Wraps the result of a read in a transaction result, because only a [`CommandResult`] has a
+/// binary encoding.
 fn result_of(found: RangeResult, revision: u64) -> CommandResult {
     CommandResult::Transaction {
         succeeded: true,
@@ -371,6 +388,7 @@ async fn encoded(
     Ok(served.reply(served.result.encode()))
 }
 
+/// Renews or looks up a lease, as `query` says, and returns it as JSON.
 async fn lease(
     group: &GroupHandle,
     origin: RequestContext<'_>,
@@ -418,12 +436,13 @@ async fn lease_with_keys(
 /// The reply with a result in JSON.
 async fn json<T: Serialize>(served: Served<T>) -> Result<ForwardedResponse, ApiError> {
     let text = serde_json::to_vec(&served.result).expect("all map keys are strings");
-    // A membership change has been executed by now, so it can no longer be rejected.
+    // Wait for memory without a timeout. The result may be that of a membership change, which has
+    // been executed by now and so can no longer be rejected.
     response::wait(text.len()).await;
     Ok(served.reply(text))
 }
 
-/// Truncates a transaction's reads to about `max_bytes`. Returns the remaining size.
+/// Truncates a transaction's reads to about `max_bytes` in total. Returns the size of what is left.
 fn truncate_reads(result: &mut CommandResult, max_bytes: usize) -> usize {
     fn truncate_all(results: &mut [OperationResult], bytes: &mut usize, max_bytes: usize) {
         for result in results {

@@ -16,29 +16,30 @@ use std::borrow::Cow;
 /// An operation, and what the other node needs in order to check it.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct ForwardedHead<O> {
-    /// The sender has identified it.
+    /// The client, as identified by the sending node.
     pub caller: Caller,
     /// The sender's settings revision, if authentication is enabled there.
     pub settings: Option<u64>,
     /// Whether the client selected the group itself, as opposed to being routed by key.
     pub names_range: bool,
-    /// Orders this request with other changes of a lease that several groups share. Nodes before
-    /// 0.5.0 neither send nor enforce it.
+    /// Set if the request changes a lease that has copies in several groups. The leader uses it to
+    /// detect a concurrent change by another user. Nodes before 0.5.0 neither send nor check it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ticket: Option<LeaseTicket>,
     pub operation: O,
 }
 
-/// What the receiver executes. The first three return an encoded store result, and the others return
-/// JSON.
+/// What the receiver executes. `Write`, `Range` and `Lease` return an encoded store result.
+/// `Backup` has its own format, and the others return JSON.
 #[derive(Clone, Serialize, Deserialize)]
 pub enum ForwardedOperation {
     /// Proposes the payload. If `paged`, the response has at most one page of keys.
-    Write {
-        paged: bool,
-    },
-    /// Reads a page of keys. Unlike in a transaction, the bounds may be longer than any key. Unless
-    /// `large` is set, a large response is rejected, because it would delay others.
+    Write { paged: bool },
+    /// Reads a page of keys. This is not sent as a transaction, because its bounds may exceed the
+    /// key length that a transaction allows.
+    ///
+    /// Unless `large` is set, a large response is rejected, because it would delay the other
+    /// responses on its connection. The sender then repeats the read with `large` set.
     Range {
         path: Option<ReadPath>,
         range: Range,
@@ -47,14 +48,21 @@ pub enum ForwardedOperation {
     },
     /// Reads the keys of a lease. Its granted and remaining TTL are separate fields of the reply.
     Lease(i64),
+    /// Renews a lease.
     KeepAlive(i64),
+    /// Looks up a lease before it is revoked or gets a key, without renewing it.
     LeaseToChange(i64),
     /// `LeaseToChange` as a stale read. Only nodes before 0.5.0 send it.
     StaleLease(i64),
+    /// Lists a page of leases, starting after this ID.
     LeasesAfter(Option<i64>),
+    /// Lists keys for the web console.
     Browse(Browse),
+    /// Lists the past versions of a key for the web console.
     Versions(Versions),
+    /// Changes the membership.
     Change(ChangeRequest),
+    /// Transfers leadership to this member, or to one that the leader chooses.
     Transfer(Option<u64>),
     /// A step of the backup with this ID.
     Backup(u64, BackupStep),
@@ -82,7 +90,8 @@ impl EncodeHead for ForwardedHead<ForwardedOperation> {
 }
 
 impl ForwardedOperation {
-    /// The connection that carries it, unless its request is large.
+    /// Selects the connection that carries the operation, by the size of its possible response. A
+    /// write whose request is large uses the connection for large writes instead.
     pub fn traffic_class(&self) -> TrafficClass {
         use ForwardedOperation::*;
         match self {

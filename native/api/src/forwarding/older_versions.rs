@@ -1,5 +1,6 @@
-//! Serves the etcd calls, watches and backups that d4c2f89d forwards in its own stream protocol. Later
-//! releases proxy them over HTTP/2, so only a rolling upgrade from d4c2f89d uses this module.
+//! Serves the etcd calls, watches and backups that a node of feature level 6 (commit d4c2f89d)
+//! forwards in its own stream protocol. Later releases proxy them over HTTP/2, so only a rolling
+//! upgrade from that version uses this module.
 
 mod streams;
 
@@ -18,6 +19,7 @@ use serde::Deserialize;
 use std::sync::Arc;
 use streams::{Handlers, Opened, Source, StreamError};
 
+/// What an older node asks for when it opens a stream.
 #[derive(Deserialize)]
 enum StreamOperation {
     Etcd(LegacyEtcdCall),
@@ -25,6 +27,7 @@ enum StreamOperation {
     Backup(Get),
 }
 
+/// The metadata of an etcd call, as an older node sends it.
 #[derive(Deserialize)]
 struct LegacyEtcdCall {
     path: String,
@@ -36,6 +39,7 @@ struct LegacyEtcdCall {
     token: String,
 }
 
+/// An HTTP `GET`, as an older node sends it.
 #[derive(Deserialize)]
 struct Get {
     target: String,
@@ -45,7 +49,7 @@ struct Get {
 impl Handlers for Api {
     fn open(&self, request: ForwardedRequest, messages: Messages) -> Opened {
         let head = decode_head::<StreamOperation>(&self.groups.main, &request);
-        let has_events =
+        let is_watch =
             matches!(&head, Ok(head) if matches!(head.operation, StreamOperation::Watch(_)));
         let groups = Arc::clone(&self.groups);
         let etcd = Arc::clone(&self.etcd);
@@ -78,7 +82,7 @@ impl Handlers for Api {
             .map_err(StreamError::Problem)
             .try_flatten_stream()
             .boxed();
-        Opened { source, has_events }
+        Opened { source, is_watch }
     }
 
     fn closed(&self) -> impl Future<Output = ()> + Send {
@@ -118,7 +122,8 @@ impl Get {
     }
 }
 
-/// Sends the headers as the first message, followed by the body.
+/// Converts an HTTP response to the messages of a stream: first the headers as JSON, and then the
+/// body.
 fn encode(response: Response<Body>) -> Source {
     let headers = response.headers().iter();
     let headers =

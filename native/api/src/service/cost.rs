@@ -14,15 +14,16 @@ pub struct TooExpensive(pub String);
 /// The memory for one key in a response, excluding the bytes shared with the store.
 pub const KEY_BYTES: usize = 256;
 
-/// With this many keys, a response exceeds the largest size that the budget tracks, whatever its
-/// values.
-const COUNTED_KEYS: usize = OUTBOUND_BYTES / 4 / KEY_BYTES;
+/// The most keys whose sizes are added up for an estimate. The memory budget charges one response
+/// at most a quarter of [`OUTBOUND_BYTES`], which this many keys reach even without their values.
+const MAX_MEASURED_KEYS: usize = OUTBOUND_BYTES / 4 / KEY_BYTES;
 
-/// The reads of a transaction may cover this many keys together, or twice the store if that is more.
-const TRANSACTION_KEYS: usize = 1 << 20;
+/// The reads of one transaction may together cover this many keys, or twice the keys in the store
+/// if that is more.
+const MAX_KEYS_READ: usize = 1 << 20;
 
-/// The maximum encoded size of a key's metadata.
-const NUMBERS_BYTES: usize = 64;
+/// The maximum encoded size of a key's revisions, version and lease ID.
+const KEY_METADATA_BYTES: usize = 64;
 
 /// An upper bound on the size of one key and value in a response.
 const MAX_ITEM_BYTES: usize = Limits::MAX.value_bytes + (64 << 10);
@@ -60,7 +61,7 @@ pub fn compares_intervals(transaction: &Transaction) -> bool {
 /// The maximum response size. `is_remote` means that the response comes from another node.
 pub fn max_response_bytes(is_remote: bool) -> usize {
     if is_remote {
-        // A store result may use half of a forwarded reply.
+        // The result may fill half of the largest reply that nodes exchange.
         FORWARDED_REPLY_BYTES / 2
     } else {
         // The largest message that gRPC clients accept.
@@ -68,8 +69,8 @@ pub fn max_response_bytes(is_remote: bool) -> usize {
     }
 }
 
-/// Whether the response has enough keys to need [`check_response`]. This only counts them, so it is
-/// cheap.
+/// Whether the response could reach `limit` bytes if every value had the maximum size, and so needs
+/// [`check_response`]. This only counts keys, so it is cheap.
 pub fn may_exceed(transaction: &Transaction, store: &Store, limit: usize) -> bool {
     let keys =
         |operation: &Operation| returned_by(operation).map_or(0, |range| store.keys_read(&range));
@@ -86,7 +87,7 @@ pub fn check_response(
         let found = returned_by(operation).and_then(|range| store.read(&range).ok());
         let items = found.iter().flat_map(|found| &found.items);
         items
-            .map(|item| NUMBERS_BYTES + item.key.len() + item.value.len())
+            .map(|item| KEY_METADATA_BYTES + item.key.len() + item.value.len())
             .sum()
     });
     if bytes < limit {
@@ -98,7 +99,8 @@ pub fn check_response(
     )))
 }
 
-/// The keys that an operation returns, unless it is a transaction.
+/// The read whose result the operation's response includes, if any. Returns `None` for a nested
+/// transaction.
 fn returned_by(operation: &Operation) -> Option<Range> {
     match operation {
         Operation::Range(range) => Some(range.clone()),
@@ -120,19 +122,21 @@ pub fn reads(transaction: &Transaction) -> Vec<Range> {
     ranges
 }
 
-/// The memory that the results of these reads need.
+/// Estimates the memory for the results of `reads`, and rejects reads that cover too many keys. If
+/// `is_remote`, the results come from another node, so their keys and values count too.
 pub fn response_memory(
     reads: &[Range],
     store: &Store,
     is_remote: bool,
 ) -> Result<usize, TooExpensive> {
     let key_count: usize = reads.iter().map(|range| store.keys_read(range)).sum();
-    // Only the cost of this read is used, as the cost of one scan of the whole store.
+    // This read is never executed. Its key count measures one scan of the whole store at a past
+    // revision.
     let full_scan = Range {
         revision: 1,
         ..Range::of(Keys::all())
     };
-    if key_count > TRANSACTION_KEYS && key_count > 2 * store.keys_read(&full_scan) {
+    if key_count > MAX_KEYS_READ && key_count > 2 * store.keys_read(&full_scan) {
         let message = "this transaction would scan the store more than twice. Nothing was done; \
                    set limits on its reads";
         return Err(TooExpensive(message.into()));
@@ -140,7 +144,7 @@ pub fn response_memory(
     let mut bytes = KEY_BYTES * key_count;
     if is_remote {
         let mut lengths = reads.iter().flat_map(|range| store.lengths_read(range));
-        bytes += lengths.by_ref().take(COUNTED_KEYS).sum::<usize>();
+        bytes += lengths.by_ref().take(MAX_MEASURED_KEYS).sum::<usize>();
         // Counting more keys would block the Raft event loop, which runs on this thread. If any are
         // left, assume that the response needs the whole outbound budget.
         if lengths.next().is_some() {
@@ -175,7 +179,8 @@ fn larger_branch(transaction: &Transaction, size: &impl Fn(&Operation) -> usize)
     sum(&transaction.success).max(sum(&transaction.failure))
 }
 
-/// The sum over all comparisons, at any depth.
+/// Sums `size` over the keys of every comparison, including those of nested transactions in both
+/// branches.
 fn compared(transaction: &Transaction, size: &impl Fn(&Keys) -> usize) -> usize {
     let operations = transaction.success.iter().chain(&transaction.failure);
     let nested = operations.map(|operation| match operation {
@@ -224,7 +229,8 @@ mod tests {
             let inner = in_both_branches(Operation::Range(range.clone()), times);
             check_work(&in_both_branches(Operation::Transaction(inner), 1), &store).is_ok()
         };
-        // The store has 1,024 keys, so 128 full scans are exactly the limit.
+        // The store has 1,024 keys, so 128 full scans are exactly `WRITE_READ_KEYS`. A plain read
+        // stops after one key, so it may be repeated more often than that.
         assert!(passes(&first, 129));
         for range in [
             Range::of(Keys::all()),
@@ -260,7 +266,7 @@ mod tests {
         let nested = |times| in_both_branches(Operation::Transaction(inner.clone()), times);
         assert!(compares_intervals(&nested(1)) && !compares_intervals(&nested(0)));
         // 4 transactions in each of 2 branches, with 128 comparisons of 1,024 keys each, are
-        // exactly the limit.
+        // exactly `WRITE_COMPARED_KEYS`.
         assert!(check_work(&nested(4), &store).is_ok());
         assert!(check_work(&nested(5), &store).is_err());
     }
@@ -268,7 +274,7 @@ mod tests {
     #[test]
     fn response_size_is_checked_against_actual_data() {
         let store = store();
-        let bytes = 1_024 * (100 + NUMBERS_BYTES);
+        let bytes = 1_024 * (100 + KEY_METADATA_BYTES);
         let delete = |previous| {
             in_both_branches(
                 Operation::Delete {
@@ -317,7 +323,7 @@ mod tests {
             assert_eq!(bytes(false), Ok(keys * KEY_BYTES));
             assert_eq!(bytes(true), Ok(keys * (KEY_BYTES + 100)));
         }
-        // 1,000 reads of 1,000 keys stay below `TRANSACTION_KEYS`, but 1,100 reads do not.
+        // 1,000 reads of 1,000 keys stay below `MAX_KEYS_READ`, but 1,100 reads do not.
         assert!(response_memory(&vec![all.clone(); 1_000], &store, true).is_ok());
         assert!(response_memory(&vec![all; 1_100], &store, false).is_err());
     }

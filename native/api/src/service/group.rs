@@ -35,7 +35,7 @@ pub use settings::{pre_write_error, settings_too_large};
 pub use status::unresponsive;
 
 use super::local_node::LocalNode;
-use crate::limits::WRITES_BYTES;
+use crate::limits::LARGE_WRITES_BYTES;
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::leadership::LeadershipReceiver;
 use raftwerk_channels::metrics::Metrics;
@@ -59,9 +59,11 @@ pub(crate) struct GroupHandle {
     pub leader: LeadershipReceiver,
     /// The local replica. If there is none, every request is forwarded.
     replica: Option<ReplicaHandle>,
-    /// The log index of the last forwarded write that this node has acknowledged.
-    acknowledged: AtomicU64,
-    /// Limits large writes from this node's clients. Their timeouts start once they are admitted.
+    /// The log index of the last write that this node forwarded and then acknowledged to a client.
+    /// A stale read first waits briefly for the local replica to reach this index.
+    last_acknowledged_index: AtomicU64,
+    /// Limits the bytes of large writes that this node's clients have in flight. A write's timeout
+    /// starts only once it fits within this budget.
     large_writes: Budget,
 }
 
@@ -69,16 +71,21 @@ pub(crate) struct GroupHandle {
 pub struct RangeScope {
     pub name: String,
     keys: Keys,
+    /// The number of the range's Raft group.
     number: u32,
+    /// The group replaces one that lost its quorum.
     was_recovered: bool,
-    /// Watch events up to this revision need no further read of `main`: the users and roles were
-    /// updated after the range had reached it.
+    /// Before a watch sends events, a read of `main` brings the users and roles up to date. The
+    /// last such read started after the range had reached this revision, so events up to this
+    /// revision need no further read.
     confirmed_revision: AtomicU64,
-    /// Held during that read of `main`, so that concurrent watches share one read.
-    confirming: Mutex<()>,
-    /// The token secret when the range was last notified that authentication is enabled. Enabling
-    /// it again generates a new secret, and so requires a new notice.
-    announced: Mutex<Option<Secret>>,
+    /// Held while a watch reads `main` to update the users and roles, so that concurrent watches
+    /// share one read.
+    confirmation_lock: Mutex<()>,
+    /// The token secret at the time when this node last told the range that authentication is
+    /// enabled. Disabling and enabling authentication generates a new secret, which shows that the
+    /// range must be told again.
+    announced_secret: Mutex<Option<Secret>>,
     main: Arc<GroupHandle>,
 }
 
@@ -105,8 +112,8 @@ impl GroupHandle {
             range: None,
             leader,
             replica: Some(replica),
-            acknowledged: AtomicU64::new(0),
-            large_writes: Budget::new(WRITES_BYTES),
+            last_acknowledged_index: AtomicU64::new(0),
+            large_writes: Budget::new(LARGE_WRITES_BYTES),
         }
     }
 
@@ -124,8 +131,8 @@ impl GroupHandle {
                 number: range.group,
                 was_recovered: range.recoveries > 0,
                 confirmed_revision: AtomicU64::new(0),
-                confirming: Mutex::new(()),
-                announced: Mutex::new(None),
+                confirmation_lock: Mutex::new(()),
+                announced_secret: Mutex::new(None),
                 main: Arc::clone(main),
             }),
             leader: main.node.peers.groups.get(range.group).leader.subscribe(),
@@ -136,8 +143,8 @@ impl GroupHandle {
                 metrics: Arc::clone(&local.metrics),
                 stopped: Some(local.stopped.clone()),
             }),
-            acknowledged: AtomicU64::new(0),
-            large_writes: Budget::new(WRITES_BYTES),
+            last_acknowledged_index: AtomicU64::new(0),
+            large_writes: Budget::new(LARGE_WRITES_BYTES),
         }
     }
 
@@ -148,6 +155,7 @@ impl GroupHandle {
 
     /// Whether this handle was created for the range's current bounds.
     pub fn has_bounds_of(&self, range: &KeyRange) -> bool {
+        // In a `KeyRange`, an empty `to` means that the range has no upper bound.
         let (from, to) = match self.range.as_ref().map(|range| &range.keys) {
             Some(Keys::Between(from, to)) => (from, &to[..]),
             Some(Keys::From(from)) => (from, &[][..]),

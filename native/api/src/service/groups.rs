@@ -16,9 +16,11 @@ use raftwerk_wire::ranges::{HEADER_RANGE, KeyRange, MAIN, RangeMap};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Marks a range that a node selected. A client that selects a range sees its whole store, including
-/// keys outside its bounds, which routed requests must not see. Between nodes, the value is the range
-/// map's generation.
+/// Present if a node chose the request's range from its keys, and absent if the client named the
+/// range. The difference matters because a range's store may hold keys outside the range's bounds:
+/// only a client that names the range sees those.
+///
+/// Between nodes, the header's value is the generation (version) of the sender's range map.
 pub const HEADER_ROUTED: &str = "raftwerk-routed";
 
 /// Marks a request as routed to `range` by a node.
@@ -114,7 +116,7 @@ impl GroupRouter {
             .filter(|_| is_serving || forwarded);
         let key = (range.group, replica.is_some());
         let mut cache = self.ranges.lock().unwrap_or_else(PoisonError::into_inner);
-        // A cached handle is outdated once the range's bounds or its local replica have changed.
+        // Reuse the cached handle, unless the range's bounds or its local replica have changed.
         if let Some(cached) = cache.get(&key)
             && cached.has_bounds_of(range)
             && replica
@@ -129,6 +131,7 @@ impl GroupRouter {
             replica.as_deref(),
         ));
         let settings = self.node.settings();
+        // Forget the groups that were removed for good.
         cache.retain(|(group, _), _| !settings.ranges.is_retired(*group));
         cache.insert(key, Arc::clone(&created));
         created
@@ -189,8 +192,8 @@ impl GroupRouter {
         };
         match map.route(&keys) {
             Ok(None) => Ok(Arc::clone(&self.main)),
-            // `main` does not own the keys. A forwarded request must not be passed on again, so its
-            // sender has to reroute it.
+            // `main` does not own all the keys. A forwarded request must not be passed on again, so
+            // its sender has to reroute it.
             _ if forwarded => Err(old_map()),
             Ok(Some(range)) => Ok(self.for_range(range, /* forwarded */ false)),
             Err((first, second)) => Err(across_ranges(first, second)),
@@ -232,8 +235,9 @@ impl Context<'_> {
             .groups
             .named(name.as_bytes(), /* forwarded */ false)
             .await?;
-        // `main` rejects a routed read of an interval that overlaps a range, which this interval
-        // may do. So read `main` as if the client had selected it.
+        // The interval being read may span `main` and ranges. `main` would reject it as misrouted,
+        // unless the client selected `main`. So pretend that the client did, which returns the keys
+        // that `main` has.
         let is_main = group.range.is_none();
         Ok((
             group,
@@ -256,8 +260,11 @@ impl Context<'_> {
         is_unchanged.then_some(()).ok_or_else(old_map)
     }
 
-    /// The names of the groups whose results a list or watch of `keys` has to merge, with `main`
-    /// first if it is among them. Empty if the request stays in its current group.
+    /// The names of the groups that own some of `keys`, with `main` first if it is among them. A
+    /// list or watch of these keys has to merge the results of those groups.
+    ///
+    /// The list is empty if there is nothing to merge: the request is bound to one group, was
+    /// forwarded, or concerns only `main`.
     pub async fn groups_to_merge(
         &self,
         keys: &Keys,
@@ -276,8 +283,9 @@ impl Context<'_> {
         if self.is_selected() || self.origin.forwarded || owners() == [MAIN] {
             return Ok(Vec::new());
         }
-        // If `main` owns some of the keys, a range that this node does not know yet may have taken
-        // them. A linearizable request must not miss that range, so it updates the range map.
+        // By this node's range map, `main` owns some of the keys. But a new range, which the map
+        // does not show yet, may have taken them. A linearizable request must not miss that range,
+        // so update the map first.
         if linearizable && owners()[0] == MAIN {
             self.groups.main.fetch_latest_settings().await?;
         }

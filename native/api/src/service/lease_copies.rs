@@ -1,14 +1,18 @@
-//! Renews and revokes leases that key migrations have copied to other groups.
+//! Renews and revokes *shared* leases. When leased keys migrate to another group, that group gets a
+//! copy of the lease, so one lease can have copies in several groups.
 //!
-//! The lease log in `main` (`raftwerk_kv::LeaseLog`) decides whether such a lease is alive. The copies are
-//! visited to check permissions and to delete their keys before the response. A lease that has lost a copy
-//! cannot be renewed. Its other copies expire by TTL, because its holder may rely on their keys until then.
-//! While a member is too old for the lease log, every copy is updated directly.
+//! The *lease log* (`raftwerk_kv::LeaseLog`) is a table in the store of `main` that records the
+//! renewals and the end of each shared lease. It decides whether the lease is alive. A request
+//! visits the copies only to check permissions, and to delete their keys before the response. While
+//! a member runs a version without the lease log, every copy is updated directly.
 //!
-//! A user without the `root` role needs permission for the keys of every copy, so each copy's leader has to
-//! respond. Attachments and revocations are ordered across groups by a [`LeaseTicket`].
+//! A lease that has lost a copy cannot be renewed. Its other copies expire by TTL, because its
+//! holder may rely on their keys until then.
 //!
-//! Each function fails with `old_map` if a migration interferes. The caller may then retry.
+//! A user without the `root` role needs permission for the keys of every copy, so each copy's
+//! leader has to respond. A [`LeaseTicket`] orders attachments and revocations across groups.
+//!
+//! If a migration interferes, these functions fail with `old_map`, and the service retries.
 
 use super::group::{GroupHandle, RequestContext, Served, pre_write_error};
 use super::groups::{GroupRouter, old_map};
@@ -29,7 +33,7 @@ use tokio::time::timeout;
 /// The timeout for each copy during a renewal, which must finish well within the shortest TTL.
 const RENEWAL_SCOPE: SearchScope = SearchScope::Within(Duration::from_millis(500));
 /// The timeout for each copy when root revokes a lease.
-const ROOT_SCOPE: SearchScope = SearchScope::Within(Duration::from_secs(2));
+const ROOT_REVOCATION_SCOPE: SearchScope = SearchScope::Within(Duration::from_secs(2));
 
 const KEYS_REMAIN: &str =
     "the lease has ended, but its keys may remain until their range is available";
@@ -38,7 +42,8 @@ const KEYS_REMAIN: &str =
 #[derive(Clone, Copy)]
 enum SearchScope {
     All,
-    /// The copies that respond within this timeout. If permissions apply, all copies.
+    /// The copies that respond within this timeout. For a caller other than root this acts like
+    /// `All`, because its permission for every copy must be checked.
     Within(Duration),
 }
 
@@ -49,11 +54,14 @@ pub struct Revoked {
 }
 
 impl GroupRouter {
-    /// Prepares a write whose leases may have copies in other groups. For each such lease, this
-    /// checks that the caller may write the keys of every copy, and reserves the lease in `group`.
+    /// Prepares a write that attaches keys to leases, which may have copies in other groups. For
+    /// each lease with copies, this checks that the caller may write the keys of every copy. It
+    /// also makes a reservation at the leader of `group`, which another user's concurrent change of
+    /// the lease cancels.
     ///
-    /// Returns the ticket that the write must carry to prove its reservations, or `None` if the
-    /// write has no leases, authentication is disabled or the cluster never had ranges.
+    /// Returns the ticket that the write must carry, so that the leader can verify those
+    /// reservations. Returns `None` if the write has no leases, authentication is disabled or the
+    /// cluster never had ranges.
     pub async fn prepare_lease_ticket(
         &self,
         group: &GroupHandle,
@@ -83,12 +91,14 @@ impl GroupRouter {
         )))
     }
 
-    /// Prepares attaching a key to a lease that has copies in several groups.
+    /// Prepares attaching a key to a lease that has copies in several groups. Returns the leader
+    /// term in which the resulting reservation is valid.
     ///
-    /// This reserves the lease at the leader of `group`, and then cancels other users' reservations
-    /// in `main` and, unless the caller is root, at each copy. A concurrent revocation does the
-    /// same in the other direction, so the two cannot both succeed without seeing each other.
-    /// Returns the leader term in which the reservation is valid.
+    /// Another user may be revoking the lease at the same time, and must not delete the new key
+    /// without permission. So each request first reserves the lease at the leader that will get its
+    /// write: `group` for an attachment, and `main` for a revocation. It then cancels other users'
+    /// reservations at the other leaders. A write fails if its reservation was cancelled, so the
+    /// two requests cannot both succeed without seeing each other.
     async fn prepare_attachment(
         &self,
         group: &GroupHandle,
@@ -107,8 +117,8 @@ impl GroupRouter {
         if !is_root {
             self.check_all_copies(group, ticket, id).await?;
         }
-        // A revocation reserves the lease in `main`. Cancel that reservation, and then look for a
-        // revocation that has already been written.
+        // Cancel the reservation of any revocation that is in progress in `main`. Then look for a
+        // revocation that `main` has already recorded in its log of shared leases.
         run_ticket_step(&self.main, &ticket.with_step(TicketStep::Check), id).await?;
         let main = self.main.linearizable_store().await?;
         if let Some(lease) = reserved.result.and_then(|lease| lease.shared())
@@ -184,8 +194,11 @@ impl GroupRouter {
         Box::pin(self.has_copies(group, id)).await
     }
 
-    /// Renews a shared lease, one that key migrations have copied to several groups. The lease log in
-    /// `main` decides whether it is alive. Returns false if it has ended or lost a copy.
+    /// Renews a lease that key migrations have copied to several groups. Returns false if the lease
+    /// has ended or lost a copy.
+    ///
+    /// The renewal is recorded in the lease log, a table in `main` that decides for all copies
+    /// whether the lease is alive.
     pub async fn renew_copies(
         &self,
         group: &GroupHandle,
@@ -199,11 +212,12 @@ impl GroupRouter {
         // If no copy was found, the lease has just ended. `old_map` causes a retry, which reports
         // that.
         let lease = search.lease().ok_or_else(old_map)?;
-        // A gap means that a group which should have a copy of the lease has none.
+        // A gap in the search is a group that should have a copy of the lease, but has none.
         //
-        // During an upgrade, `main` may refuse to log a copy's expiry, and that copy's group then
-        // revokes it directly. So until the lease appears in the lease log, also renew each copy. A
-        // copy that is being revoked then shows up as a gap.
+        // During an upgrade, `main` may be unable to record a copy's expiry in its lease log. The
+        // copy's group then revokes the copy by itself, and `main` never learns of it. So until the
+        // lease appears in the lease log, also renew each copy directly. A copy that is being
+        // revoked then shows up as a gap.
         if !search.has_gap() && !Box::pin(self.is_in_lease_log(lease)).await {
             let renewal = self.search(
                 group,
@@ -232,7 +246,8 @@ impl GroupRouter {
                             SearchScope::All,
                         )
                         .await?;
-                    // The target of a migration may have responded before it activated its copy.
+                    // A migration's target group may have responded before its new copy became
+                    // active. That copy was not renewed, so retry.
                     if search.awaits_activation(&map) {
                         return Err(old_map());
                     }
@@ -273,7 +288,7 @@ impl GroupRouter {
         if self.has_copies(group, id).await? {
             return Box::pin(self.revoke_copies(group, origin.caller, id)).await;
         }
-        let (existed, revoked) = write(group, origin, &revocation(id)).await?;
+        let (existed, revoked) = write_revocation(group, origin, &revoke_command(id)).await?;
         Ok(existed.then_some(revoked))
     }
 
@@ -289,7 +304,8 @@ impl GroupRouter {
             let (search, map) = self
                 .search(group, as_user(caller), ReadQuery::LeaseToChange(id), scope)
                 .await?;
-            // Migrating keys are read-only, so they could not be deleted before the response.
+            // Keys are read-only while they migrate, so they could not be deleted before the
+            // response. Retry after the migration.
             if search.overlaps_migration(&map) {
                 return Err(old_map());
             }
@@ -299,17 +315,22 @@ impl GroupRouter {
         // who may delete any key, can skip such a group.
         let is_root = self.node.is_root(caller);
         let (mut search, mut map) = find(if is_root {
-            ROOT_SCOPE
+            ROOT_REVOCATION_SCOPE
         } else {
             SearchScope::All
         })
         .await?;
         let lease = search.lease().ok_or_else(old_map)?;
         let release_entry = shared_lease_entry(LeaseStep::Release, lease);
+        // The writes below ignore alarms, so that no alarm stops the revocation halfway. Check for
+        // alarms now, while nothing has changed.
         group.check_alarms(&release_entry).await?;
-        // Record the revocation in the lease log in `main`. A user other than root needs a ticket,
-        // which ensures that no key is attached between the permission check and the revocation.
-        // The result is `None` if a member is too old for the lease log.
+        // Record the revocation in `main`, whose lease log decides whether the lease is alive.
+        // `was_alive` is `None` if a member's version is too old for the lease log.
+        //
+        // A user other than root may delete only some keys, so no key may be attached between the
+        // permission check and the revocation. That user therefore reserves the lease with a ticket
+        // and checks the copies again. A concurrent attachment cancels the reservation.
         let was_alive = if is_root {
             self.write_lease_log(caller, LeaseStep::Revoke, lease)
                 .await?
@@ -332,12 +353,12 @@ impl GroupRouter {
         }
         // A member is too old for the lease log, so delete every copy directly.
         (search, map) = find(SearchScope::All).await?;
-        Box::pin(self.release_copies(&search, &map, caller, lease)).await
+        Box::pin(self.revoke_without_lease_log(&search, &map, caller, lease)).await
     }
 
-    /// Deletes the copies of a lease that the lease log has ended, by writing `release_entry` in
-    /// each group. The groups would also delete them on reading the lease log, but the keys should
-    /// be gone before the response.
+    /// Deletes the copies of a lease whose end `main` has recorded, by writing `release_entry` in
+    /// each group. Each group would eventually learn of the end from `main` and delete its copy,
+    /// but the keys should be gone before the client gets its response.
     async fn delete_ended_copies(
         &self,
         search: &CopySearch,
@@ -355,7 +376,7 @@ impl GroupRouter {
             .await
             {
                 Ok(applied) => revocation_result(&applied),
-                // The group deletes its copy when it next reads the lease log.
+                // The group will delete its copy once it learns of the end from `main`.
                 Err(_) => Err(ApiError::new(ErrorKind::OutcomeUnknown, KEYS_REMAIN)),
             };
             group.catch_up().await;
@@ -364,10 +385,10 @@ impl GroupRouter {
         Ok(revoked)
     }
 
-    /// Revokes a lease while a member is too old for the lease log, by deleting each copy with the
-    /// caller's permissions. Afterwards this tries the lease log again, in case that member has
-    /// been upgraded meanwhile.
-    async fn release_copies(
+    /// Revokes a shared lease while a member is too old for the lease log, in which `main` normally
+    /// records the end. This deletes each copy with the caller's permissions. Afterwards it tries
+    /// the lease log again, in case that member has been upgraded meanwhile.
+    async fn revoke_without_lease_log(
         &self,
         search: &CopySearch,
         map: &RangeMap,
@@ -380,6 +401,7 @@ impl GroupRouter {
             let group = self.group_by_number(map, *number);
             match Box::pin(self.release_copy(&group, caller, lease)).await {
                 Ok(released) => last_released = Some(released),
+                // No copy has been deleted yet, so the error can be returned as it is.
                 Err(error) if last_released.is_none() => return Err(error),
                 Err(error) => return Err(partly_revoked(&error)),
             }
@@ -402,6 +424,8 @@ impl GroupRouter {
         let was_alive = log_revocation
             .await
             .map_err(|error| partly_revoked(&error))?;
+        // Without the lease log, the lease counts as alive if the client's group still had its
+        // copy.
         Ok(was_alive.unwrap_or(existed).then_some(revoked))
     }
 
@@ -412,8 +436,8 @@ impl GroupRouter {
         caller: &Caller,
         lease: SharedLease,
     ) -> Result<(bool, Revoked), ApiError> {
-        // An older leader cannot check a user's permission for the keys of a lease, and accepts a
-        // release only from a node.
+        // A leader whose feature level is below `LEASE_GUARD_LEVEL` cannot check a user's
+        // permission for the keys of a lease. It accepts this command only on behalf of a node.
         let leader = group.leader.borrow().leader;
         let level = leader.and_then(|leader| self.node.peers.levels.of(leader));
         let origin = match level {
@@ -424,20 +448,22 @@ impl GroupRouter {
             step: LeaseStep::Release,
             leases: vec![lease],
         };
-        match write(group, origin, &release).await {
-            // A member of the group cannot read a release, so use a plain revocation.
+        match write_revocation(group, origin, &release).await {
+            // A member of the group is too old for the `Release` command, so use a plain
+            // revocation.
             Err(error) if error.kind() == ErrorKind::TooOld => {
-                write(group, origin, &revocation(lease.id)).await
+                write_revocation(group, origin, &revoke_command(lease.id)).await
             }
             result => result,
         }
     }
 
-    /// Records a renewal or revocation in the lease log, which `main` keeps for leases with copies
-    /// in several groups. Returns whether the lease was alive, or `None` if a member is too old.
+    /// Records a renewal or revocation in the lease log, the table in `main` that decides whether a
+    /// lease with copies in several groups is alive. Returns whether the lease was alive, or `None`
+    /// if a member's version is too old for the lease log.
     ///
-    /// The caller's permissions have been checked, but an anonymous one is rejected if authentication
-    /// has been enabled since.
+    /// The caller's permissions must have been checked already. `caller` serves only to reject an
+    /// anonymous request if authentication has been enabled since that check.
     async fn write_lease_log(
         &self,
         caller: &Caller,
@@ -445,7 +471,7 @@ impl GroupRouter {
         lease: SharedLease,
     ) -> Result<Option<bool>, ApiError> {
         let entry = shared_lease_entry(step, lease);
-        log_result(Box::pin(self.main.write_despite_alarms(as_user(caller), entry)).await)
+        lease_log_result(Box::pin(self.main.write_despite_alarms(as_user(caller), entry)).await)
     }
 
     /// Records a revocation like [`GroupRouter::write_lease_log`], but fails if a concurrent request has
@@ -467,17 +493,20 @@ impl GroupRouter {
         let write = self
             .main
             .write_command(origin, &command, entry, TrafficClass::Small);
-        log_result(write.await)
+        lease_log_result(write.await)
     }
 
+    /// Whether the lease log has a record of the lease, according to a stale read of `main`.
     async fn is_in_lease_log(&self, lease: SharedLease) -> bool {
         let main = self.main.try_stale_store().await;
         main.is_some_and(|main| main.lease_log().is_some_and(|log| log.contains(lease)))
     }
 
+    /// Whether key migrations have copied the lease to other groups, according to the leader of
+    /// `group`.
     async fn has_copies(&self, group: &GroupHandle, lease: i64) -> Result<bool, ApiError> {
-        // A cluster that never had ranges can only have got a shared lease from a restore, so the
-        // local store is enough to tell.
+        // In a cluster that never had ranges, a lease can be marked as having copies only if it
+        // came from a restored backup. No migration can be adding one, so a stale read is enough.
         if self.was_never_sharded() {
             let store = self.main.try_stale_store().await;
             return Ok(store.is_some_and(|store| store.shared_lease(lease).is_some()));
@@ -488,9 +517,9 @@ impl GroupRouter {
             .has_copies)
     }
 
-    /// Finds the copies of a lease, by sending `query` to the leader of `first` and then of each
-    /// group that a copy points to. Each leader checks the caller's permissions. Returns the
-    /// finished search, and the range map that it used.
+    /// Finds the copies of a lease. This sends `query` to the leader of `first`. Each copy points
+    /// to other groups that have one, whose leaders are queried in turn. Each leader checks the
+    /// caller's permissions. Returns the finished search, and the range map that it used.
     async fn search(
         &self,
         first: &GroupHandle,
@@ -501,6 +530,7 @@ impl GroupRouter {
         self.main.fetch_latest_settings().await?;
         let map = self.node.settings().ranges.clone();
         let origin = RequestContext {
+            // The settings were fetched just above.
             skips_settings_sync: true,
             ..origin
         };
@@ -567,8 +597,9 @@ fn new_ticket(user: &Caller) -> LeaseTicket {
     }
 }
 
-/// Executes the ticket's current step for lease `id` at the leader of `group`. This checks no key
-/// permissions, because in `main` the ID may belong to an unrelated lease.
+/// Executes the ticket's current step for lease `id` at the leader of `group`: reserves the lease,
+/// or cancels other users' reservations. This checks no key permissions, because in `main` the ID
+/// may belong to an unrelated lease.
 async fn run_ticket_step(
     group: &GroupHandle,
     ticket: &LeaseTicket,
@@ -582,9 +613,9 @@ async fn run_ticket_step(
     Ok(Box::pin(read).await.map_err(pre_write_error)?.typed())
 }
 
-/// Interprets a write to the lease log: whether the lease was alive, or `None` if a member is too
-/// old for the log.
-fn log_result(applied: Result<AppliedWrite, ApiError>) -> Result<Option<bool>, ApiError> {
+/// Interprets the result of recording a renewal or revocation in `main`: whether the lease was
+/// alive, or `None` if a member's version is too old for such an entry.
+fn lease_log_result(applied: Result<AppliedWrite, ApiError>) -> Result<Option<bool>, ApiError> {
     match applied.map(|applied| applied.result) {
         Ok(CommandResult::Compared { succeeded, .. }) => Ok(Some(succeeded)),
         Ok(_) => Err(ApiError::unexpected_result()),
@@ -600,13 +631,14 @@ fn shared_lease_entry(step: LeaseStep, lease: SharedLease) -> Payload {
         .into()
 }
 
-fn revocation(lease: i64) -> Command {
+fn revoke_command(lease: i64) -> Command {
     let leases = vec![lease];
     Command::RevokeLeases { leases }
 }
 
-/// Writes a command that deletes a lease, if the caller may write its keys.
-async fn write(
+/// Writes a command that deletes a lease, if the caller may write the lease's keys. Also returns
+/// whether the group had the lease.
+async fn write_revocation(
     group: &GroupHandle,
     origin: RequestContext<'_>,
     command: &Command,
@@ -617,7 +649,8 @@ async fn write(
     )
 }
 
-/// The error once a copy has been deleted. It must not tell the client that nothing was done.
+/// The error for a revocation that fails after it has deleted some copies of the lease. Unlike
+/// `cause`, it must not tell the client that nothing was done.
 fn partly_revoked(cause: &ApiError) -> ApiError {
     let message = format!(
         "the lease may have been revoked in only some of its ranges ({}). It cannot be renewed, \
@@ -627,7 +660,7 @@ fn partly_revoked(cause: &ApiError) -> ApiError {
     ApiError::new(ErrorKind::OutcomeUnknown, message)
 }
 
-/// The result of a revocation, and whether the group had the lease.
+/// Whether the group had the lease, and the result of its revocation.
 fn revocation_result(applied: &AppliedWrite) -> Result<(bool, Revoked), ApiError> {
     let CommandResult::LeasesRevoked { count, revision } = applied.result else {
         return Err(ApiError::unexpected_result());

@@ -10,7 +10,8 @@ use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::access::PermissionType;
 
-/// Restarts the TTL of a lease. The reply has the lease, unless it has expired, was revoked or has lost a copy.
+/// Restarts the TTL of a lease. The reply is `None` if the lease has expired or was revoked, or if
+/// it was copied to several groups and one of those copies is gone.
 pub struct RenewLease(pub i64);
 
 impl Operation for RenewLease {
@@ -19,13 +20,15 @@ impl Operation for RenewLease {
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let group = cx.groups.group_for_lease(cx.group, self.0).await;
         let renew_copies = || Box::pin(cx.groups.renew_copies(&group, cx.origin.caller, self.0));
-        // Key migrations can copy a lease to other groups. If it may have such copies, renew them
-        // first. `is_alive` is the result, or `None` if they were not renewed yet.
+        // When leased keys migrate to another group, that group gets a copy of the lease. Such a
+        // lease is first renewed for all its copies. `is_alive` says whether that succeeded, and is
+        // `None` if no copies are known.
         let is_alive = match cx.groups.may_have_copies(&group, self.0).await? {
             true => Some(renew_copies().await?),
             false => None,
         };
-        // A rejected renewal must not restart the TTL, or retries would keep the keys forever.
+        // Now renew the lease in this group. If renewing the copies has failed, only look the lease
+        // up: restarting its TTL would let the client's retries keep the keys forever.
         let query = match is_alive {
             Some(false) => ReadQuery::LeaseToChange(self.0),
             _ => ReadQuery::KeepAlive(self.0),
@@ -33,16 +36,19 @@ impl Operation for RenewLease {
         let renewal = group.read_checked(cx.origin, Some(ReadPath::Leader), query);
         let mut renewed: Self::Reply = renewal.await?.typed();
         match &renewed.result {
+            // A lease with copies counts as renewed only if `renew_copies` succeeds.
             Some(lease) if is_alive.is_some() || lease.copies.is_some() => {
                 let is_alive = match is_alive {
                     Some(known) => known,
+                    // The leader knows of copies that the check above missed.
                     None => renew_copies().await?,
                 };
                 if !is_alive {
                     renewed.result = None;
                 }
             }
-            // A client that learns of the expiry must not find the keys at this node afterwards.
+            // The leader, on another node, reports that the lease is gone. Wait until the local
+            // replica has deleted the keys too, so that the client cannot still read them here.
             None if group.has_local_replica() && renewed.node != group.node.id => {
                 group.barrier(cx.origin).await?
             }
@@ -60,7 +66,7 @@ impl Operation for RevokeLease {
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let group = cx.groups.group_for_lease(cx.group, self.0).await;
-        group.node.authorize(cx.origin.caller, |_| Ok(()))?;
+        group.node.check_authenticated(cx.origin.caller)?;
         cx.groups.revoke_lease(&group, cx.origin, self.0).await
     }
 }
@@ -69,7 +75,7 @@ impl Operation for RevokeLease {
 pub struct LeaseKeys(pub i64);
 
 impl Operation for LeaseKeys {
-    /// The copy, and the size of that list.
+    /// The copy of the store, and the memory in bytes that the list of keys needs.
     type Reply = (Store, usize);
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
@@ -116,7 +122,7 @@ impl Operation for LeaseIds {
     }
 
     fn response_bytes(store: &Store) -> usize {
-        /// An ID and its encoding.
+        /// The memory for one lease ID, both as a number and encoded in the response.
         const LEASE_BYTES: usize = 24;
         LEASE_BYTES * store.leases().count()
     }

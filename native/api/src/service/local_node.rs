@@ -46,26 +46,30 @@ pub struct LocalNode {
     pub handle: Arc<NodeHandle>,
     /// Request statistics since the last metrics sample.
     pub activity: Arc<Activity>,
+    /// How far the node's shutdown has progressed.
     pub phases: ShutdownPhases,
+    /// `--watch-progress-notify-interval`, unless it is unset or 0.
     pub watch_progress_ms: Option<u64>,
     /// The result of the last health check.
     pub problems: watch::Sender<Vec<HealthProblem>>,
-    /// The latest result of each background check.
+    /// The problems that each background check last found, by the name of the check.
     findings: watch::Sender<BTreeMap<&'static str, Vec<HealthProblem>>>,
     /// `--data`.
     pub data: PathBuf,
     /// `--expect` is given, so the cluster adds and removes members by itself.
     pub autoscales: bool,
-    /// How long range replicas may rely on the range map after the leader of `main` confirms it.
+    /// How long this node may serve its ranges after the leader of `main` last confirmed that the
+    /// node's range map is current.
     pub confirmed_for: Span,
-    /// The readiness conditions that apply only after a start.
+    /// The conditions that a node has to meet once after its start, before it reports itself ready.
     pub startup: Startup,
-    /// The comparisons that this node's replicas have failed.
+    /// The replicas on this node whose data was found to differ from that of other replicas.
     pub local_divergences: LocalDivergences,
+    /// The store size above which a write raises the NOSPACE alarm.
     pub quota_bytes: Option<u64>,
     /// `--memory-bytes`.
     pub memory_bytes: Option<u64>,
-    /// The limit in effect, which follows the cgroup by default.
+    /// The memory limit in effect. Without `--memory-bytes`, it is derived from the cgroup's limit.
     pub memory_limit: watch::Sender<Option<u64>>,
     pub memory_full: AtomicBool,
     /// The security warning if other machines can reach this node. Index 0 applies while
@@ -116,7 +120,8 @@ impl LocalNode {
         self.memory_full.load(Relaxed)
     }
 
-    /// Replaces the problems that a background check has found. They concern this node by default.
+    /// Replaces the problems that the background check named `check` has found. A problem that
+    /// names no node is attributed to this one.
     pub fn set_findings(&self, check: &'static str, mut problems: Vec<HealthProblem>) {
         for problem in &mut problems {
             problem.node.get_or_insert(self.id);
@@ -135,12 +140,16 @@ impl LocalNode {
         if node == self.id {
             Some(self.own_url.clone())
         } else {
-            self.peers.links.url(node).or_else(|| self.added_at(node))
+            self.peers
+                .links
+                .url(node)
+                .or_else(|| self.url_when_added(node))
         }
     }
 
-    /// The URL with which a current member was added.
-    fn added_at(&self, member: u64) -> Option<PeerUrl> {
+    /// The URL that was given when `member` was added, if it is still a member. The URL uses TLS
+    /// whenever this node does.
+    fn url_when_added(&self, member: u64) -> Option<PeerUrl> {
         let mut url = PeerUrl::parse(self.settings().member_urls.get(&member)?).ok()?;
         url.tls |= self.own_url.tls;
         let members = self.peers.roster.members()?;
@@ -172,7 +181,8 @@ impl LocalNode {
             .channel(node, |other| self.address(other).is_some())
     }
 
-    /// Adds the URLs of the members, and whether they are connected.
+    /// Fills in each member's URL, feature level (which identifies its version) and connection
+    /// state.
     pub fn add_peer_status(&self, members: &mut [MemberStatus]) {
         for member in members {
             member.url = self.url(member.id).unwrap_or_default();
@@ -192,10 +202,11 @@ impl LocalNode {
         self.exposure_warning[usize::from(self.settings().access.enabled)].clone()
     }
 
-    /// Checks that this node is admitted to its cluster.
+    /// Checks that the cluster has accepted this node as a member, so that it may serve requests.
     ///
     /// # Errors
-    /// The reason that it is not. A forwarded request gets 421 instead, so its sender tries another node.
+    /// The reason why the node is not admitted. A `forwarded` request gets `not_leader` instead,
+    /// which makes its sender try another node.
     pub fn check_admitted(&self, forwarded: bool) -> Result<(), ApiError> {
         match self.peers.records.not_admitted() {
             None => Ok(()),
@@ -210,12 +221,13 @@ impl LocalNode {
         self.local_settings.get()
     }
 
-    /// The recent reports from range leaders.
+    /// The recent status reports that the leaders of the ranges have sent.
     pub fn reports(&self) -> Vec<LeaderReport> {
         self.handle.view().reports.clone()
     }
 
-    /// Checks a caller's current permissions.
+    /// Runs `check` on the caller's permissions, according to this node's copy of the users and
+    /// roles. Always passes while authentication is disabled.
     pub fn authorize(
         &self,
         caller: &Caller,
@@ -225,6 +237,12 @@ impl LocalNode {
             return Ok(());
         }
         check(self.settings().access.permissions(caller)?)
+    }
+
+    /// Fails if authentication is enabled and the caller is not a valid user. This requires no
+    /// particular permission.
+    pub fn check_authenticated(&self, caller: &Caller) -> Result<(), AccessError> {
+        self.authorize(caller, |_| Ok(()))
     }
 
     /// Whether a caller has all permissions, as everybody does while authentication is disabled.

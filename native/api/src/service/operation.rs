@@ -37,19 +37,20 @@ impl Requester for Internal<'_> {
     }
 }
 
-/// Users and roles are stored in the Raft group `main`, and this node's copy may be outdated. This
-/// says how an operation verifies that the copy was current.
+/// How an operation verifies that the caller was identified by current users and roles. Those are
+/// stored in the Raft group `main`, and this node's copy may be outdated.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Confirmation {
-    /// A linearizable read of `main` precedes the operation.
+    /// A linearizable read of `main` updates the copy before the operation runs.
     Before,
-    /// The operation is a linearizable read. In `main` that is enough, and in a range a read of
-    /// `main` follows it.
+    /// The operation is itself a linearizable read. If it runs in `main`, it also updates the copy.
+    /// If it runs in a range's group, a read of `main` follows.
     ByRead,
-    /// The operation is a write, which the leader of `main` rejects if the copy was outdated. In a
-    /// range, this acts like [`Confirmation::Before`].
+    /// The operation is a write, which the leader of `main` rejects if the copy was outdated. The
+    /// leader of a range cannot tell, so in a range this acts like [`Confirmation::Before`].
     ByCommit,
-    /// The operation must work without a leader, so it trusts the local copy.
+    /// The operation is a stale read. In `main` it must work without a leader, so it trusts the
+    /// copy. In a range, this acts like [`Confirmation::Before`].
     Never,
 }
 
@@ -79,8 +80,9 @@ pub(crate) trait Operation: Sync + Sized {
         Confirmation::Before
     }
 
-    /// Authorizes and executes the operation. It is retried after a permission error, `old_map`,
-    /// `not_leader` or `stale_settings`.
+    /// Authorizes and executes the operation. This may be called several times for one request: the
+    /// service retries if the error shows that the range map, the chosen replica, or the users and
+    /// roles may have been outdated.
     fn execute(
         &self,
         cx: &Context<'_>,

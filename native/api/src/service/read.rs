@@ -16,6 +16,7 @@ use std::marker::PhantomData;
 
 /// Reads one key.
 pub struct Get {
+    /// How the read is made linearizable, or `None` for a stale read.
     pub path: Option<ReadPath>,
     pub range: Range,
     pub range_check: RangeCheck,
@@ -51,6 +52,7 @@ impl Operation for Get {
 
 /// Takes a copy of the local store that holds all of these keys, if the caller may read them.
 pub struct Scan {
+    /// How the read is made linearizable, or `None` for a stale read.
     pub path: Option<ReadPath>,
     pub keys: Vec<Keys>,
     pub range_check: RangeCheck,
@@ -80,9 +82,11 @@ impl Operation for Scan {
                 .iter()
                 .try_for_each(|keys| permissions.keys(PermissionType::Read, keys))
         })?;
+        // The store knows which keys are migrating, or have migrated to another group.
         for keys in &self.keys {
             store.check_keys(keys).map_err(crate::http::txn::rejected)?;
         }
+        // The range map knows which keys belong to another range, even if they were never here.
         for keys in &self.keys {
             group.check_range(self.range_check, keys)?;
             if !self.is_probe {
@@ -93,7 +97,8 @@ impl Operation for Scan {
     }
 }
 
-/// Reads from the result of a [`Scan`] once there is memory. Large reads run in the background.
+/// Reads `range` from the store that a [`Scan`] returned, after reserving memory for the result.
+/// Large reads run on a background thread.
 pub async fn read_keys(
     store: Store,
     range: Range,
@@ -110,8 +115,8 @@ pub async fn read_keys(
             .await
             .map_err(|_| ApiError::stopping())?
     };
-    // Release the memory that the result does not need, because a lock call holds its reservation
-    // for as long as it waits.
+    // The reservation above was an upper bound. Release the excess now, because the request may
+    // live on for long: a call that waits for a lock keeps its reservation.
     response::shrink(
         found
             .as_ref()
@@ -131,7 +136,6 @@ pub fn count_keys(store: &Store, keys: &Keys) -> u64 {
 
 /// Takes a copy of the local store, for a request that returns no keys.
 pub struct CopyStore {
-    /// Whether the read is linearizable.
     pub linearizable: bool,
     /// The request needs no authentication.
     pub is_public: bool,
@@ -143,15 +147,15 @@ impl Operation for CopyStore {
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let path = cx.group.local_path(self.linearizable).await;
         let store = cx.group.copy(cx.origin, path).await?.result;
-        // The node may have learned only now that authentication is enabled.
+        // The read may have just shown this node that authentication is enabled.
         if !self.is_public {
-            cx.group.node.authorize(cx.origin.caller, |_| Ok(()))?;
+            cx.group.node.check_authenticated(cx.origin.caller)?;
         }
         Ok(store)
     }
 }
 
-/// A query whose result is a `T`.
+/// A read whose result is a `T`. It holds the query and how the read is made linearizable.
 pub struct Lookup<T>(Option<ReadPath>, ReadQuery, PhantomData<fn() -> T>);
 
 impl Lookup<()> {
@@ -184,7 +188,8 @@ impl Lookup<()> {
 }
 
 impl<T: FromResult> Lookup<T> {
-    /// Runs it once, as one part of a request that spans groups.
+    /// Runs the query in `group`, with permission checks but without the service's rerouting and
+    /// retries.
     pub async fn run_in(
         &self,
         group: &GroupHandle,

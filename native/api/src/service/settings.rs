@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// The pause between attempts to notify an unavailable range.
+/// The pause between attempts to tell an unavailable range that authentication is enabled.
 const NOTICE_RETRY: Duration = Duration::from_millis(100);
 
 /// Applies a function to the current settings. They stay unchanged if it fails.
@@ -61,20 +61,21 @@ impl Operation for ChangeAccess {
 impl GroupRouter {
     /// Waits until no node serves a range without knowing that authentication has been enabled.
     ///
-    /// This writes a notice to the log of each range. If a range is unavailable, it waits out
-    /// `confirmed_for` instead: a node stops serving ranges after that long without reading `main`,
-    /// and reading `main` tells it about the change.
+    /// This writes an entry to the log of each range, which tells the range's replicas. If a range
+    /// is unavailable, this waits for `confirmed_for` instead. A node that has not read `main` for
+    /// that long stops serving its ranges, and a node that has read `main` knows of the change.
     pub async fn announce_authentication(&self) {
-        // The margin allows for a slower clock at the other node.
-        let lifetime = self.node.confirmed_for.0 + self.node.confirmed_for.0 / 10;
-        // This node may not have applied the change yet. If it cannot catch up within `lifetime`,
-        // it has already waited long enough.
+        // After this many microseconds, every node knows or has stopped serving. The extra 10%
+        // allows for a slower clock at another node.
+        let max_wait = self.node.confirmed_for.0 + self.node.confirmed_for.0 / 10;
+        // This node may not have applied the change yet. If it cannot catch up within `max_wait`,
+        // the wait is over anyway.
         let sync = async {
             while self.main.sync_settings(RequestContext::NODE).await.is_err() {
                 sleep(NOTICE_RETRY).await;
             }
         };
-        if timeout(Duration::from_micros(lifetime), sync)
+        if timeout(Duration::from_micros(max_wait), sync)
             .await
             .is_err()
         {
@@ -87,11 +88,12 @@ impl GroupRouter {
             .iter()
             .map(|range| self.notify(range.group));
         let elapsed = clock::now().since(self.node.local_settings.enabled_at());
-        let remaining = Duration::from_micros(lifetime.saturating_sub(elapsed.0));
+        let remaining = Duration::from_micros(max_wait.saturating_sub(elapsed.0));
         let _ = timeout(remaining, join_all(notices)).await;
     }
 
-    /// Returns once a range has the notice, or has been removed.
+    /// Writes to the log of the range with this group number that authentication is enabled.
+    /// Retries until that succeeds, or the range has been removed.
     async fn notify(&self, number: u32) {
         loop {
             let settings = self.node.settings();

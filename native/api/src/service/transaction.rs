@@ -48,17 +48,18 @@ impl Operation for ReadTransaction {
     }
 }
 
-/// A write transaction that is measured before it is proposed.
+/// A write transaction whose work and response size are estimated before it is proposed.
 pub struct LargeWrite<'a> {
     write: &'a Write,
     transaction: &'a Transaction,
     reads: Vec<Range>,
-    /// The response comes from another node, so it does not share the store's values.
+    /// The leader is another node. The response then holds copies of the values, instead of sharing
+    /// them with the local store.
     is_remote: bool,
 }
 
 impl<'a> LargeWrite<'a> {
-    /// Returns `None` if the write is cheap for any data.
+    /// Returns `None` if the write is cheap whatever the store contains, and so needs no estimate.
     pub fn of(write: &'a Write, group: &GroupHandle) -> Option<LargeWrite<'a>> {
         let Command::Transaction(transaction) = &write.request.command else {
             return None;

@@ -19,9 +19,11 @@ use tokio::task::coop::consume_budget;
 
 /// Opens a watch at the local replica.
 pub struct Subscribe {
+    /// How the read that opens the watch is made linearizable, or `None` for a stale read.
     pub path: Option<ReadPath>,
     pub watch: Watch,
-    /// The consistency of the permission checks for its events. `None` allows stale permissions.
+    /// How the users and roles are brought up to date before events are sent. `None` accepts this
+    /// node's copy, which may be stale.
     pub permission_path: Option<ReadPath>,
     /// Skip all events up to the current revision.
     pub from_now: bool,
@@ -36,8 +38,9 @@ impl Operation for Subscribe {
         let range_check = self.range_check;
         let keys = &self.watch.keys;
         check(group, cx.origin.caller, range_check, keys)?;
-        // etcd clients treat one group as the whole store, so it must hold every watched key. The
-        // scan fails if it does not.
+        // etcd clients treat one group as the whole store, so the group must hold every watched
+        // key. A scan of the keys fails if some are in another group, so run one just for that
+        // check. It is unnecessary in `main` while no key has ever migrated.
         if matches!(range_check, RangeCheck::Always | RangeCheck::AfterMigration)
             && (group.range.is_some() || group.node.settings().ranges.migration_count > 0)
         {
@@ -76,6 +79,7 @@ impl Operation for Subscribe {
     }
 }
 
+/// Checks that the caller may read `keys`, and that no other range owns them.
 fn check(
     group: &GroupHandle,
     caller: &Caller,
@@ -112,11 +116,11 @@ pub struct Batch<T> {
     pub events: Vec<T>,
     /// The last revision that was read, or 0.
     pub revision: u64,
-    /// The batch ends in the middle of that revision.
+    /// The batch ends in the middle of `revision`, whose other events follow in the next batch.
     pub fragment: bool,
     /// More events may be ready.
     pub is_full: bool,
-    /// The watch ends after these events.
+    /// Set if the next events were compacted, so that the watch ends after this batch.
     pub compacted: Option<Compacted>,
 }
 
@@ -137,13 +141,18 @@ impl Subscription {
             Some(update) => update,
             None => self.watcher.next().await.map_err(WatchError::Compacted)?,
         };
+        // Keep the update in `self` during the check, so that cancelling this call does not lose
+        // it.
         let revision = self.unchecked.insert(update).revision;
         self.check(revision).await?;
         Ok(self.unchecked.take().expect("the update was just stored"))
     }
 
-    /// Reads the events that are ready, up to the batch limits. A large revision first waits for memory,
-    /// and is split only if `allows_fragments` is set.
+    /// Reads the events that are ready, up to the batch limits.
+    ///
+    /// The store delivers a revision with many events in several updates, called fragments. Memory
+    /// is reserved before the rest of such a revision is read. The batch may end in the middle of
+    /// the revision only if `allows_fragments` is set.
     pub async fn next_batch<T>(
         &mut self,
         allows_fragments: bool,
@@ -191,7 +200,8 @@ impl Subscription {
             batch.revision = update.revision;
             batch.fragment = update.fragment;
             // In the middle of a revision, the batch may end only if the client accepts fragments.
-            // At the end of a revision, any limit ends it, as does holding a memory reservation.
+            // At the end of a revision, any limit ends the batch. So does a memory reservation,
+            // because it covers only the events up to the end of that revision.
             batch.is_full = if batch.fragment {
                 allows_fragments && bytes >= WATCH_BATCH_BYTES
             } else {
@@ -205,7 +215,8 @@ impl Subscription {
         Ok(batch)
     }
 
-    /// Completes when there may be new events. For a task with many watches.
+    /// Completes when there may be new events. The future does not borrow the subscription, so one
+    /// task can wait for many watches.
     pub fn woken(&self) -> impl Future<Output = ()> + use<> {
         self.watcher.woken()
     }
@@ -223,7 +234,8 @@ impl Subscription {
             .is_err()
     }
 
-    /// Checks that the events up to a revision may be returned.
+    /// Checks that the caller may see the events up to `revision`, by users and roles that are at
+    /// least as new as those events, and that no other range has taken the keys.
     async fn check(&self, revision: u64) -> Result<(), WatchError> {
         let group = &self.group;
         let caller = &self.caller;

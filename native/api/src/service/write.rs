@@ -23,7 +23,8 @@ pub struct Write {
     pub detail: Detail,
     /// The client gets only one page of the keys that a transaction reads.
     pub paged: bool,
-    /// Reserved up front, because an executed write can no longer be rejected for lack of memory.
+    /// The memory to reserve for the response. It is reserved before the write is proposed, because
+    /// an executed write can no longer be rejected for lack of memory.
     pub response_bytes: usize,
 }
 
@@ -49,11 +50,11 @@ impl Write {
         // If the keys belong to another group, the client will retry there. Use up the write's
         // session sequence number first, so that the write cannot execute in both groups.
         if let Err(error) = self.check_scope(group, cx.origin) {
-            Box::pin(self.void_sequence(&cx.groups.main)).await?;
+            Box::pin(self.use_up_sequence_number(&cx.groups.main)).await?;
             return Err(error);
         }
-        // Waiting for the response's memory can take long, so permissions are checked both before
-        // and after the wait.
+        // A small response needs no reservation. Waiting for the memory of a large one can take
+        // long, so permissions are checked both before and after the wait.
         if response_bytes > BUDGET_SMALL {
             self.authorize(cx)?;
             response::reserve(response_bytes).await?;
@@ -64,10 +65,11 @@ impl Write {
         // use up the session sequence number first.
         if let Err(error) = group.check_sibling_write(command).await {
             if error.kind() == ErrorKind::WrongRange {
-                Box::pin(self.void_sequence(group)).await?;
+                Box::pin(self.use_up_sequence_number(group)).await?;
             }
             return Err(error);
         }
+        // A range's replicas must learn that authentication is enabled before they get this write.
         group.announce_authentication(cx.origin).await?;
         // The write may attach a key to a lease that has copies in other groups. The ticket makes
         // the write fail if another user changes that lease after the permission check.
@@ -94,8 +96,8 @@ impl Write {
         let group = cx.group;
         let origin = &cx.origin;
         group.check_command(origin.caller, &self.request.command)?;
-        // A response with more than revisions reveals the previous value, so the caller must also
-        // be allowed to read the key.
+        // With any other `detail`, the response reveals something about the previous value. The
+        // caller must then also be allowed to read the key.
         if let Command::Put { key, .. } | Command::Delete { key } = &self.request.command
             && self.detail != Detail::Revisions
         {
@@ -106,10 +108,11 @@ impl Write {
         Ok(())
     }
 
-    /// Fails with `wrong_range` if the client has to select another group: it selected `main` for
-    /// keys that a range owns, or it selected nothing although the write uses a session or lease in
-    /// a range. Each group numbers its own sessions and leases, so their IDs are ambiguous without
-    /// a group.
+    /// Fails with `wrong_range` if the client has to select another group. There are two cases:
+    ///
+    /// - The client selected `main`, but a range owns the keys.
+    /// - The client selected no group, and the keys led to a range, but the write names a session
+    ///   or lease. Each group numbers its own sessions and leases, so that ID is ambiguous.
     fn check_scope(&self, group: &GroupHandle, origin: RequestContext) -> Result<(), ApiError> {
         let Request { session, command } = &self.request;
         let uses_session_or_lease = || session.is_some() || !leases_of(command).is_empty();
@@ -127,7 +130,7 @@ impl Write {
     /// After a `wrong_range` error, a client retries its write in another group. The no-op prevents
     /// a delayed attempt from also executing in `group`, which holds the session. This fails if an
     /// earlier attempt has already executed there.
-    async fn void_sequence(&self, group: &GroupHandle) -> Result<(), ApiError> {
+    async fn use_up_sequence_number(&self, group: &GroupHandle) -> Result<(), ApiError> {
         let Some(tag) = self.request.session else {
             return Ok(());
         };
@@ -141,7 +144,8 @@ impl Write {
             .await?
             .result
         {
-            // The no-op always fails with `NoSuchMigration`, so that error means it was applied.
+            // The no-op always fails with `NoSuchMigration`, so that error means it was applied. If
+            // the session is unknown, a delayed attempt cannot execute either.
             CommandResult::Rejected(StoreError::NoSuchMigration)
             | CommandResult::UnknownSession => Ok(()),
             // Any other result means that the sequence number was already used. If no key has ever
@@ -177,14 +181,17 @@ impl Operation for Write {
     }
 }
 
-/// Whether a write continues a session in `main`, whose keys can migrate.
+/// Whether the write with this `tag` continues a session of `main`, and so may have executed there
+/// before its keys migrated.
 ///
-/// The session may really belong to a range that the client forgot to select. An ID that is a log
-/// index is not unique across groups, so it could match another client's session in `main`. Such an
-/// ID counts only if the sequence number does not skip ahead.
+/// The client may instead have a session in a range, and have forgotten to select that range. A
+/// session ID that is a log index is not unique across groups, so it could match another client's
+/// session in `main`. Such an ID counts only if the sequence number does not skip ahead.
 fn is_session_of(main: &Store, tag: SessionTag) -> bool {
+    // An ID above the last applied index cannot be a log index of `main`.
     let is_unique = tag.session > main.applied();
     let session = main.sessions().find(|session| session.id == tag.session);
+    // Migrations need this request format, so a store with an older one has lost no keys to them.
     main.request_version() >= IMPORT_VERSION
         && session.is_some_and(|session| {
             is_unique || tag.sequence <= session.last_sequence.saturating_add(1)

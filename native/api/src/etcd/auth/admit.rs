@@ -31,12 +31,12 @@ fn required_access(call: &EtcdCall) -> RequiredAccess {
 
 /// The fast path of authentication: identifies the caller from this node's copy of the users, which
 /// may be outdated. That is safe only for methods whose own read or write detects an outdated copy.
-/// Returns false if the call needs [`admit`].
+/// Returns whether the caller was identified. If not, the call needs [`admit`].
 pub fn recognize(call: &mut EtcdCall) -> bool {
     let detects_outdated_users = match service_and_method(call).1 {
         "Range" | "Put" | "Txn" | "DeleteRange" => true,
-        // Outside the `main` group, the fast path would authenticate the caller again for every
-        // page of the stream.
+        // In a range, each page of the stream would have to confirm the users and authenticate the
+        // caller again. Doing that once, in `admit`, is cheaper.
         "RangeStream" => !call.names_range(),
         _ => false,
     };
@@ -45,9 +45,9 @@ pub fn recognize(call: &mut EtcdCall) -> bool {
         && let Some((caller, revision)) = call.etcd.users.recognize(call.credentials())
     {
         call.caller = caller;
-        call.unconfirmed = Some(revision);
+        call.unconfirmed_settings = Some(revision);
     }
-    call.unconfirmed.is_some()
+    call.unconfirmed_settings.is_some()
 }
 
 /// Authenticates a call against up-to-date settings, and sets its caller.
@@ -56,7 +56,8 @@ pub async fn admit(mut call: EtcdCall) -> Result<EtcdCall, Status> {
     if required_access == RequiredAccess::Public {
         return Ok(call);
     }
-    // The forwarding node has already identified the caller, using settings no newer than ours.
+    // A caller that is already known was identified by the node that forwarded the call, whose
+    // settings were no newer than this node's are now.
     if !call.caller.is_anonymous() {
         if required_access == RequiredAccess::Root {
             call.group
@@ -65,6 +66,7 @@ pub async fn admit(mut call: EtcdCall) -> Result<EtcdCall, Status> {
         }
         return Ok(call);
     }
+    // This linearizable read of `main` brings the users and roles up to date.
     call.group
         .barrier(call.origin())
         .await
@@ -76,7 +78,8 @@ pub async fn admit(mut call: EtcdCall) -> Result<EtcdCall, Status> {
         .await
     {
         Ok(caller) => call.caller = caller,
-        // Clients expect each watch to be rejected, not the stream.
+        // Let a watch stream open with an anonymous caller. etcd clients expect an error for each
+        // watch that they create, not for the stream.
         Err(_) if service_and_method(&call).0 == "Watch" => {}
         Err(error) => return Err(error.into()),
     }

@@ -53,7 +53,7 @@ impl Reader {
         Ok(true)
     }
 
-    /// The text up to the end of the next object, which the parser then validates.
+    /// Reads the text up to the end of the next JSON object. The text is not validated here.
     async fn object(&mut self) -> Result<Bytes, Status> {
         let mut text = Vec::new();
         let mut scanner = Scanner::default();
@@ -64,6 +64,7 @@ impl Reader {
             if text.len() > GATEWAY_FRAME_BYTES {
                 return Err(TOO_LARGE);
             }
+            // Reserve memory for the text so far. The next iteration replaces this reservation.
             let reservation = INBOUND.wait_with_timeout(text.len()).await.ok_or(BUSY)?;
             if end.is_some() || !self.receive().await? {
                 return Ok(reservation.attach_to(text));
@@ -91,6 +92,7 @@ impl Scanner {
             b'}' if !self.in_string => self.depth -= 1,
             _ => {}
         }
+        // Any other text outside an object also ends here, so that the parser rejects it.
         self.depth <= 0 && !byte.is_ascii_whitespace()
     }
 }
@@ -99,6 +101,8 @@ impl Scanner {
 mod tests {
     use super::*;
 
+    /// Parses keep-alive requests from a body that delivers `text` in chunks of `length` bytes, and
+    /// then stays open.
     fn open(text: &[u8], length: usize) -> Messages {
         let chunks = Vec::from_iter(
             text.chunks(length)
@@ -110,6 +114,8 @@ mod tests {
 
     #[tokio::test]
     async fn messages_arrive_before_the_body_ends() {
+        // Two valid requests, the first with braces and escapes inside a string, and then a stray
+        // `x`.
         let text = br#" {"ID":1,"other":{"a":"\"}}\\"}} {"ID":2}x"#;
         for length in 1..=text.len() {
             let mut messages = open(text, length);
@@ -119,6 +125,7 @@ mod tests {
             }
             assert!(messages.next().await.unwrap().is_err());
         }
+        // An object that never ends is rejected once it exceeds the size limit.
         let endless = open(&vec![b'{'; 2 * GATEWAY_FRAME_BYTES], 1_000)
             .next()
             .await;

@@ -21,6 +21,7 @@ pub struct JsonEncoder {
     bytes_left: Option<usize>,
 }
 
+/// A large message whose JSON object has been opened, but not closed yet.
 struct Object {
     message: MessageDescriptor,
     /// The position in the input after its last field.
@@ -43,7 +44,8 @@ impl JsonEncoder {
         }
     }
 
-    /// A complete small message, or the start of a large one.
+    /// Converts the message in the next `length` bytes of the input. Returns all of its JSON if it
+    /// is small. For a large one, returns only `{`, and later calls convert its fields one by one.
     fn message(&mut self, message: MessageDescriptor, length: usize) -> Option<Vec<u8>> {
         if length <= BUDGET_SMALL {
             return Some(to_json(self.input.take(length)?, message));
@@ -76,9 +78,14 @@ impl JsonEncoder {
         // The low three bits of a field's tag are its wire type, and the rest is its number. etcd's
         // messages use only two wire types. The varint after the tag is the field's value for type
         // 0, and the length of its contents for type 2.
-        let tag = self.input.number()?;
-        let varint = self.input.number()?;
-        let length = if tag & 7 == 2 { varint as usize } else { 0 };
+        let tag = self.input.varint()?;
+        let varint = self.input.varint()?;
+        let is_length_delimited = tag & 7 == 2;
+        let length = if is_length_delimited {
+            varint as usize
+        } else {
+            0
+        };
         // Skip an unknown field.
         let Some(field) = object.message.get_field((tag >> 3) as u32) else {
             return self.input.take(length).map(|_| Vec::new());
@@ -88,7 +95,8 @@ impl JsonEncoder {
             field.name(),
             if field.is_list() { "[" } else { "" }
         );
-        // The separator depends on the previous field: none, the same list, or another field.
+        // What precedes the value depends on the previous field. There may be none, or it may be an
+        // item of the same list, the last item of another list, or a single value.
         let mut text = match object.last.replace(field.clone()) {
             None => name.clone(),
             Some(last) if last == field => ",".into(),
@@ -132,7 +140,8 @@ impl Iterator for JsonEncoder {
     }
 }
 
-/// Omits default values, because Patroni treats the presence of `TTL` as a live lease.
+/// Converts a whole protobuf message to JSON. Fields with default values are omitted, as in etcd.
+/// Patroni relies on that: it treats a lease as alive if the response has a `TTL` field.
 fn to_json(encoded: Bytes, message: MessageDescriptor) -> Vec<u8> {
     let message = DynamicMessage::decode(message, encoded).expect("this node encoded the message");
     let mut text = Vec::new();
@@ -151,6 +160,7 @@ struct Input {
 }
 
 impl Input {
+    /// Removes the next `length` bytes. They are copied only if they span several chunks.
     fn take(&mut self, length: usize) -> Option<Bytes> {
         self.position += length;
         let mut buffered = Vec::new();
@@ -163,7 +173,7 @@ impl Input {
     }
 
     /// Reads a protobuf varint.
-    fn number(&mut self) -> Option<u64> {
+    fn varint(&mut self) -> Option<u64> {
         let mut number = 0;
         for shift in (0..64).step_by(7) {
             let byte = self.take(1)?[0];

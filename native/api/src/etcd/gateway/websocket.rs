@@ -1,7 +1,8 @@
 //! Serves a gateway call over a WebSocket.
 //!
-//! The library never shrinks its frame buffers. So responses are fragmented, which axum's socket cannot
-//! do, and only short-lived calls accept large messages.
+//! The WebSocket library never shrinks its frame buffers, so one large frame would use memory until
+//! the socket closes. Responses are therefore sent in small fragments, which axum's own WebSocket
+//! cannot do. Only short-lived calls accept large requests.
 
 use super::{EtcdCall, lines, requests};
 use crate::http::websocket::TRY_AGAIN;
@@ -29,7 +30,7 @@ use tokio_tungstenite::tungstenite::{Error, Message};
 type Socket = WebSocketStream<TokioIo<Upgraded>>;
 
 /// Methods whose request may be as large as an HTTP body.
-const WITH_VALUES: [&str; 3] = ["Put", "Txn", "Proclaim"];
+const METHODS_WITH_VALUES: [&str; 3] = ["Put", "Txn", "Proclaim"];
 
 /// Limits the sockets that are receiving a large message. The length of a fragmented message is not
 /// known in advance, so each of these sockets reserves memory for the largest possible one.
@@ -82,8 +83,10 @@ pub async fn serve(
         return;
     };
     let mut connection = TokioIo::new(connection);
+    // A method that carries values may get a large request, which needs a memory reservation. To
+    // find out, read the start of the request into `first`, before the WebSocket library sees it.
     let mut first = Vec::new();
-    let memory = match WITH_VALUES.contains(&method.name()) {
+    let memory = match METHODS_WITH_VALUES.contains(&method.name()) {
         true => admit(&mut connection, &mut first, body_bytes).await,
         false => Ok(None),
     };
@@ -104,6 +107,7 @@ pub async fn serve(
         Ok(memory) => run_call(call, method, &mut socket, memory.is_some()).await,
     };
     let reason = reason.into();
+    // Send the close frame, and wait briefly for the client to close its side.
     let close = async {
         let _ = socket.close(Some(CloseFrame { code, reason })).await;
         while let Some(Ok(_)) = socket.next().await {}
@@ -145,6 +149,8 @@ async fn is_large_message(
     while first.len() <= GATEWAY_FRAME_BYTES {
         let mut rest = Cursor::new(&first[parsed_bytes..]);
         match FrameHeader::parse(&mut rest) {
+            // The buffer holds a whole frame. A final frame, other than a ping or pong, completes
+            // the message.
             Ok(Some((head, length))) if length <= rest.get_ref().len() as u64 - rest.position() => {
                 parsed_bytes += (rest.position() + length) as usize;
                 let is_ping = matches!(head.opcode, OpCode::Control(Control::Ping | Control::Pong));
@@ -152,6 +158,7 @@ async fn is_large_message(
                     return Some(false);
                 }
             }
+            // The next frame is incomplete, so read more.
             Ok(_) => {
                 _ = connection
                     .read_buf(first)
@@ -166,7 +173,8 @@ async fn is_large_message(
     Some(true)
 }
 
-/// Runs the call, and returns why it ended. If it `holds_memory`, the request must arrive soon.
+/// Runs the call, and returns why it ended. `holds_memory` means that memory is reserved for a
+/// large request. That request must then arrive within [`BODY_TIMEOUT`].
 async fn run_call(
     call: EtcdCall,
     method: MethodDescriptor,
@@ -179,7 +187,8 @@ async fn run_call(
     let mut lines = lines(call, method.clone(), texts.flatten().boxed(), None).boxed();
     let has_request = tokio::sync::Notify::new();
     let read = async {
-        // Discard extra messages, so that they cannot block this loop from seeing the socket close.
+        // A method with a single request ignores further messages. They are discarded, because
+        // queueing them could block this loop, which would then miss the socket closing.
         let mut expects_request = true;
         loop {
             match source.next().await {
@@ -235,6 +244,8 @@ mod tests {
 
     #[tokio::test]
     async fn only_large_messages_reserve_memory_up_to_a_limit() {
+        // Polls `admit` once, on a connection that has delivered `sent` and stays open. Returns
+        // `None` if `admit` is still waiting.
         let try_admit = |sent: &[u8]| {
             let (_client, idle) = tokio::io::duplex(1);
             let mut connection = sent.chain(idle);

@@ -1,7 +1,7 @@
 //! A call that waits for a lock. The node tracks it, and this module runs its reads and writes with the
 //! client's permissions.
 
-use super::unknown;
+use super::with_unknown_code;
 use crate::etcd::errors::{BUSY, RequestError, STOPPED, is_timeout};
 use crate::etcd::proto::v3electionpb::{CampaignRequest, LeaderKey};
 use crate::etcd::{EtcdCall, lease, pb};
@@ -22,11 +22,12 @@ const DEFAULT_TTL: i64 = 60;
 const REPLACED: Status =
     Code::Unknown.with_static("election: another call with this lease has replaced the value");
 
-/// Removes a lock call from the node when dropped, including on cancellation.
+/// Tells the node, when dropped, that a lock call has ended or was cancelled.
 struct QueueGuard {
     node: Arc<NodeHandle>,
+    /// Identifies the call to the node.
     number: u64,
-    /// Whether the call has written its key.
+    /// Whether the call has written its key, and so has joined the lock's queue.
     is_queued: bool,
 }
 
@@ -36,7 +37,8 @@ impl Drop for QueueGuard {
     }
 }
 
-/// Waits until the client is first in the lock's queue. Returns the store revision and its key.
+/// Writes the client's key to the lock's queue, and waits until that key is the first. Returns the
+/// store revision and the key.
 pub async fn acquire(
     call: &EtcdCall,
     request: CampaignRequest,
@@ -49,6 +51,7 @@ pub async fn acquire(
     let owns_lease = lease == 0;
     if owns_lease {
         let ttl = DEFAULT_TTL;
+        // An ID of 0 lets the server choose one.
         let id = 0;
         lease = lease::grant(call.clone(), pb::LeaseGrantRequest { ttl, id })
             .await?
@@ -58,8 +61,9 @@ pub async fn acquire(
     let name = Bytes::copy_from_slice(&request.name);
     let key = waiter.key().to_vec().into();
     let node = &call.group.node.handle;
-    // The node's lock state machine sends the reads and writes to execute, until it grants the
-    // lock.
+    // The node decides which reads and writes the call needs, and sends them over this channel.
+    // This task executes each with the client's permissions and reports back, until the lock is
+    // granted.
     let (steps, mut next) = mpsc::unbounded_channel();
     let number = call.etcd.next_lock_call.fetch_add(1, Relaxed);
     node.send(NodeInput::WaitForLock {
@@ -84,15 +88,17 @@ pub async fn acquire(
                 // Until the call has written its key, errors use the code `Unknown`, like those of
                 // etcd's lock service. Afterwards they keep their own code.
                 Err(status) if guard.is_queued => return Err(status),
-                Err(status) => return Err(unknown(status)),
+                Err(status) => return Err(with_unknown_code(status)),
             },
-            // Write on a separate task, so that the key is still removed if the client leaves
-            // meanwhile.
+            // Write on a separate task, which takes the guard along. If the client leaves
+            // meanwhile, the node then learns of the write before the cancellation, and removes the
+            // key.
             LockStep::Write(command) => {
                 guard = tokio::spawn(write(call.clone(), guard, command)).await??;
             }
-            // Another call with the same lease has overwritten this call's large value. Fail,
-            // because the request would otherwise hold that memory for as long as it waits.
+            // Another call with the same lease uses the same key, and has overwritten the value.
+            // The store then no longer holds this call's value, so the call would have to keep it
+            // in memory for as long as it waits. That is allowed only for a small value.
             LockStep::Waiting {
                 is_overwritten: true,
             } if is_large => return Err(REPLACED),
@@ -125,7 +131,7 @@ async fn write(
     let revision = match call.write(command).await {
         Ok(result) => revision_of(&result),
         Err(RequestError::Node(error)) if is_timeout(error.kind()) => None,
-        Err(error) => return Err(unknown(error)),
+        Err(error) => return Err(with_unknown_code(error)),
     };
     guard.is_queued |= revision.is_some();
     guard

@@ -17,7 +17,7 @@ use ring::digest::{Context, SHA256};
 use std::io::{self, Write};
 
 /// Buckets that etcd's tools expect, but for which a backup has no data.
-const EMPTY: [&str; 4] = ["alarm", "cluster", "members", "members_removed"];
+const EMPTY_BUCKETS: [&str; 4] = ["alarm", "cluster", "members", "members_removed"];
 
 /// A snapshot that is ready to be written.
 pub struct Snapshot(Layout<Stored>);
@@ -71,7 +71,7 @@ impl Snapshot {
             (RAFTWERK_BUCKET, vec![entry(b"head", head)]),
         ];
         buckets.extend(users_and_roles(access.unwrap_or_default()));
-        buckets.extend(EMPTY.map(|name| (name, Vec::new())));
+        buckets.extend(EMPTY_BUCKETS.map(|name| (name, Vec::new())));
         Snapshot(Layout::new(page_size, buckets))
     }
 
@@ -109,7 +109,8 @@ fn revision_key(revision: u64, sub_revision: u64) -> Vec<u8> {
     .concat()
 }
 
-/// All keys, and the deletions of the newest revision, since a watch may still begin there.
+/// The `key` bucket: the current version of every key, plus the deletions of the newest revision. A
+/// watch may still start at that revision, and must then see them.
 fn keys(backup: &StoreBackup) -> Entries {
     let store = backup.store();
     let newest = store.changes_after(store.revision() - 1, usize::MAX);
@@ -138,13 +139,15 @@ fn keys(backup: &StoreBackup) -> Entries {
     entries.collect()
 }
 
-/// The `meta` bucket. Its compaction entries also tell etcd the current revision if no key has it.
+/// The `meta` bucket, which marks the store as compacted at `revision`. etcd also derives its
+/// current revision from that, if no key was changed at `revision`.
 fn meta(revision: u64) -> Entries {
     let mut entries = vec![
         // etcd 3.6.0 to 3.6.4 detect the storage version by the presence of this key.
         entry(b"confState", br#"{"auto_leave":false}"#.to_vec()),
         entry(b"consistent_index", vec![0; 8]),
     ];
+    // Revision 1 is that of a store that was never written.
     if revision > 1 {
         entries.extend(COMPACTIONS.map(|name| entry(name, revision_key(revision, 0))));
     }

@@ -74,6 +74,7 @@ pub fn to_backup(
 /// Verifies the trailing SHA-256. Returns false if the file has none.
 fn verify_checksum(snapshot: &mut (impl Read + Seek)) -> Result<bool, BackupError> {
     let length = snapshot.seek(SeekFrom::End(0))?;
+    // The database fills whole sectors, so any bytes beyond them must be the checksum.
     match length % SECTOR {
         0 => return Ok(false),
         CHECKSUM_BYTES => snapshot.rewind()?,
@@ -110,7 +111,8 @@ fn locate_keys(database: &mut Database<impl Read + Seek>) -> Result<(Locations, 
         }
         entry.key.clone_into(&mut last);
         let key: Box<[u8]> = decode::<mvccpb::KeyValue>(entry.value)?.key[..].into();
-        // The first 17 bytes are the revision, `_` and the sub-revision.
+        // An entry's key has 17 bytes for the revision, `_` and the sub-revision. After those, a
+        // put has nothing, and a deletion has a tombstone marker.
         match entry.key.get(17..) {
             // `etcdutl snapshot restore --bump-revision` writes a record without a key.
             Some([]) if key.is_empty() => None,
@@ -127,7 +129,8 @@ fn locate_keys(database: &mut Database<impl Read + Seek>) -> Result<(Locations, 
     Ok((locations, number(&last).unwrap_or(0)))
 }
 
-/// The revision of the last compaction, which may have removed the last change.
+/// The revision of the last compaction. If that compaction removed the last change, no key shows
+/// the store's current revision, but this does.
 fn compaction(database: &mut Database<impl Read + Seek>) -> Result<u64, BackupError> {
     let mut revision = 0;
     database.scan_bucket(META, &mut |entry| {
@@ -161,6 +164,7 @@ fn leases(database: &mut Database<impl Read + Seek>) -> Result<Vec<Lease>, Backu
     let mut leases = BTreeMap::new();
     database.scan_bucket(LEASES, &mut |entry| {
         let StoredLease { id, seconds } = decode(entry.value)?;
+        // Clamp the TTL to what the store accepts.
         let seconds = seconds.max(1).cast_unsigned().min(MAX_LEASE_SECONDS);
         leases.insert(id, Lease::new(id, seconds));
         Ok(())
@@ -168,6 +172,7 @@ fn leases(database: &mut Database<impl Read + Seek>) -> Result<Vec<Lease>, Backu
     Ok(leases.into_values().filter(Lease::is_valid).collect())
 }
 
+/// Reads the users and roles, and encodes them for the backup.
 fn users(database: &mut Database<impl Read + Seek>) -> Result<Vec<u8>, BackupError> {
     let mut access = Access::default();
     database.scan_bucket(AUTH, &mut |entry| {
@@ -185,6 +190,7 @@ fn users(database: &mut Database<impl Read + Seek>) -> Result<Vec<u8>, BackupErr
         let user = User {
             roles: stored.roles.into_iter().collect(),
             password: password(&stored.password).filter(|_| !no_password),
+            // etcd does not record when a password was set, so use the current revision.
             since: access.revision,
             first_since: None,
         };
@@ -228,6 +234,7 @@ fn password(stored: &[u8]) -> Option<Password> {
     }
 }
 
+/// Converts one of etcd's keys. Fails if the key or its value is too large for the store.
 fn item(stored: mvccpb::KeyValue) -> Result<KeyValue, BackupError> {
     let key = stored.key.len();
     let value = stored.value.len();

@@ -12,7 +12,8 @@ use std::io::Cursor;
 /// The crypt(3) hash of the password `U*U`.
 const BCRYPT: &str = "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW";
 
-/// A backup with leases, overwritten and deleted keys, and users.
+/// A backup with leases (one with a negative ID), two keys in one revision, overwritten keys,
+/// values of many sizes, a deletion as its last change, and users.
 fn backup() -> StoreBackup {
     let leased = Put {
         lease: Some(-5),
@@ -40,6 +41,7 @@ fn backup() -> StoreBackup {
     StoreBackup::new(store, [].into(), head, crate::http::backup::users(users()))
 }
 
+/// Users with each kind of password: bcrypt, PBKDF2 and none.
 fn users() -> Access {
     let ours = Password::Pbkdf2 {
         rounds: 1.try_into().unwrap(),
@@ -68,6 +70,7 @@ fn users() -> Access {
     access
 }
 
+/// Converts a snapshot to a backup. Returns whether the snapshot had a checksum, and the backup.
 fn converted(snapshot: &[u8]) -> Result<(bool, Vec<u8>), BackupError> {
     let mut backup = Vec::new();
     let has_checksum = to_backup(Cursor::new(snapshot), &mut backup, &mut |_, _| ())?;
@@ -116,6 +119,8 @@ fn imports_bumped_revision_and_overlapping_grants() {
             .map(crate::etcd::auth::permission_to_proto)
             .into(),
     };
+    // `etcdutl snapshot restore --bump-revision` writes such an empty record, here at revision
+    // 1,000.
     let bump = [&1_000_u64.to_be_bytes()[..], b"_", &[0; 8]].concat();
     let buckets = vec![
         (KEYS, vec![(bump, Vec::new())]),
@@ -130,5 +135,6 @@ fn imports_bumped_revision_and_overlapping_grants() {
     let preamble = &reader.preamble;
     assert_eq!((preamble.header.revision, preamble.header.keys), (1_000, 0));
     let access = crate::users_of(preamble).unwrap().unwrap();
+    // The separate read and write grants for one interval have merged.
     assert!(access.roles["app"] == [grant(PermissionType::ReadWrite)]);
 }

@@ -1,5 +1,9 @@
-//! Flow control for d4c2f89d's streams. The sender pulls one chunk at a time; a task per stream drives
-//! the handler and buffers the few responses that have not been requested yet.
+//! Flow control for the streams that nodes of feature level 6 forward.
+//!
+//! The peer drives a stream with requests called *steps* ([`StreamStep`]): `Next` pulls a chunk of
+//! responses, `Send` delivers a client message, `Finish` ends the client's messages, and `Close`
+//! ends the stream. A task per stream runs the handler, and buffers the few responses that the peer
+//! has not pulled yet.
 
 #[cfg(test)]
 mod tests;
@@ -24,7 +28,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-/// The maximum number of concurrent streams per peer.
+/// The maximum number of concurrent streams on one connection.
 const FORWARDED_STREAMS: usize = ETCD_CALLS + raftwerk_net::limits::WATCHES;
 /// The bytes that a stream may buffer for its client without reserving memory.
 const STREAM_CHUNK_BYTES: usize = 64 << 10;
@@ -62,8 +66,9 @@ pub type Source = BoxStream<'static, Result<Outgoing, StreamError>>;
 /// A running handler.
 pub struct Opened {
     pub source: Source,
-    /// The responses are watch events, whose memory is already charged.
-    pub has_events: bool,
+    /// The responses are watch events, whose memory is reserved elsewhere. They still count as
+    /// holding memory when the timeout for a slow reader is chosen.
+    pub is_watch: bool,
 }
 
 /// The node whose handlers serve the streams.
@@ -75,7 +80,8 @@ pub trait Handlers {
     fn closed(&self) -> impl Future<Output = ()> + Send;
 }
 
-/// A step's payload, and the channel for its reply.
+/// A request from the peer that waits for a stream's task: its argument, and the channel for its
+/// reply.
 type PendingStep<T> = (T, oneshot::Sender<ForwardedResponse>);
 
 /// The streams of one connection. They end with it.
@@ -92,11 +98,13 @@ struct Streams {
 struct OpenStream {
     /// Requests for the next chunk, each with its maximum size.
     pulls: mpsc::Sender<PendingStep<usize>>,
+    /// The client's messages. `None` once the client has finished sending.
     messages: Option<mpsc::Sender<PendingStep<Bytes>>>,
 }
 
-/// Serves the steps of one connection, until the peer times out, or this node is stopping and all
-/// streams have ended.
+/// Serves the streams of one connection. Each request is one step of a stream, such as "send the
+/// next chunk". Ends when the peer closes the connection or times out, or when this node is
+/// stopping and all streams have ended.
 pub fn replies(
     handlers: &impl Handlers,
     requests: impl Stream<Item = ForwardedRequest> + Unpin,
@@ -139,7 +147,8 @@ pub fn replies(
 }
 
 impl Streams {
-    /// Handles a step. If it is unexpected or its stream has ended, the waiter is dropped.
+    /// Passes one request to its stream's task. If the request is unexpected, its stream has ended
+    /// or it needs no result, `waiter` is dropped, and the peer gets [`StreamError::Broken`].
     fn handle_step(
         &mut self,
         handlers: &impl Handlers,
@@ -150,7 +159,7 @@ impl Streams {
         let step = request.step();
         let max_bytes = request.max_bytes as usize;
         let payload = request.payload.clone();
-        // A step with a head opens a new stream.
+        // A request whose `head` names an operation opens a new stream.
         if !request.head.is_empty()
             && let Err(err) = self.begin(handlers, request)
         {
@@ -177,6 +186,7 @@ impl Streams {
         }
     }
 
+    /// Opens the stream that `request` names, and starts its task.
     fn begin(
         &mut self,
         handlers: &impl Handlers,
@@ -204,8 +214,8 @@ impl Streams {
     }
 }
 
-/// The client's messages. Each is acknowledged once its memory is reserved here, and the peer holds
-/// its own reservation until then.
+/// The client's messages, as a stream for the handler. A message is acknowledged once this node has
+/// reserved memory for it. Until then, the peer keeps its own reservation.
 fn reserved_messages(sent: mpsc::Receiver<PendingStep<Bytes>>) -> Messages {
     let next = |mut sent: mpsc::Receiver<PendingStep<Bytes>>| async move {
         let (message, waiter) = sent.recv().await?;
@@ -223,7 +233,7 @@ fn reserved_messages(sent: mpsc::Receiver<PendingStep<Bytes>>) -> Messages {
 async fn respond(opened: Opened, mut pulls: mpsc::Receiver<PendingStep<usize>>) -> Option<()> {
     let Opened {
         mut source,
-        has_events,
+        is_watch,
     } = opened;
     let mut unsent = Unsent::default();
     // The peer's outstanding request for a chunk: its size limit and reply channel.
@@ -237,8 +247,8 @@ async fn respond(opened: Opened, mut pulls: mpsc::Receiver<PendingStep<usize>>) 
         let delivery = unsent.large.as_mut().map(|large| &large.delivery);
         tokio::select! {
             biased;
-            // Poll this before the source, so that a handler cannot mistake a closed stream for a
-            // finished one.
+            // Poll this branch first, so that a closed stream ends the task at once. Otherwise the
+            // handler would see its input end, and assume that the client had finished sending.
             next = pulls.recv() => pending_pull = Some(next?),
             response = source.next(), if has_capacity => match response {
                 Some(Ok(response)) => unsent.add(response),
@@ -255,7 +265,7 @@ async fn respond(opened: Opened, mut pulls: mpsc::Receiver<PendingStep<usize>>) 
                 let more = true;
                 waiter.send(ForwardedResponse { result, more, ..ForwardedResponse::default() }).ok()?;
             }
-            () = stalled(delivery, has_events) => return None,
+            () = stalled(delivery, is_watch) => return None,
         }
     }
 }
@@ -304,8 +314,8 @@ impl Unsent {
         });
     }
 
-    /// The next chunk. Returns `None` if the peer reads too slowly while others wait for the
-    /// memory.
+    /// Takes up to `max_bytes` for the peer: first the small responses, and then part of the large
+    /// one. Returns `None` if the peer reads too slowly while other requests wait for the memory.
     fn next_chunk(&mut self, max_bytes: usize) -> Option<Bytes> {
         let mut chunk = std::mem::take(&mut self.small);
         self.small = chunk.split_off(max_bytes.min(chunk.len()));
@@ -331,10 +341,11 @@ impl Unsent {
     }
 }
 
-/// Completes when a pending large response hits the slow-reader timeout.
-async fn stalled(delivery: Option<&Delivery>, has_events: bool) {
+/// Completes when the peer has not pulled any of a large response for too long. Never completes if
+/// no large response is pending.
+async fn stalled(delivery: Option<&Delivery>, is_watch: bool) {
     let Some(delivery) = delivery else {
         return std::future::pending().await;
     };
-    delivery.stalled(has_events).await;
+    delivery.stalled(is_watch).await;
 }

@@ -14,10 +14,11 @@ const CORRUPT: &str = "the CORRUPT alarm is active. Nothing was done. Replace an
                        corrupt data, then run `raftwerk alarm disarm CORRUPT`";
 
 impl GroupHandle {
-    /// Checks an encoded request, and raises the alarm if it would exceed the quota.
+    /// Checks that no alarm forbids the encoded write `request`. Raises the NOSPACE alarm if the
+    /// write would take the store above its quota.
     ///
     /// # Errors
-    /// An alarm forbids it.
+    /// An alarm forbids the write, or the node has reached its quota or memory limit.
     pub async fn check_alarms(&self, request: &[u8]) -> Result<(), ApiError> {
         let used = || {
             self.replica

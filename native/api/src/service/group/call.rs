@@ -16,10 +16,13 @@ use std::sync::Arc;
 use tokio::time::timeout;
 
 impl GroupHandle {
-    /// The node's routing and retry policy for a request.
+    /// Wraps a request in a [`Call`], which tells the node where the request may run, how it is
+    /// retried, and what to check before it runs.
     pub(super) fn prepare(&self, origin: RequestContext, request: Request) -> Call {
         let mut call = Call::new(self.number(), request, origin.retry_window);
-        // A forwarded request is never forwarded again, and a local read needs a local replica.
+        // Choose who executes the request. A read that any replica can serve stays on this node if
+        // it has a replica, and otherwise goes to a remote one. A request that was already
+        // forwarded is never forwarded again.
         call.policy.executor = match call.policy.executor {
             Executor::Local if self.has_local_replica() => Executor::Local,
             _ if origin.forwarded => Executor::LocalLeader,
@@ -28,9 +31,11 @@ impl GroupHandle {
         };
         if let Request::Write(_) = call.request {
             call.settings = origin.unconfirmed_settings;
+            // The node may hold the write back during a backup, or behind other large writes.
             call.is_throttled = true;
             call.is_anonymous = origin.caller.is_anonymous();
             if origin.has_session {
+                // The session filters out duplicates, so the node may retry the write safely.
                 call.policy.effect = Effect::Idempotent;
             }
         }
@@ -45,8 +50,9 @@ impl GroupHandle {
             // change waits in a queue.
             call.auth_epoch = origin.auth_epoch;
         }
-        // The guard makes the leader check that the caller may write the keys of these leases. The
-        // request's other reads, such as those of the settings, use the local replica and need none.
+        // If the request changes leases, the leader must check that the caller may write their
+        // keys. Only the steps that run at the leader carry that condition (the guard). The
+        // request's other reads, such as those of the settings, use the local replica.
         if !origin.leases.is_empty()
             && let Request::Write(_)
             | Request::Read {
@@ -70,7 +76,10 @@ impl GroupHandle {
         call
     }
 
-    /// Submits a call and waits for its final result. A call that may be forwarded needs an envelope.
+    /// Submits a call to the event loop, and waits for its final result.
+    ///
+    /// `query` says what a read returns. `envelope` is the message to send if the call is forwarded
+    /// to another node. `memory` is a reservation that is handed over with the call.
     // Not an `async fn`, whose future would keep a copy of each argument.
     pub(super) fn call(
         &self,
@@ -95,6 +104,7 @@ impl GroupHandle {
             let _envelope = envelope;
             let inbox = &self.node.handle.inbox;
             self.node.check_admitted(forwarded)?;
+            // A full inbox hands the submission back. Then wait for space, up to the timeout.
             if let Some(waiting) = inbox.try_request(submission) {
                 let queued =
                     Box::pin(timeout(queue_timeout, inbox.request_when_ready(*waiting))).await;
@@ -102,11 +112,13 @@ impl GroupHandle {
                     .map_err(|_| rejection_error(Refusal::Overloaded))?
                     .map_err(|_| ApiError::stopping())?;
             }
-            // `Stopped(true)`: the request was submitted, so it may have been executed.
+            // If the event loop stops without a reply, report `Stopped(true)`: the request was
+            // submitted, so it may have been executed.
             let stopped = |_| Err(RequestError::Failed(Box::new(AttemptError::Stopped(true))));
             result.await.unwrap_or_else(stopped).map_err(|end| {
                 let error = self.explain(kind, end);
-                // Only the client's node adds advice, so that it appears once.
+                // Only the client's node appends advice on an unavailable range to the message, so
+                // that the advice appears once.
                 if forwarded {
                     error
                 } else {
@@ -122,6 +134,8 @@ impl GroupHandle {
         let traffic_class = operation.traffic_class();
         let settings = &self.node.local_settings;
         let current = settings.may_require_auth().then(|| settings.get());
+        // Older nodes reject a caller whose password has changed since it was authenticated. So
+        // send the caller with the revision of its current password.
         let refreshed = current
             .as_ref()
             .map(|settings| settings.access.refreshed(origin.caller));
@@ -143,7 +157,10 @@ impl GroupHandle {
         }
     }
 
-    /// Changes the membership or transfers leadership. The leader builds the response with `describe`.
+    /// Changes the membership or transfers leadership.
+    ///
+    /// If this node leads, it executes `request` and builds the response with `describe`. Otherwise
+    /// it forwards `operation`, which is the same request in the form that nodes exchange.
     pub async fn administer<T: DeserializeOwned>(
         &self,
         origin: RequestContext<'_>,

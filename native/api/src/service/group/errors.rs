@@ -44,24 +44,24 @@ impl RequestKind {
 }
 
 impl GroupHandle {
-    /// The error for a failed call.
+    /// Converts the failure of a call to the error that the client gets.
     pub fn explain(&self, kind: RequestKind, end: RequestError<Box<AttemptError>>) -> ApiError {
         let error = match end {
-            RequestError::Failed(failure) => self.error_of(kind, *failure),
+            RequestError::Failed(failure) => self.attempt_error(kind, *failure),
             RequestError::NoLeader => ApiError::no_leader(),
             RequestError::NotLeader(leader) => {
                 ApiError::not_leader().leader(leader.and_then(|id| self.node.url(id)))
             }
         };
-        // The range has been removed, so retrying in its group cannot succeed. `old_map` makes the
-        // service route the request again.
+        // Status 503 invites a retry, but a retry cannot succeed in a group that was removed for
+        // good. `old_map` makes the service route the request again instead.
         if error.kind().status() == 503 && self.node.settings().ranges.is_retired(self.number()) {
             return old_map();
         }
         error
     }
 
-    fn error_of(&self, kind: RequestKind, failure: AttemptError) -> ApiError {
+    fn attempt_error(&self, kind: RequestKind, failure: AttemptError) -> ApiError {
         match failure {
             AttemptError::Replied(Reply::Write(outcome)) => self.write_error(outcome),
             AttemptError::Replied(Reply::Read(Err(err))) => read_error(err),
@@ -102,12 +102,13 @@ impl GroupHandle {
 
     fn write_error(&self, outcome: WriteOutcome) -> ApiError {
         match outcome {
-            // An applied write counts as a failure only if a restore is in progress.
+            // The node reports an applied write as a failure only if the store rejected it because
+            // a restore is in progress.
             WriteOutcome::Applied(_) if self.was_recovered() => self.awaiting_keys(),
             WriteOutcome::Applied(_) => crate::http::txn::rejected(StoreError::Importing),
             WriteOutcome::Rejected(reason) => rejection_error(reason),
-            // Retrying would resend the same corrupt bytes, so the client has to send the write
-            // again.
+            // A retry by this node would propose the same corrupt bytes, so the client has to send
+            // the write again.
             WriteOutcome::Corrupt => ApiError::new(
                 ErrorKind::Damaged,
                 "the write was corrupted in this node's memory. Nothing was done; try again",

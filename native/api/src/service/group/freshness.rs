@@ -16,7 +16,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
-/// The pause while a guarded request waits for an entry ahead of it to be applied.
+/// The pause before a request that changes a lease is retried, if the leader could not yet verify
+/// the caller's permission because of an unapplied entry.
 const GUARD_RETRY: Duration = Duration::from_millis(10);
 
 impl GroupHandle {
@@ -27,7 +28,8 @@ impl GroupHandle {
     }
 
     /// Users and roles are stored in `main`, so a read of another group does not update them.
-    /// Returns the kind of read of `main` that must follow it, or `None` if none is needed.
+    /// Returns how to read `main` after such a read, or `None` if that is unnecessary.
+    /// `is_confirmed_elsewhere` means that another step of the request reads `main`.
     fn settings_read(
         &self,
         caller: &Caller,
@@ -59,11 +61,14 @@ impl GroupHandle {
         let current_epoch = || caller.is_anonymous().then(|| settings.auth_epoch());
         loop {
             let epoch = current_epoch();
+            // Authentication may be enabled without this node having applied that change yet. So
+            // update the settings before letting an anonymous caller through.
             if settings.known().must_confirm_change(caller, self.number()) {
                 Box::pin(self.main().sync_settings(origin.as_node())).await?;
-                self.node.authorize(caller, |_| Ok(()))?;
+                self.node.check_authenticated(caller)?;
             }
             match attempt(epoch).await {
+                // Authentication was enabled during the attempt, so check the caller again.
                 Err(error)
                     if error.kind() == ErrorKind::StaleSettings && current_epoch() != epoch => {}
                 result => return result,
@@ -71,11 +76,12 @@ impl GroupHandle {
         }
     }
 
-    /// Writes to a range's log that authentication is enabled, unless this node already has.
+    /// Writes an entry to a range's log which says that authentication is enabled, unless this node
+    /// already has.
     ///
-    /// A node that believes authentication to be disabled serves ranges without consulting `main`.
-    /// This log entry, the notice, precedes every client write. A replica therefore learns that
-    /// authentication is enabled before it receives any protected value.
+    /// A node that believes authentication to be disabled serves its ranges without consulting
+    /// `main`. This entry, the notice, is written before any client write. A replica therefore
+    /// learns that authentication is enabled before it receives any protected value.
     pub async fn announce_authentication(
         &self,
         origin: RequestContext<'_>,
@@ -88,7 +94,7 @@ impl GroupHandle {
         // Enabling authentication generates a new token secret. If the secret is the one that was
         // last announced, the range already has this notice.
         let secret = Some(settings.access.secret.clone());
-        if *range.announced.lock().await == secret {
+        if *range.announced_secret.lock().await == secret {
             return Ok(());
         }
         let Some(notice) = settings.authentication_notice() else {
@@ -102,11 +108,12 @@ impl GroupHandle {
             504 => self.with_advice(ApiError::no_leader()),
             _ => error,
         })?;
-        *range.announced.lock().await = secret;
+        *range.announced_secret.lock().await = secret;
         Ok(())
     }
 
-    /// The settings before a read, if [`GroupHandle::confirm_read`] may need them.
+    /// The settings to pass to [`GroupHandle::confirm_read`] after a read that starts now. A read
+    /// of `main` needs none.
     pub(super) fn settings_before_read(&self) -> Option<Arc<Settings>> {
         self.range.as_ref().map(|_| self.node.settings())
     }
@@ -159,10 +166,11 @@ impl GroupHandle {
             return Ok(());
         }
         let confirm = async {
-            let _guard = range.confirming.lock().await;
+            let _guard = range.confirmation_lock.lock().await;
             if !is_confirmed() {
-                // The read of `main` covers every event that the replica has applied before it
-                // starts, so record that revision for other watches.
+                // After the read of `main`, the users and roles are at least as new as every event
+                // that the replica has applied by now. Record that revision, which saves other
+                // watches a read.
                 let newest = revision.max(self.local().inbox.progress().revision());
                 range.main.read_settings(RequestContext::NODE, path).await?;
                 range.confirmed_revision.store(newest, Relaxed);
@@ -194,11 +202,11 @@ impl GroupHandle {
         origin: RequestContext<'_>,
         attempt: impl Fn() -> F,
     ) -> Result<T, ApiError> {
-        // Without a replica, the request is always forwarded.
+        // Without a replica, the request is always forwarded, and the receiving node runs this
+        // function.
         if !self.has_local_replica() {
             return attempt().await;
         }
-        // An older leader checks only the entries that it has applied, which are few after an election.
         let leader = self.leader.borrow().leader;
         let is_old = |node| self.node.peers.levels.of(node) < Some(LEASE_GUARD_LEVEL);
         // A leader of an older version checks only the entries that it has applied, and may be far
@@ -209,18 +217,18 @@ impl GroupHandle {
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         loop {
             match attempt().await {
-                // The leader could not confirm the permission, so check it below and retry. But if
-                // outdated settings may have identified the caller, return the error: the service
-                // then authenticates the caller again.
+                // The leader could not verify the permission, so check it below and retry. There is
+                // one exception: if the caller was identified by users and roles that may be
+                // outdated, return the error, so that the service authenticates the caller again.
                 Err(error)
                     if error.kind() == ErrorKind::StaleSettings
                         && origin.unconfirmed_settings.is_none() => {}
                 result => return result,
             }
             let store = self.check_leases(origin).await?;
-            // The caller has permission. If the request needed a reservation of a shared lease,
-            // that reservation may be gone, and only a restart of the whole request makes a new
-            // one.
+            // The caller has permission. But a lease with copies in several groups can be changed
+            // only with a reservation at the leader, which another user may have cancelled. Only
+            // restarting the whole request makes a new reservation.
             if let Some(ticket) = origin.ticket
                 && (origin.leases.iter()).any(|lease| ticket.needs_reservation(*lease, &store))
             {

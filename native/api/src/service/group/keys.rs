@@ -15,9 +15,10 @@ use raftwerk_wire::ranges::HEADER_RANGE;
 pub enum RangeCheck {
     /// No check beyond [`GroupHandle::check_routing`].
     None,
-    /// It fails with `old_map`, and is rerouted.
+    /// The request fails with `old_map`, which makes the service route it to the keys' range.
     Reroute,
-    /// It fails with `wrong_range`, because an empty result would suggest that the keys do not exist.
+    /// The request fails with `wrong_range`, because an empty result would suggest that the keys do
+    /// not exist.
     Always,
     /// Like `Always`, but only after the cluster's first key migration. This is for a client that
     /// selected `main` explicitly.
@@ -25,7 +26,9 @@ pub enum RangeCheck {
 }
 
 impl RequestContext<'_> {
-    /// The error for keys that are migrating or have migrated.
+    /// The error for keys that are migrating (`Sealed`) or have migrated (`Moved`). If the keys
+    /// have migrated and the client did not name this group, `old_map` makes the service route the
+    /// request to their new group.
     pub(super) fn missing_keys_error(self, error: StoreError) -> ApiError {
         match error {
             StoreError::Moved if !self.has_explicit_range => old_map(),
@@ -33,9 +36,10 @@ impl RequestContext<'_> {
         }
     }
 
-    /// Checks a read that may include migrated keys. A client that names a range may list the keys
-    /// that the range still has.
-    pub(super) fn check_read(
+    /// Fails if a read of `keys` is incomplete, which `missing` reports: some of the keys are
+    /// migrating or have migrated. As an exception, a client that names a group may list an
+    /// interval, and gets the keys that the group still has.
+    pub(super) fn check_read_is_complete(
         self,
         missing: Option<StoreError>,
         keys: &Keys,
@@ -84,11 +88,13 @@ impl GroupHandle {
         origin: RequestContext,
         keys: impl FnOnce() -> K,
     ) -> Result<(), ApiError> {
-        // The node routed the request here by its keys, so it can route the request again.
+        // The client named no group, and a node routed the request here by its keys. If they belong
+        // to a range, `old_map` has the request routed again.
         if !origin.has_explicit_range {
             let all_keys = || keys().into_iter().collect();
             return self.check_main_owns(all_keys).map_err(|_| old_map());
         }
+        // No key has ever left `main`, so it still has everything that was written to it.
         if self.node.settings().ranges.migration_count == 0 {
             return Ok(());
         }
@@ -108,12 +114,12 @@ impl GroupHandle {
         keys: &Keys,
     ) -> Result<(), ApiError> {
         self.check_routing(origin, || Some(keys.clone()))?;
-        origin.check_read(store.check_keys(keys).err(), keys)
+        origin.check_read_is_complete(store.check_keys(keys).err(), keys)
     }
 
-    /// The part of `keys` that a request may see in this group. A request that a node routed to a
-    /// range is limited to the range's bounds. A client that selects the range sees its whole
-    /// store.
+    /// The part of `keys` that a request may see in this group. A range's store may hold keys
+    /// outside the range's bounds. A client that names the range sees those too, but a request that
+    /// a node routed by key does not.
     pub fn visible_keys(&self, origin: RequestContext, keys: Keys) -> Keys {
         match &self.range {
             Some(range) if !origin.has_explicit_range => {

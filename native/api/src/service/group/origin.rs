@@ -31,9 +31,10 @@ pub struct RequestContext<'a> {
     /// The revision of the settings (users and roles) that authenticated the caller, if they may be
     /// outdated. `None` once they are known to be current.
     pub unconfirmed_settings: Option<u64>,
-    /// For a change by an anonymous caller: the value of the node's authentication counter when the
-    /// caller was checked. Authentication may become enabled while the change waits in a queue. The
-    /// counter then rises, and the node rejects the change.
+    /// Set for a change by an anonymous caller, which is allowed only while authentication is
+    /// disabled. The node has a counter that rises when authentication is enabled, and this is its
+    /// value when the caller was checked. If the counter rises while the change waits in a queue,
+    /// the node rejects the change.
     pub auth_epoch: Option<u64>,
     /// Users and roles are stored in `main`, so a read in another group is normally followed by a
     /// read of `main` that updates them. This skips that read, because another step of the request
@@ -41,9 +42,9 @@ pub struct RequestContext<'a> {
     pub skips_settings_sync: bool,
     /// The leases that the request changes. The leader checks that the caller may write their keys.
     pub leases: &'a [i64],
-    /// Identifies this request to the leaders of a lease that has copies in several groups. With
-    /// it, they make the request fail if another user's concurrent change of the lease could
-    /// invalidate its permission check.
+    /// Set if the request changes a lease that may have copies in several groups. Their leaders use
+    /// the ticket to fail the request if another user changes the lease concurrently, which could
+    /// invalidate this request's permission check.
     pub ticket: Option<&'a LeaseTicket>,
     /// The client's deadline, if it sent one.
     pub deadline: Option<Instant>,
@@ -82,8 +83,8 @@ impl RequestContext<'_> {
     pub(super) fn queue_timeout(self) -> Duration {
         match self.deadline {
             _ if self.forwarded => FORWARDED_QUEUE_WAIT,
-            // This is later than the client's deadline on purpose, so that only the deadline ends
-            // the wait.
+            // Wait beyond the client's deadline on purpose. The client then gets a deadline error,
+            // not "overloaded".
             Some(deadline) => deadline - Instant::now() + QUEUE_WAIT,
             None => QUEUE_WAIT,
         }
@@ -106,8 +107,8 @@ impl Requester for HttpCall {
             caller: &self.caller,
             forwarded: self.forwarded(),
             has_explicit_range: self.names_range() && !self.is_routed_to_range(),
-            // The session header alone is enough to tell: a request that has it without a sequence
-            // number, or on a route without sessions, is rejected.
+            // A request with a session must also have a sequence number, and use a route that
+            // supports sessions. Any other is rejected, so checking this header is enough.
             has_session: self.headers.contains_key(HEADER_SESSION),
             unconfirmed_settings: self.unconfirmed,
             ..RequestContext::NODE

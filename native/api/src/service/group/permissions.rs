@@ -18,7 +18,7 @@ impl GroupHandle {
     /// Checks the keys that a write names. [`GroupHandle::write_command`] checks those of its leases.
     pub fn check_command(&self, caller: &Caller, command: &Command) -> Result<(), ApiError> {
         Ok(self.node.authorize(caller, |permissions| match command {
-            // Like a revocation, it names no keys.
+            // This deletes the group's copy of a lease. Like a revocation, it names no keys.
             Command::SharedLeases {
                 step: LeaseStep::Release,
                 ..
@@ -49,8 +49,9 @@ impl GroupHandle {
                 Box::pin(self.renew_checked(origin, path, id)).await?
             }
             ReadQuery::KeepAlive(id) => Box::pin(self.renew(origin, path, id)).await?,
-            // With a ticket, this read reserves the lease or cancels other users' reservations. So
-            // the leader must check permissions before it runs the read.
+            // A read with a ticket has a side effect at the leader: it reserves the lease for a
+            // change, or cancels other users' reservations. So the leader must check permissions
+            // before it runs the read.
             ReadQuery::LeaseToChange(id) if origin.ticket.is_some() => {
                 let leases = &[id];
                 let origin = RequestContext { leases, ..origin };
@@ -84,7 +85,8 @@ impl GroupHandle {
         path: Option<ReadPath>,
         lease: i64,
     ) -> Result<Served<QueryResult>, ApiError> {
-        // Permissions may have changed since a keep-alive stream was opened, so update them.
+        // Permissions may have changed since a keep-alive stream was opened. They are stored in
+        // `main`, so a renewal in a range has to update them first.
         if self.range.is_some() && !origin.skips_settings_sync {
             self.main().sync_settings(origin).await?;
         }
@@ -116,8 +118,8 @@ impl GroupHandle {
         self.with_anonymous_check(origin, attempt).await
     }
 
-    /// Fails if the users and roles have changed since they identified the caller. Call this after
-    /// a linearizable read of `main`, which brings the local settings up to date.
+    /// Fails if the caller was identified by users and roles that have turned out to be outdated.
+    /// Call this after a linearizable read of `main`, which brings the local settings up to date.
     pub fn check_settings(&self, origin: RequestContext) -> Result<(), ApiError> {
         match origin.unconfirmed_settings {
             Some(revision) if revision != self.node.local_settings.revision() => {
@@ -135,6 +137,8 @@ impl GroupHandle {
         query: &ReadQuery,
         result: &QueryResult,
     ) -> Result<(), ApiError> {
+        // Permission for a lease means permission for its keys, which only the store knows. Other
+        // queries and the root user need no store, so they use an empty one.
         let has_lease = matches!(query, ReadQuery::Lease(_) | ReadQuery::LeaseToChange(_));
         let mut store = None;
         if has_lease && !self.node.is_root(caller) {
@@ -163,12 +167,14 @@ pub(super) fn guarded_leases(command: &Command) -> Vec<i64> {
     }
 }
 
+/// Checks that `permissions` allow `query`. `store` supplies the keys of a lease.
 fn allows(permissions: &Permissions, query: &ReadQuery, store: &Store) -> Result<(), AccessError> {
     match query {
         ReadQuery::Range(range) => permissions.keys(PermissionType::Read, &range.keys),
         ReadQuery::Watch { watch, .. } => permissions.keys(PermissionType::Read, &watch.keys),
         ReadQuery::LeaseToChange(id) => permissions.change_lease(*id, store),
         ReadQuery::Lease(id) => permissions.lease(PermissionType::Read, *id, store),
+        // These return no keys. A renewal was authorized before it ran.
         ReadQuery::Barrier | ReadQuery::KeepAlive(_) | ReadQuery::LeaseTime(_) => Ok(()),
         ReadQuery::LeasesAfter(_) | ReadQuery::All | ReadQuery::AllWithLog => permissions.root(),
     }

@@ -22,7 +22,8 @@ use tokio::time::timeout;
 const PROBLEM_BYTES: usize = 256 << 10;
 
 impl GroupHandle {
-    /// The best node for a request that any replica can serve. A request is never forwarded twice.
+    /// Chooses a node with a replica of this range, for a request that any replica can serve. Fails
+    /// for a request that was already `forwarded`, because none is forwarded twice.
     pub fn replica_host(&self, forwarded: bool) -> Result<u64, ApiError> {
         let settings = self.node.settings();
         let leader = self.leader.borrow().leader;
@@ -68,8 +69,8 @@ impl GroupHandle {
         token.ok()?.try_into().ok()
     }
 
-    /// The error for a replica that cannot be reached. Both possible errors make the caller route
-    /// the request again.
+    /// The error for a replica that cannot be reached. Either error makes the service route the
+    /// request again: to another group if this one was removed, and otherwise to another replica.
     fn unreachable(&self) -> ApiError {
         match self.node.settings().ranges.is_retired(self.number()) {
             true => crate::old_map(),
@@ -77,6 +78,7 @@ impl GroupHandle {
         }
     }
 
+    /// Opens a gRPC call at `node`. Returns `None` if that fails or times out.
     async fn call_at(
         &self,
         node: u64,
@@ -89,7 +91,7 @@ impl GroupHandle {
         opened.ok()?.ok()
     }
 
-    /// Returns `None` if the node is unreachable or stopping.
+    /// Sends `call` to `node` as a `GET`. Returns `None` if that node is unreachable or stopping.
     async fn get_at(&self, node: u64, call: &HttpCall) -> Option<HttpResult> {
         let (url, request) = self.proxy_request(node, &call.target, self.proxy_headers(call))?;
         let channel = self.node.channel_to(node);
@@ -102,6 +104,7 @@ impl GroupHandle {
         (error.kind() != ErrorKind::Stopping).then_some(Err(error))
     }
 
+    /// The address of `node`, and the request to send to it, marked as forwarded.
     fn proxy_request(
         &self,
         node: u64,
@@ -124,13 +127,14 @@ impl GroupHandle {
                 headers.insert(name, value.clone());
             }
         }
+        // If the client named no range, tell the receiver which one this node has chosen.
         if let Some(range) = &self.range
             && !call.names_range()
         {
             set_routed_range(&mut headers, &range.name);
         }
-        // Send the generation of this node's range map, so that a receiver with an older map
-        // updates it.
+        // In a request that a node has routed, `HEADER_ROUTED` carries the generation (version) of
+        // the sender's range map. A receiver with an older map then updates its own.
         if let Some(generation) = headers.get_mut(HEADER_ROUTED) {
             *generation = self.node.settings().ranges.generation.into();
         }
@@ -138,11 +142,13 @@ impl GroupHandle {
     }
 }
 
-/// Oversized headers are a connection error in HTTP/2, which would end the streams of all other clients.
+/// Rejects a request whose URL and headers may be too large to proxy. In HTTP/2, oversized headers
+/// are a connection error, which would also end the streams of all other clients.
 fn check_size(target: &str, headers: &HeaderMap) -> Result<(), ApiError> {
     /// For header names and the headers that are added later.
     const OVERHEAD_BYTES: usize = 2 << 10;
-    // HPACK's Huffman code expands uncommon bytes to as many as 30 bits.
+    // Estimate the size after HPACK's Huffman coding, in which a common byte takes at most 1 byte,
+    // and any other up to 30 bits.
     let is_common = |byte: &u8| byte.is_ascii_alphanumeric() || b"%&,-./:=_".contains(byte);
     let values = headers.values().flat_map(HeaderValue::as_bytes);
     let sizes = values

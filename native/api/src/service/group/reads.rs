@@ -31,7 +31,8 @@ pub enum Located<T> {
 }
 
 impl GroupHandle {
-    /// Runs a query. Without a `path`, the result may be stale. Another node returns at most a page of keys.
+    /// Runs a query. `path` says how the read is made linearizable, and `None` allows a stale
+    /// result. If another node serves the read, it returns at most one page of keys.
     pub async fn read(
         &self,
         origin: RequestContext<'_>,
@@ -59,6 +60,7 @@ impl GroupHandle {
             // After a split or a move, the local replica of a range may still be starting. A stale
             // read then falls back to another node instead of failing.
             call.falls_back = path.is_none() && self.range.is_some();
+            // Only a read that may be forwarded to another node needs a message for that.
             let envelope = match call.policy.executor {
                 Executor::Local | Executor::LocalLeader | Executor::Direct => None,
                 Executor::Leader | Executor::Any => Some(self.query_envelope(origin, path, query)?),
@@ -72,7 +74,7 @@ impl GroupHandle {
             )
         };
         match result.await? {
-            Completion::Read(found) => self.served(origin, query.keys().as_ref(), found),
+            Completion::Read(found) => self.local_result(origin, query.keys().as_ref(), found),
             Completion::Forwarded(node, reply) => results::decode(query, node, &reply),
             _ => unreachable!("a reply matches its request"),
         }
@@ -134,13 +136,14 @@ impl GroupHandle {
             .map(drop)
     }
 
-    /// Waits briefly for the local replica to apply the forwarded writes that this node has acknowledged.
+    /// Waits briefly for the local replica to apply the writes that this node has forwarded and
+    /// acknowledged, so that a client's next stale read includes its own writes. Gives up silently.
     pub async fn catch_up(&self) {
         let applied = self
             .replica
             .as_ref()
             .map(|replica| replica.inbox.progress().applied());
-        if applied.is_some_and(|applied| applied < self.acknowledged.load(Relaxed)) {
+        if applied.is_some_and(|applied| applied < self.last_acknowledged_index.load(Relaxed)) {
             let _ = Box::pin(timeout(
                 LEADERLESS_TIMEOUT,
                 self.barrier(RequestContext::NODE),
@@ -163,7 +166,9 @@ impl GroupHandle {
         )
     }
 
-    /// Returns the store if this node serves the read. Otherwise the node that does runs `operation`.
+    /// Starts an operation on the whole store. If the local replica serves the read, this returns a
+    /// copy of its store, for the caller to work on. Otherwise it forwards `operation`, and returns
+    /// the other node's result.
     pub async fn locate<T: DeserializeOwned>(
         &self,
         origin: RequestContext<'_>,
@@ -188,7 +193,7 @@ impl GroupHandle {
         );
         let (server, found) = match result.await? {
             Completion::Read(found) => {
-                let found = self.served(origin, None, found)?.typed();
+                let found = self.local_result(origin, None, found)?.typed();
                 (self.node.id, Located::Local(found))
             }
             Completion::Forwarded(node, reply) => {
@@ -201,8 +206,8 @@ impl GroupHandle {
         Ok(found)
     }
 
-    /// Runs an operation on another node, for a group without a local replica. That node reads by
-    /// `path`.
+    /// Runs `operation` on another node, for a group without a local replica. `path` is the
+    /// consistency of that node's read.
     pub async fn run_remotely<T: DeserializeOwned>(
         &self,
         origin: RequestContext<'_>,
@@ -234,14 +239,17 @@ impl GroupHandle {
         }
     }
 
-    /// Rejects a local result that a migration, restore or snapshot makes unreliable.
-    fn served(
+    /// Converts the result of a local read. Fails if a key migration, a restore or a snapshot that
+    /// is being installed makes the result unreliable.
+    fn local_result(
         &self,
         origin: RequestContext<'_>,
         keys: Option<&Keys>,
         found: ReadResult,
     ) -> Result<Served<QueryResult>, ApiError> {
-        keys.map_or(Ok(()), |keys| origin.check_read(found.missing, keys))?;
+        keys.map_or(Ok(()), |keys| {
+            origin.check_read_is_complete(found.missing, keys)
+        })?;
         match found.result {
             QueryResult::AllWithLog(None) => {
                 let message = "this node is installing a snapshot; try again shortly";
@@ -250,6 +258,8 @@ impl GroupHandle {
             // A range that was recreated after losing its quorum is empty, at revision 1, until its
             // keys are restored.
             _ if found.revision == 1 && self.was_recovered() => Err(self.awaiting_keys()),
+            // The requested lease is not in the store, but a migration (`Sealed`) or restore that
+            // is in progress may still bring it.
             QueryResult::Undecided(StoreError::Sealed) => Err(old_map()),
             QueryResult::Undecided(err) => Err(crate::http::txn::rejected(err)),
             result => Ok(Served {

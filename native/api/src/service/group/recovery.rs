@@ -29,14 +29,17 @@ impl GroupHandle {
         append_advice(error, self.advice())
     }
 
-    /// Adds advice to a request that timed out on a migration, if one of its groups is unavailable.
+    /// Extends the error of a request that timed out waiting for a key migration. If an unavailable
+    /// group blocks that migration, the message gets the cause and remedy.
     pub fn with_migration_advice(&self, error: ApiError) -> ApiError {
         let advice = self.node.handle.view().migration_blocker();
         append_advice(error, advice)
     }
 
+    /// Why this range is unavailable and what to do about it, if the cause is known.
     fn advice(&self) -> Option<String> {
         let name = &self.range.as_ref()?.name;
+        // A node pauses its ranges when `main` has not confirmed its range map for too long.
         if clock::now() >= self.node.local_settings.confirmed_until() {
             return Some(format!(
                 "range {name} is paused on node {}, which has lost contact with the leader of \

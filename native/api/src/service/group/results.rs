@@ -22,6 +22,8 @@ pub trait FromResult: Send + Sized + 'static {
     }
 }
 
+/// Implements [`FromResult`] for the type that each variant of [`QueryResult`] holds. `sized by`
+/// names the function that estimates the memory for the response.
 macro_rules! from_result {
     ($($variant:ident($type:ty) $(sized by $bytes:ident)?,)*) => {$(
         impl FromResult for $type {
@@ -62,7 +64,7 @@ impl Served<QueryResult> {
 }
 
 impl GroupHandle {
-    /// The wire form of a query.
+    /// The message that forwards `query` to another node.
     pub(super) fn query_envelope(
         &self,
         origin: RequestContext,
@@ -80,11 +82,13 @@ impl GroupHandle {
             ReadQuery::Lease(id) => ForwardedOperation::Lease(id),
             ReadQuery::LeasesAfter(after) => ForwardedOperation::LeasesAfter(after),
             ReadQuery::LeaseTime(id) => {
+                // A TTL lookup is frequent, so it has its own field instead of a JSON operation.
                 let mut envelope = Envelope::default();
                 envelope.message.lease = id;
                 return Ok(envelope);
             }
-            // These need a local replica, and it has left this node.
+            // These queries cannot be forwarded. They get here only if the local replica has just
+            // left this node.
             ReadQuery::Barrier
             | ReadQuery::Watch { .. }
             | ReadQuery::All

@@ -29,7 +29,7 @@ impl GroupHandle {
         self.read_settings(origin, ReadPath::Follower).await
     }
 
-    /// Waits until the local settings include every change that ended before this call.
+    /// Like [`GroupHandle::sync_settings`], with a choice of how the read is made linearizable.
     pub async fn read_settings(
         &self,
         origin: RequestContext<'_>,
@@ -39,7 +39,8 @@ impl GroupHandle {
         Box::pin(read).await.map(drop).map_err(pre_write_error)
     }
 
-    /// [`GroupHandle::update_settings`] for the node's own tasks. Returns the result of `change`.
+    /// Applies `change` to the settings, and returns its result. The settings stay unchanged if
+    /// `change` fails. It may run several times (see [`GroupHandle::update_settings`]).
     pub async fn change_settings<T: Send>(
         &self,
         change: impl Fn(&mut Settings) -> Result<T, ApiError> + Sync,
@@ -50,7 +51,8 @@ impl GroupHandle {
         result.expect("the function has run")
     }
 
-    /// Updates the settings by compare-and-swap, unless `change` returns false or changes nothing.
+    /// Applies `change` to the latest settings, and stores the result by compare-and-swap. After a
+    /// conflict, `change` runs again. Nothing is written if it returns false or changes nothing.
     pub async fn update_settings(
         &self,
         change: &mut (dyn FnMut(&mut Settings) -> bool + Send),
@@ -63,6 +65,7 @@ impl GroupHandle {
             if !change(&mut after) || after == *before {
                 return Ok(());
             }
+            // The command succeeds only if the stored settings are still those in `before`.
             let command = after.to_command();
             if command.validate().is_err() {
                 return Err(settings_too_large());
@@ -80,8 +83,8 @@ impl GroupHandle {
     }
 }
 
-/// Converts the error of a read that may precede a write. A timeout (504) would wrongly suggest that
-/// the write may have been executed.
+/// Converts the error of a read that prepares a write. The write has not been sent yet, but a
+/// timeout (504) would tell the client that it may have been executed. So report "no leader".
 pub fn pre_write_error(error: ApiError) -> ApiError {
     match error.kind() {
         ErrorKind::Timeout => ApiError::no_leader(),

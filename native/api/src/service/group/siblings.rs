@@ -37,9 +37,12 @@ impl GroupHandle {
         Ok(())
     }
 
-    /// Rejects a request for keys that belong to a sibling: a range on the other side of an earlier
-    /// split. Earlier releases stored such keys in this range. If some of them exist, the request
-    /// may still read or delete them, but may not put any.
+    /// Rejects a request for keys that belong to a sibling, a range on the other side of an earlier
+    /// split. For example, after a split at `m`, a client that names the lower half must not use
+    /// the key `x`.
+    ///
+    /// Earlier releases accepted such keys, so this range's store may hold some. If it does, the
+    /// request may still read or delete them, but may not put any.
     async fn reject_sibling(&self, keys: &Keys, is_put: bool) -> Result<(), ApiError> {
         // A merge may have just given these keys to this range.
         self.main().fetch_latest_settings().await?;
@@ -69,12 +72,14 @@ impl GroupHandle {
         Ok(found.map_err(crate::http::txn::rejected)?.count)
     }
 
-    /// The parts of `keys` that belong to this range's siblings.
+    /// The parts of `keys` that belong to this range's siblings: the other ranges that were split
+    /// from the same interval.
     fn sibling_parts(&self, keys: &Keys) -> Vec<Keys> {
         let inside = self
             .range
             .as_ref()
             .and_then(|range| range.keys.overlap(keys));
+        // In the common case, all of the keys lie within this range.
         if inside.as_ref() == Some(keys) {
             return Vec::new();
         }

@@ -39,7 +39,8 @@ impl GroupHandle {
         if let Some(reason) = self.node.peers.records.not_admitted()
             && self.node.peers.records.has_lost_data()
         {
-            // After losing its data, the node would list the members of a new cluster.
+            // A node that has lost its data would report the membership of a new cluster, not that
+            // of the cluster it belonged to.
             return Err(crate::service::local_node::not_admitted_error(&reason));
         }
         if status.members.is_empty() {

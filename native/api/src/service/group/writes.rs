@@ -15,8 +15,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::timeout;
 
 impl GroupHandle {
-    /// Writes an entry unless an alarm forbids it. On [`TrafficClass::PagedWrites`], a remote leader returns only
-    /// the first page of the keys that it reads.
+    /// Writes an entry unless an alarm forbids it. `traffic_class` selects the connection to a
+    /// remote leader. With [`TrafficClass::PagedWrites`], that leader returns only the first page
+    /// of the keys that a transaction reads.
     pub async fn write(
         &self,
         origin: RequestContext<'_>,
@@ -36,6 +37,8 @@ impl GroupHandle {
         traffic_class: TrafficClass,
     ) -> Result<AppliedWrite, ApiError> {
         let leases = &guarded_leases(command);
+        // Root may write every key, so the leader has nothing to check for it. A write with a
+        // ticket is checked all the same, because the leader must verify its lease reservations.
         if leases.is_empty() || (origin.ticket.is_none() && self.node.is_root(origin.caller)) {
             return self.write(origin, entry, traffic_class).await;
         }
@@ -56,7 +59,8 @@ impl GroupHandle {
         )
     }
 
-    /// Executes a valid command of this node, and waits until this node has applied it, too.
+    /// Executes a valid command on behalf of this node itself, and then waits briefly until the
+    /// local replica has applied it.
     ///
     /// # Errors
     /// The write failed. The error says whether it may still commit.
@@ -69,7 +73,9 @@ impl GroupHandle {
         Ok(applied.result)
     }
 
-    /// Appends an entry to the log, and returns the store's response even if the keys have migrated.
+    /// Appends an entry to the log, and returns the store's result as it is. Unlike
+    /// [`GroupHandle::write`], this checks no alarms, and does not turn "the keys have migrated"
+    /// into an error.
     pub async fn propose(
         &self,
         origin: RequestContext<'_>,
@@ -109,11 +115,11 @@ impl GroupHandle {
             // A write reads nothing, so it passes the empty query, `Barrier`.
             self.call(origin, call, ReadQuery::Barrier, envelope, memory)
         };
-        // A range that was recreated after losing its quorum is empty, at revision 1, until its
-        // keys are restored. A deletion there must fail, because the restore will bring the keys
-        // back.
         match result.await? {
             Completion::Written(applied) => match applied.result {
+                // A range that was recreated after losing its quorum is empty, at revision 1, until
+                // its keys are restored. A deletion in that state must not report success, because
+                // the restore will bring the keys back.
                 CommandResult::Deleted { revision: 1, .. }
                 | CommandResult::LeasesRevoked { revision: 1, .. }
                     if self.was_recovered() =>
@@ -123,14 +129,15 @@ impl GroupHandle {
                 _ => Ok(applied),
             },
             Completion::Forwarded(leader, reply) => {
-                self.acknowledged.fetch_max(reply.index, Relaxed);
+                self.last_acknowledged_index.fetch_max(reply.index, Relaxed);
                 applied_write(leader, &reply)
             }
             _ => unreachable!("a reply matches its request"),
         }
     }
 
-    /// The wire form of a write. It carries the caller only if the leader has checks left to make.
+    /// The message that forwards a write to the leader. It names the caller only if the leader has
+    /// checks left to make, or has to cut the response down to one page.
     fn write_envelope(&self, origin: RequestContext, traffic_class: TrafficClass) -> Envelope {
         let paged = traffic_class == TrafficClass::PagedWrites;
         if paged || !self.is_fully_checked(origin) {
@@ -148,14 +155,19 @@ impl GroupHandle {
         envelope
     }
 
-    /// Whether this node has made all checks itself. Only the leader can check the keys of a lease,
-    /// and only a node with the store can check the quota.
+    /// Whether this node has made all checks of a write, so that the leader can simply propose it.
+    ///
+    /// Only the leader can check the keys of a lease. A node without a replica also leaves the
+    /// other checks to the leader, unless none applies: the caller is root, and there is no quota
+    /// to compare with the store's size.
     fn is_fully_checked(&self, origin: RequestContext) -> bool {
         let needs_no_store = || self.node.quota_bytes.is_none() && self.node.is_root(origin.caller);
         origin.leases.is_empty() && (self.has_local_replica() || needs_no_store())
     }
 }
 
+/// Turns the store's rejection of keys that are migrating (`Sealed`) or have migrated (`Moved`)
+/// into an error.
 fn reject_if_migrated(
     origin: RequestContext,
     applied: AppliedWrite,
@@ -164,8 +176,9 @@ fn reject_if_migrated(
         CommandResult::Rejected(err @ (StoreError::Sealed | StoreError::Moved)) => {
             Err(origin.missing_keys_error(err))
         }
-        // An earlier attempt found that the keys had moved, and used up this sequence number with
-        // `Command::void`. The session has now returned that command's cached error.
+        // An earlier attempt of this write found that its keys had migrated, and used up the
+        // sequence number with the no-op `Command::void`. The no-op's result is always
+        // `NoSuchMigration`, and the session has now returned that cached result.
         CommandResult::Rejected(StoreError::NoSuchMigration) if origin.has_session => {
             Err(crate::http::txn::rejected(StoreError::Moved))
         }

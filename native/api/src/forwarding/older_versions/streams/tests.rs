@@ -1,4 +1,4 @@
-//! Replays the steps that d4c2f89d sends against an echo handler.
+//! Replays the steps that a node of feature level 6 sends, against an echo handler.
 
 use super::*;
 use futures_util::TryStreamExt;
@@ -23,18 +23,20 @@ impl Handlers for Echo {
         let running = self.running.subscribe();
         let produced = Arc::clone(&self.produced);
         let produce = move || {
+            // Capture the receiver, so that `Echo::running` closes when this handler is dropped.
             let _running = &running;
             produced.fetch_add(1_000, Relaxed);
             Ok(Outgoing::from(Bytes::from(vec![7; 1_000])))
         };
         let error = StreamError::Status(Code::NotFound.with_static("no such key"));
         Opened {
+            // The request's head selects what the handler does.
             source: match &request.head[..] {
                 b"fail" => echo.take(1).chain(stream::iter([Err(error)])).boxed(),
                 b"endless" => stream::repeat_with(produce).boxed(),
                 _ => echo.boxed(),
             },
-            has_events: false,
+            is_watch: false,
         }
     }
 
@@ -60,6 +62,7 @@ async fn messages_of_any_size_return_in_bounded_chunks() {
         let (sender, mut steps) = mpsc::channel(3);
         let send = |step: StreamStep, head: &'static str| {
             let request = ForwardedRequest {
+                // Use the step as the ID, so that the replies to `Next` can be picked out below.
                 id: step as u64,
                 step: Some(step.into()),
                 stream: 1,
@@ -70,6 +73,7 @@ async fn messages_of_any_size_return_in_bounded_chunks() {
             };
             sender.try_send(request).unwrap();
         };
+        // Open an echo stream, send the message, and end the input.
         send(StreamStep::Next, "echo");
         send(StreamStep::Send, "");
         send(StreamStep::Finish, "");
@@ -86,6 +90,7 @@ async fn messages_of_any_size_return_in_bounded_chunks() {
             }
             send(StreamStep::Next, "");
         }
+        // The chunks add up to the message, after its four-byte length.
         assert_eq!(received[..4], (length as u32).to_be_bytes());
         assert!(received[4..] == message[..], "{length}");
     }
@@ -124,6 +129,7 @@ impl Peer<'_> {
         self.replies.next().await.unwrap()
     }
 
+    /// Sends "hi" on a stream, and checks that it comes back. Returns the reply that carried it.
     async fn echo(&mut self, stream: u64, head: &'static str) -> ForwardedResponse {
         self.step(stream, StreamStep::Send, head).await;
         let reply = self.step(stream, StreamStep::Next, "").await;
@@ -137,14 +143,9 @@ impl Peer<'_> {
 async fn error_follows_earlier_responses() {
     let node = Echo::default();
     let last = Peer::of(&node).echo(1, "fail").await;
-    assert_eq!(
-        (last.more, last.grpc_code, last.problem),
-        (
-            false,
-            Some(Code::NotFound as u32),
-            Some("no such key".into())
-        )
-    );
+    assert!(!last.more);
+    assert_eq!(last.grpc_code, Some(Code::NotFound as u32));
+    assert_eq!(last.problem.as_deref(), Some("no such key"));
 }
 
 #[tokio::test]
@@ -152,6 +153,8 @@ async fn unread_stream_blocks_no_other_and_can_be_closed() {
     let node = Echo::default();
     let mut peer = Peer::of(&node);
     assert!(peer.step(1, StreamStep::Next, "endless").await.more);
+    // Stream 1 is not read any further, yet stream 2 keeps working. Only the request that opens a
+    // stream names a handler, so the later ones pass "".
     peer.echo(2, "echo").await;
     for _ in 0..100 {
         peer.echo(2, "").await;
@@ -168,6 +171,7 @@ async fn stopping_node_drains_streams_and_rejects_new_ones() {
     let node = Echo::default();
     let mut peer = Peer::of(&node);
     peer.echo(1, "echo").await;
+    // The node starts to stop. It tells the peer, and rejects the new stream 2.
     node.is_closed.send_replace(true);
     assert_eq!(
         peer.replies.next().await.unwrap().id,
@@ -175,6 +179,7 @@ async fn stopping_node_drains_streams_and_rejects_new_ones() {
     );
     let rejected = peer.step(2, StreamStep::Next, "echo").await;
     assert_eq!(rejected.problem, Some(ApiError::stopping().json()));
+    // Stream 1 still works, and the connection ends when that stream does.
     peer.echo(1, "").await;
     peer.step(1, StreamStep::Finish, "").await;
     let last = peer.step(1, StreamStep::Next, "").await;
