@@ -58,7 +58,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     let (name, mut args) = args.split_first().map_or(("", Vec::new()), |(name, rest)| {
         (name.as_str(), rest.to_vec())
     });
-    // `rude`, `watched` and `page` are released aliases.
+    // `rude`, `watched` and `page` are older names, which keep working because they were released.
     let benchmark = match name {
         "core" => core,
         "server" => server::run,
@@ -197,7 +197,8 @@ fn core(run: &Run) -> Result<()> {
     run.publish("## Raft core", &table(&result)?, result)
 }
 
-/// Runs a program, shows its standard error, and parses its last line as JSON.
+/// Runs a program, and parses the last line of its output as JSON. All earlier lines are passed on
+/// to standard error.
 pub fn last_line(command: &mut Command) -> Result<Value> {
     let line = command_line(command);
     eprintln!("$ {line}");
@@ -358,6 +359,8 @@ fn table(result: &Value) -> Result<String> {
         "messages/entry",
     ];
     let mut table = Table::new("bytes", &headings);
+    // Each element of `cells` becomes a row. It holds the results of all Raft crates
+    // (`contestants`) for one payload size and one batch size (`per_drain`).
     for cell in list(&core["cells"])? {
         let contestants = list(&cell["contestants"])?;
         // The first contestant is `raftwerk-core`, the baseline for relative times.

@@ -175,6 +175,7 @@ fn render_index(
                     Kind::Css => ("stylesheet", sheet.take()),
                     _ => ("icon", Some(sources[&directive.href].clone())),
                 };
+                // The first style sheet has taken the content of all, so later ones get no tag.
                 let Some(content) = content else { continue };
                 let (stem, extension) = name
                     .rsplit_once('.')

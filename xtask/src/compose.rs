@@ -75,7 +75,8 @@ fn run_scenario(project: &Project, binary: &Path, backup: &Path) -> Result<()> {
     ];
     migrate_keys(project, &client, &splits)?;
 
-    // Add two nodes, which restarts the others, and wait until the replicas are rebalanced.
+    // Add two nodes, and wait until the replicas are rebalanced. Compose restarts the existing
+    // containers for that, so writes may fail meanwhile.
     client.allow_failures_in(&RANGES.map(String::from));
     project.grow_to(5)?;
     client.allow_failures_in(&[]);
@@ -160,6 +161,7 @@ fn lose_and_recover(project: &Project, client: &Client) -> Result<BTreeSet<Strin
         let leader = leader(project, "orders")?;
         let orders = before.iter().find(|range| range["name"] == "orders");
         lost = nodes(orders.context("there is no range orders")?);
+        // Put the leader first, and keep it and one follower.
         lost.sort_by_key(|node| *node != leader);
         lost.truncate(2);
         replicated = client.acknowledged();
@@ -168,8 +170,9 @@ fn lose_and_recover(project: &Project, client: &Client) -> Result<BTreeSet<Strin
             let mut survivors = nodes(range);
             survivors.retain(|node| !lost.contains(node));
             if let ([survivor], Some(name)) = (&survivors[..], range["name"].as_str()) {
-                // A follower read completes only once the replica has every write acknowledged
-                // before it.
+                // Read from the sole survivor. A follower read completes only once the replica has
+                // all writes that were acknowledged before the read, so this proves that the
+                // survivor has this range's keys in `replicated`.
                 let read = format!("list --range {name} --read follower --limit 1");
                 project.exec_in(&containers[survivor], &read)?;
                 unavailable.push(name.to_string());

@@ -70,6 +70,7 @@ pub fn run(workspace: &Workspace, program: Option<&Path>) -> Result<()> {
         &format!("GET /v1/past?max_age_ms={}", age.as_millis()),
         "",
     )?;
+    // Tell the web UI that the replay is about a fault, and how far back it starts.
     recording["replay"] = json!({"subject": "fault", "age": age.as_micros()});
     fs::write(workspace.root.join(OUTPUT), format!("{recording}\n"))?;
     println!("{OUTPUT}");

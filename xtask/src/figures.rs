@@ -17,7 +17,6 @@ use crate::workspace::Workspace;
 /// Results from the paper's text: minimum and maximum election timeout (ms), time without a leader
 /// (ms), percentage of trials, and a label.
 const PUBLISHED: [(u64, u64, f64, f64, &str); 4] = [
-    // The fields are the minimum and maximum timeout, the time, the percentile and the label.
     (
         150,
         150,
@@ -46,7 +45,8 @@ const PUBLISHED: [(u64, u64, f64, f64, &str); 4] = [
 pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     crate::reject_unknown(args, &["--json"])?;
     let result = run_experiment(workspace, &[], &["--json"])?;
-    // A second run changes one assumption at a time, which needs the mutants.
+    // A second run explains differences from the paper, by changing one assumption at a time. Some
+    // of the changes are deliberate bugs, which only the `mutants` feature compiles in.
     let variants = run_experiment(
         workspace,
         &["--features", "mutants"],
@@ -54,6 +54,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     )?;
     let lab = workspace.root.join("lab");
     fs::create_dir_all(lab.join("figures"))?;
+    // Draw one chart for each set of election rules. `shipped` is Raftwerk's default.
     for (rules, title) in [
         (
             "paper",
@@ -104,7 +105,8 @@ fn chart(result: &Value, rules: &str, title: &str) -> Result<Chart> {
 
 /// Converts one panel of results to a plot, optionally with the paper's values as reference points.
 fn plot_panel(panel: &Value, with_published: bool) -> Result<Panel> {
-    // Figure 16 has two panels: one varies the length of the timeouts, the other their randomness.
+    // Figure 16 of the Raft paper has two panels. The `scale` panel varies the length of the
+    // election timeouts, and the other varies their randomness.
     let is_scale_panel = panel["panel"] == "scale";
     let (title, range) = if is_scale_panel {
         ("Shorter and shorter election timeouts", (10.0, 1_000.0))
@@ -150,6 +152,7 @@ fn plot_panel(panel: &Value, with_published: bool) -> Result<Panel> {
 
 /// Samples the cumulative distribution of election times at about 200 points, starting at `left` ms.
 fn cumulative(line: &Value, left: f64) -> Result<Vec<(f64, f64)>> {
+    // `times` is sorted, and omits the trials that elected no leader.
     let times = list(&line["times"])?;
     let trials = number(&line["trials"])?;
     let mut points = vec![(left, 0.0)];
@@ -191,6 +194,7 @@ fn variants_table(variants: &Value) -> Result<String> {
          median | longest |\n|---|---|---:|---:|---:|---:|---:|\n",
     );
     for line in list(&variants["lines"])? {
+        // `otherwise` describes what this series changes. It is empty for the baseline.
         let assumption = line["otherwise"]
             .as_str()
             .context("a series has no `otherwise` field")?;

@@ -79,6 +79,8 @@ pub fn check(workspace: &Workspace) -> Result<Outcome> {
         return Ok(Outcome::Skipped(reason.to_string()));
     }
     let binary = static_binary(workspace)?;
+    // Imitate a build under a strict umask. `write_context` must make the binary executable for the
+    // image's user again.
     let restricted = workspace.target.join("xtask/strict");
     fs::copy(&binary, &restricted)?;
     set_mode(&restricted, 0o750)?;

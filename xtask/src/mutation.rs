@@ -21,7 +21,8 @@ const UNKNOWN_MUTANT: &str = "a rule of that name";
 /// A test's binary, and its path within that binary.
 type TestLocation = (String, String);
 
-/// Runs each core mutant's unit test, without and with the mutant.
+/// Checks that the core's tests catch its mutants. A mutant is a deliberate bug that removes one
+/// Raft rule, and names one test. That test must pass without the mutant, and fail with it.
 pub fn run(workspace: &Workspace) -> Result<()> {
     let tests = core_tests(workspace)?;
     let table = output(mutation_command(workspace).arg("--tests"))?;
@@ -106,6 +107,7 @@ fn test_command((binary, path): &TestLocation) -> Command {
 /// Runs a test with a mutant. Returns `None` if the test catches it, and otherwise the reason.
 fn survival_reason(mutant: &str, location: &TestLocation) -> Result<Option<&'static str>> {
     let mut command = test_command(location);
+    // The core's tests enable the mutant that this variable names.
     command.env("RAFTWERK_SABOTAGE", mutant);
     let result = command.output().with_context(|| command_line(&command))?;
     let printed = String::from_utf8_lossy(&result.stdout) + String::from_utf8_lossy(&result.stderr);

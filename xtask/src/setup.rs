@@ -209,7 +209,8 @@ impl Need {
         match *self {
             Need::Debian(Probe::Program(name), _) => tools::find(name).is_some(),
             Need::Debian(Probe::Named(variable, names), _) => {
-                // Ubuntu's packages are stubs that fail without snapd, so finding one is not enough.
+                // On Ubuntu, Chromium and its driver are stubs that fail without snapd. So run the
+                // program, because finding it is not enough.
                 let found = names.iter().find(|name| tools::find(name).is_some());
                 std::env::var_os(variable).is_some()
                     || found

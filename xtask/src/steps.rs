@@ -80,6 +80,7 @@ impl Step {
         Step { build, ..self }
     }
 
+    /// Marks a step that depends on real timeouts, which a concurrent build could trigger.
     const fn with_timers(self) -> Step {
         Step {
             uses_timers: true,
@@ -127,7 +128,8 @@ const fn step(
     }
 }
 
-/// Released step names, and the steps that now run their tests. `--list` omits them.
+/// Old step names, each with the step that now runs its tests. The old names keep working because
+/// they were released, but `--list` omits them.
 pub const ALIASES: &[(&str, &str)] = &[
     ("clients", "processes"),
     ("cluster", "unit"),
@@ -345,7 +347,8 @@ fn passed(result: Result<()>) -> Result<Outcome> {
 
 /// Builds one of the workspace's binaries as the tests do, and returns its path.
 fn binary(workspace: &Workspace, name: &str) -> Result<PathBuf> {
-    // Naming any test target enables the features of dev-dependencies, so the test build is reused.
+    // `--test failover` stands for any test target. Building one makes Cargo enable the features
+    // that dev-dependencies ask for, so it can reuse the dependencies from the test build.
     cargo(workspace, &format!("build --bin {name} --test failover"))?;
     Ok(workspace.target.join("debug").join(name))
 }

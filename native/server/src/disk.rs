@@ -37,9 +37,9 @@ pub struct Disk {
     pub dir: DataDir,
     /// The node and the cluster it belongs to.
     pub identity: Identity,
-    /// The log of all groups.
+    /// The write-ahead log, which all Raft groups of the node share.
     pub wal: Wal<DirFiles>,
-    /// The stored state of `main`.
+    /// The stored state of the cluster-wide group `main`.
     pub main: GroupDisk,
     /// The URLs of the peers, from the options and from earlier runs.
     pub urls: BTreeMap<u64, PeerUrl>,
@@ -47,7 +47,8 @@ pub struct Disk {
     pub moved: BTreeMap<u64, PeerUrl>,
     /// An earlier run learned that the node was removed from the cluster.
     pub removed: bool,
-    /// Whether the node starts empty, in which case it may have lost its data.
+    /// Whether the node starts without Raft state. Such a node is either new or has lost its data,
+    /// which only its peers can tell.
     pub start: StartState,
 }
 
@@ -55,7 +56,8 @@ impl Disk {
     /// Opens the data directory.
     pub fn open(options: &NodeOptions, checked: &ValidOptions) -> Result<Disk, NodeError> {
         let dir = DataDir::lock(&options.data)?;
-        // `raftwerk recover` may have been interrupted after its commit point.
+        // `raftwerk recover` replaces the files in this directory. If it was interrupted after
+        // committing to the new files, finish switching to them.
         let finished = switch::finish(&options.data);
         finished.map_err(|error| data_error(&options.data, &error))?;
         let stored = dir.identity()?;
@@ -77,14 +79,17 @@ impl Disk {
         let log = wal.group(MAIN).clone();
         let repair = |how| wal.repair(MAIN, how);
         let main = GroupDisk::load(options, MAIN, log, torn, &others, repair);
-        // Record that the directory now has the current layout. That only improves the error that
-        // the first release prints for it, so a failure, such as on a full disk, must not prevent
-        // startup.
+        // Record in `identity.json` that the directory now has the current layout. The only effect
+        // is a clearer error if the first Raftwerk release is started on this directory. So a
+        // failure, for example on a full disk, must not prevent startup.
         if let Err(error) = dir.raise_layout(&mut identity, identity::FORMAT) {
             warn!("cannot record the log format in identity.json: {error}");
         }
+        // A failed load is reported only now, so that the layout is recorded in that case too.
         let main = main?;
         let mut start = StartState::of(options.id, &identity.initial_members, &main.loaded.durable);
+        // `is_new` means that the node has never stored a term or a vote. If it was set up as an
+        // initial member, its log already holds the initial membership, so it cannot join instead.
         if start.is_new
             && !options.join.is_empty()
             && identity.initial_members.contains(&options.id)
@@ -95,6 +100,8 @@ impl Disk {
                 options.data.display()
             )));
         }
+        // If a peer has reported that this node lost its data, the node only looks new, and must
+        // not bootstrap a cluster.
         if start.is_new && dir.data_loss_reports()?.is_empty() {
             start_bootstrap(options, &identity, &mut start)?;
         }
@@ -170,7 +177,8 @@ fn start_bootstrap(
         "{}",
         bootstrap_message(&options.data, &start.required_peers)
     );
-    // With fewer than three initial members, a majority is all of them.
+    // An operator needs this ID for `--bootstrap-members`, which starts a cluster with only a
+    // majority of its initial members. With fewer than three, a majority is all of them.
     if identity.initial_members.len() >= 3 {
         info!(
             "the bootstrap ID of this data directory is {}={}",
@@ -206,6 +214,7 @@ fn open_log(
         Wal::open(files.clone(), file_identity, Sizes::default())
     };
     let opened = match open() {
+        // If the disk is full, release the space that the node reserved for that case, and retry.
         Err(error) if error.is_full() && free_reserve(&files) => open(),
         opened => opened,
     };
@@ -222,7 +231,8 @@ fn open_log(
         Some(identity) => identity,
         None => {
             bootstrap_wal(options, &expected, &mut wal).map_err(|err| data_error(&path, &err))?;
-            // Written last, because an identity proves that a log existed.
+            // Write the identity after the log. An identity without a log then always means that
+            // the log was deleted, and never that the first start was interrupted.
             dir.write_identity(&expected)?;
             expected
         }
@@ -233,8 +243,10 @@ fn open_log(
 /// URLs by node id.
 type Urls = BTreeMap<u64, PeerUrl>;
 
-/// The URLs of all nodes: those of the options, then those that earlier runs learned. Also returns
-/// the learned URLs that differ from the options.
+/// Merges the URLs from the options with those that earlier runs stored in `addresses.json`.
+///
+/// The first result has a URL for every known node, and prefers the options. The second has the
+/// stored URL of each node for which the two sources disagree, because that node has moved.
 fn urls(dir: &DataDir, checked: &ValidOptions) -> Result<(Urls, Urls), NodeError> {
     let mut urls = checked.urls.clone();
     let mut moved = Urls::new();
@@ -243,7 +255,7 @@ fn urls(dir: &DataDir, checked: &ValidOptions) -> Result<(Urls, Urls), NodeError
         let mut url = PeerUrl::parse(&text).map_err(|err| {
             NodeError::Data(format!("addresses.json cannot be used: node {id}: {err}"))
         })?;
-        // The cluster may have run without TLS before.
+        // The URL may have been stored before the cluster switched to TLS.
         url.tls |= tls;
         match urls.get(&id) {
             Some(configured) if *configured != url => drop(moved.insert(id, url)),

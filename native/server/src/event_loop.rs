@@ -52,8 +52,9 @@ use tokio::time::{Instant, sleep};
 /// Limits each sleep, because Tokio's timer does not count time during which the host is suspended.
 const MAX_SLEEP: Span = Span::millis(1_000);
 
-/// After running ranges for this long, the loop yields to connections and `main`, whose heartbeats must
-/// not be delayed.
+/// A node runs a replica of the cluster-wide Raft group `main`, and may run replicas of ranges,
+/// each of which is a Raft group of its own. After running range replicas for this long, the loop
+/// yields to the connections and to `main`, whose heartbeats must not be delayed.
 const YIELD_AFTER: Span = Span::millis(1);
 
 /// The position of `main` in `EventLoop::groups`.
@@ -61,7 +62,8 @@ const MAIN_POSITION: usize = 0;
 
 /// The event loop's connections to the rest of the node.
 pub struct Channels {
-    /// The input of the node, and its view of the cluster.
+    /// The handle that request handlers share with the loop. They queue input in its inbox, and the
+    /// loop publishes the node's view of the cluster through it.
     pub node: Arc<NodeHandle>,
     /// The connections to the peers.
     pub peers: Arc<Peers>,
@@ -69,7 +71,8 @@ pub struct Channels {
     pub settings: Arc<LocalSettings>,
     /// Publishes the leader of `main`.
     pub leader: watch::Sender<Leadership>,
-    /// Sends blocking disk work to the helper task. The node requests one replica step at a time.
+    /// Asks the helper task to create, boot or destroy a range replica, which blocks on the disk.
+    /// The node waits for each of these operations to finish before it requests the next.
     pub helper: mpsc::UnboundedSender<Work>,
     /// The replicas that the helper has booted.
     pub booted: mpsc::UnboundedReceiver<ReplicaParts>,
@@ -78,16 +81,17 @@ pub struct Channels {
 /// Drives a node. Dropping it waits for the disk.
 pub struct EventLoop {
     node: Node<ReplyChannel>,
-    /// One for each replica of the node, `main` first.
+    /// The I/O state of this node's replica in each Raft group, `main` first.
     groups: Vec<GroupDriver>,
     forwarder: Forwarder,
-    /// The node's own writes that are being forwarded.
+    /// The attempts in flight to forward a write that the node made itself, not for a client.
     internal_attempts: BTreeSet<AttemptId>,
     channels: Channels,
 }
 
 impl EventLoop {
-    /// `ranges` are the replicas in the WAL other than `main`.
+    /// Creates the loop with only `main` running. `ranges` has the group number and WAL record of
+    /// each other replica on disk. The node decides later which of them to start.
     #[must_use]
     pub fn new(
         options: NodeConfig,
@@ -128,6 +132,7 @@ impl EventLoop {
             let sleep_for = self.deadline().since(clock::now()).min(MAX_SLEEP);
             // Resetting the timer in every iteration would be expensive, so a pending timer is only
             // ever moved to an earlier time. One that fires too early costs one empty iteration.
+            // Tokio's timer has a resolution of 1 ms, so a smaller move is not worth a reset.
             let due = Instant::now() + Duration::from_micros(sleep_for.0);
             if timer.is_elapsed() || due + Duration::from_millis(1) < timer.deadline() {
                 timer.as_mut().reset(due);
@@ -189,9 +194,10 @@ impl EventLoop {
         self.groups[MAIN_POSITION].exit.take()
     }
 
-    /// Drains the inbox of `main`, which also carries the node's input.
+    /// Drains the inbox of `main`, which carries both node-wide input and events for the `main`
+    /// replica. The node-wide input is handled first, and then the replica runs if it has work.
     fn serve_main(&mut self, now: Time) {
-        let mut batch = VecDeque::new();
+        let mut replica_events = VecDeque::new();
         if self.groups[MAIN_POSITION].inbox.has_input() {
             let input_batch = self.groups[MAIN_POSITION].inbox.take();
             for event in input_batch.events {
@@ -200,7 +206,7 @@ impl EventLoop {
                     PriorityEvent::Forwarded(attempt, peer, result) => {
                         self.forwarded(attempt, peer, result)
                     }
-                    event => batch.push_back(event),
+                    event => replica_events.push_back(event),
                 }
             }
             for request in input_batch.requests {
@@ -212,8 +218,8 @@ impl EventLoop {
         }
         self.advance();
 
-        if !batch.is_empty() || self.groups[MAIN_POSITION].due <= now {
-            self.run_replica(MAIN_POSITION, batch);
+        if !replica_events.is_empty() || self.groups[MAIN_POSITION].due <= now {
+            self.run_replica(MAIN_POSITION, replica_events);
         }
     }
 
@@ -239,7 +245,9 @@ impl EventLoop {
     }
 }
 
-/// Publishes new settings to handlers, after telling the peer connections where each replica lives.
+/// Publishes the cluster settings to request handlers, if they are newer than the published ones.
+/// The settings list the replicas of each range, so the peer connections first learn which node
+/// hosts each replica.
 fn publish_settings(settings: &Arc<Settings>, local: &LocalSettings, peers: &Peers) {
     if settings.revision <= local.revision() {
         return;

@@ -12,9 +12,10 @@ use tracing::Span;
 
 /// Blocking work from the event loop.
 pub enum Work {
-    /// Drop a stopped replica's resources before the next step.
+    /// Drop a stopped replica's resources. That is done just before the next [`Work::Replica`],
+    /// which destroys the replica's files.
     Free(Box<dyn Send>),
-    /// Perform a step, and report when it is done.
+    /// Create, boot or destroy this range's replica, and tell the node when that is done.
     Replica(Box<KeyRange>, ReplicaStep),
 }
 
@@ -24,9 +25,10 @@ pub async fn run(mut work: UnboundedReceiver<Work>, replicas: Replicas, node: Ar
     let replicas = Arc::new(replicas);
     let mut stopped = None;
     while let Some(next) = work.recv().await {
+        // Discard the handles of finished steps.
         while steps.try_join_next().is_some() {}
         match next {
-            // Keep a stopped replica's resources until the next step, which drops them first.
+            // The step that destroys the stopped replica comes next, and drops these first.
             Work::Free(resources) => stopped = Some(resources),
             Work::Replica(range, step) => {
                 let replicas = Arc::clone(&replicas);
@@ -52,5 +54,6 @@ pub async fn run(mut work: UnboundedReceiver<Work>, replicas: Replicas, node: Ar
         }
     }
     steps.join_all().await;
+    // `replicas` holds a handle to the WAL thread. Dropping the last one waits for that thread.
     let _ = spawn_blocking(|| drop(replicas)).await;
 }

@@ -137,8 +137,9 @@ async fn deciding_status(
     Err(UnconfirmedOwner(taken))
 }
 
-/// Checks that no other member has this node's URL. With `--expect` that is allowed, because the
-/// leader removes the URL's dead owner.
+/// Checks that no other member has this node's URL. The check is skipped with `--expect`: such a
+/// member must be dead, since this node now has its address, and the leader removes dead members
+/// automatically.
 fn check_own_url(options: &NodeOptions, status: &Status) -> Result<(), UrlTaken> {
     if options.placement.expect.is_some() {
         return Ok(());
@@ -191,10 +192,12 @@ pub async fn join_cluster(
         url: options.advertise.clone().unwrap_or_default(),
     };
     let body = serde_json::to_vec(&change).unwrap_or_default();
+    // `Unconfirmed` means that the node has restarted, and its log lists it as a learner.
+    let may_be_member = joining == JoinRequest::Unconfirmed;
     loop {
-        // `Unconfirmed` means that this node has restarted, and its log lists it as a learner in an
-        // entry that may not be committed. It may therefore turn out to be a member already.
-        if joining == JoinRequest::Unconfirmed && peers.roster.is_member() {
+        // The entry that added this node before its restart may never have been committed, so the
+        // node asks to be added again. It can stop asking if it turns out to be a member.
+        if may_be_member && peers.roster.is_member() {
             return Ok(());
         }
         // Send concurrently, so that a hung node delays nothing. The request is idempotent.
@@ -202,6 +205,7 @@ pub async fn join_cluster(
         let (mut seeds, failures) =
             seeds::resolve(&other_join_urls(&options), options.listen_tls).await;
         seeds.retain(|seed| Some(seed.to_string()) != options.advertise);
+        // Log each name that cannot be resolved only once.
         for reason in failures {
             if logged.insert(reason.clone(), String::new()).is_none() {
                 info!("{reason}");
@@ -213,8 +217,9 @@ pub async fn join_cluster(
             requests.spawn(async move {
                 let added = async {
                     // A new node has just verified the cluster ID. A restarted node must verify it
-                    // again, since `raftwerk recover` may have created a new cluster there.
-                    if joining == JoinRequest::Unconfirmed {
+                    // again, because `raftwerk recover` may have created a new cluster at this
+                    // address meanwhile.
+                    if may_be_member {
                         check_cluster(&client, &seed, options.cluster).await?;
                     }
                     add(&client, &seed, options.id, body).await
@@ -228,10 +233,9 @@ pub async fn join_cluster(
                     info!("joined the cluster");
                     return wait_for_leader(&options, peers).await;
                 }
-                // The cluster rejects this node's ID as used, so the node was added after all. It
-                // has since moved to another URL or was removed, and repeating the request would
-                // not help.
-                Ok((Err(AddError::Permanent(_)), _)) if joining == JoinRequest::Unconfirmed => {
+                // The cluster knows this ID, so the request from before the restart did succeed.
+                // The node has since changed its URL or was removed, and asking again cannot help.
+                Ok((Err(AddError::IdTaken(_)), _)) if may_be_member => {
                     return Ok(());
                 }
                 // Another member has this node's URL. That is fatal, except with --expect, where
@@ -239,17 +243,18 @@ pub async fn join_cluster(
                 Ok((Err(AddError::UrlInUse(err)), _)) if options.placement.expect.is_none() => {
                     return Err(NodeError::Options(vec![format!("cannot join: {err}")]));
                 }
-                Ok((Err(AddError::Permanent(reason)), _)) if !options.names.cluster_assigns_id => {
+                // The operator has chosen an `--id` that another node has, or once had.
+                Ok((Err(AddError::IdTaken(reason)), _)) if !options.names.cluster_assigns_id => {
                     return Err(NodeError::Data(format!("cannot join: {reason}")));
                 }
-                // Log the reason once per URL, and retry. `Permanent` gets here only if the cluster
-                // assigned this node's ID, which therefore cannot belong to another node. Either
-                // the cluster does not know the node's new address yet, or it has removed the node,
-                // which the `removal` module detects.
+                // Log the reason once per URL, and retry. `IdTaken` gets here only if the cluster
+                // assigned the ID, so the node that has taken the ID is this one. Either the
+                // cluster has not learned this node's new address yet, or it has removed this node,
+                // which `removal::wait` detects.
                 Ok((
                     Err(
                         AddError::Temporary(reason)
-                        | AddError::Permanent(reason)
+                        | AddError::IdTaken(reason)
                         | AddError::UrlInUse(reason),
                     ),
                     url,
@@ -270,12 +275,13 @@ pub async fn join_cluster(
 enum AddError {
     /// A retry may succeed, possibly at another node.
     Temporary(String),
-    /// The id belongs to another node.
-    Permanent(String),
+    /// A current or former member has this node's ID.
+    IdTaken(String),
     /// The URL belongs to another member.
     UrlInUse(String),
 }
 
+/// Fails unless the node at `seed`, one of the `--join` addresses, belongs to `own_cluster`.
 async fn check_cluster(
     client: &Client,
     seed: &Seed,
@@ -305,7 +311,7 @@ async fn add(client: &Client, seed: &Seed, id: u64, body: Vec<u8>) -> Result<(),
     }
     Err(match serde_json::from_slice::<Problem>(&response.body) {
         Ok(problem) if matches!(problem.error_kind(), ErrorKind::IdUsed | ErrorKind::IdInUse) => {
-            AddError::Permanent(problem.detail)
+            AddError::IdTaken(problem.detail)
         }
         Ok(problem) if problem.error_kind() == ErrorKind::UrlInUse => {
             AddError::UrlInUse(problem.detail)
@@ -329,8 +335,10 @@ async fn add(client: &Client, seed: &Seed, id: u64, body: Vec<u8>) -> Result<(),
     })
 }
 
-/// Waits until a leader has sent the membership. Until then, a peer that knows this ID with another
-/// disk may still reject this node permanently.
+/// Waits until a leader has sent the membership to this newly added node.
+///
+/// Fails if a peer has seen this node ID with a different data directory. That means that the node
+/// has lost its data, and it can never take part under this ID.
 async fn wait_for_leader(options: &NodeOptions, peers: &Peers) -> Result<(), NodeError> {
     let warn_at = Instant::now() + LEADER_CONTACT_WARNING;
     let mut warned = false;

@@ -82,6 +82,8 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<ExitR
     }
     let ended = tokio::select! {
         ended = node.ended() => ended.map(|()| ExitReason::Stopped),
+        // A node whose ID the cluster assigned can get a new ID after its removal. It exits, and
+        // its next start archives the old data and joins again.
         () = join::removal::wait(&options, &client), if options.names.cluster_assigns_id => {
             info!(parent: &span, "no longer a member; rejoining as a new node");
             join::archive::schedule(&options.data).map(|()| ExitReason::Removed)
@@ -118,11 +120,13 @@ async fn start_node(options: &mut NodeOptions) -> Result<(RunningNode, Client), 
         if options.advertise.is_none() {
             options.advertise = Some(join::address::advertised_url(options, &listener).await?);
         }
+        // Without `--id`, get an ID and the member list from the cluster.
         if options.names.cluster_assigns_id {
             join::assign::complete(options, &listener).await?;
         }
         let checked = options.check().map_err(NodeError::Options)?;
         client = Client::for_node(options.certificates(&checked)?);
+        // With `--id`, only the member list is missing.
         if !options.names.cluster_assigns_id {
             options.cluster_info = join::fetch_cluster_info(options, &client).await?;
         }

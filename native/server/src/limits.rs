@@ -37,7 +37,7 @@ pub const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The delay between join attempts.
 pub const JOIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// How often a node reports the ranges that it leads, and checks for placement work.
+/// How often a node reports the ranges that it leads, and checks whether replicas need to move.
 pub const RANGE_REPORT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long `--leave` waits for one replica move before the node stops without leaving.
@@ -49,6 +49,6 @@ pub const LEAVE_BLOCKED_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a node trusts its copy of the range map after `main` has confirmed that it is current.
 pub const MAP_CONFIRMATION_TTL: Duration = Duration::from_secs(10);
 
-/// The lower bound for that time, in election timeouts, so that an election in `main` does not
-/// stall the ranges.
+/// A confirmation of the range map lasts at least this many election timeouts, even if that is
+/// longer than [`MAP_CONFIRMATION_TTL`]. Otherwise an election in `main` could stall the ranges.
 pub const MAP_CONFIRMATION_ELECTIONS: u64 = 10;

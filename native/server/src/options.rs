@@ -285,12 +285,14 @@ impl NodeOptions {
                 Ok(url) => drop(urls.insert(self.id, url)),
                 Err(err) => errors.push(format!("--advertise: {err}")),
             },
+            // After an earlier error, this node's URL may be missing only because it was invalid.
             None if !urls.contains_key(&self.id) && errors.is_empty() => errors.push(format!(
                 "--initial-cluster does not include this node, {}: add {}=http://host:port",
                 self.id, self.id
             )),
             None => {}
         }
+        // `--advertise` can override this node's URL, but cannot make the node an initial member.
         if !self.initial_cluster.iter().any(|(id, _)| *id == self.id) && self.advertise.is_some() {
             errors.push(format!(
                 "--initial-cluster does not include this node, {}",
@@ -333,15 +335,16 @@ impl NodeOptions {
         urls
     }
 
-    /// The core's configuration with this seed.
+    /// The configuration of the Raft core. `seed` initializes its random number generator.
     #[must_use]
     pub fn config(&self, seed: u64) -> Config {
         let mut config = Config::server(NodeId(self.id), self.cluster, seed);
-        // Regardless of this node's flags, a follower may forward larger requests to it.
+        // Use the protocol's maximum, not this node's limit for requests. A follower with a higher
+        // limit may forward a larger request to this node.
         config.limits.command_bytes = MAX_COMMAND_BYTES as u64;
-        let timing = &mut config.timing;
         config.switches.lease_reads = self.api.lease_reads;
         config.switches.snapshots = true;
+        let timing = &mut config.timing;
         if let Some(ms) = self.heartbeat_ms {
             timing.heartbeat = millis(ms);
         }
@@ -376,10 +379,12 @@ impl NodeOptions {
         let millis_or = |ms: Option<u64>, default: Span| ms.map_or(default, millis);
         let stable_after = millis_or(self.autopilot_stable_ms, defaults.stable_after);
         Policy {
+            // A member counts as alive if it has responded within this time.
             contact: timing.election_max,
             stable_after,
             dead_after: millis_or(self.autopilot_dead_ms, defaults.dead_after),
-            // Half the stabilization time, but at least the core's minimum of one heartbeat.
+            // How long the autopilot waits after a membership change or an election. The core
+            // requires at least one heartbeat interval.
             pause: Span(stable_after.0 / 2).max(timing.heartbeat),
             ..defaults
         }

@@ -29,7 +29,9 @@ use std::sync::Arc;
 /// The maximum number of pending writes or applies whose cause is remembered.
 const MAX_PENDING_CAUSES: usize = 64;
 
-/// Publishes one replica's events, messages and views to its [`Observer`].
+/// Publishes one replica's trace events, messages and views (copies of its Raft state) to its
+/// [`Observer`]. The observer keeps a history of them, and streams them to subscribers such as the
+/// web UI.
 pub struct Publisher {
     observer: Arc<Observer>,
     /// Whether the node had subscribers at the start of this iteration.
@@ -41,11 +43,13 @@ pub struct Publisher {
     serial: u64,
     /// Counts all events, including those that sampling omits. The first event has ID 1.
     last_event_id: u64,
-    /// Cause of the last published event, so that events of one input are chained.
+    /// The cause of the last published event. If the next event has the same cause, both come from
+    /// the same input, and the next event is reported as caused by the last.
     last_cause: Option<Cause>,
     /// Writes that are not yet durable, each with the ID of the event that caused it.
     writes: VecDeque<(WriteSeq, u64)>,
-    /// The same for entries that are being applied.
+    /// The last index of each batch of entries that is being applied, with the ID of the event that
+    /// caused the batch.
     applies: VecDeque<(Index, u64)>,
     /// Whether the state may have changed since the last published view.
     has_state_changed: bool,
@@ -74,7 +78,9 @@ impl Publisher {
         }
     }
 
-    /// Records the boot event before the first loop iteration changes the term and log.
+    /// Enables the core's trace events, and publishes those from its boot. The first of them is
+    /// also kept for the first subscriber, because it shows the term and log that the node started
+    /// with.
     pub fn booted(&mut self, raft: &mut Raft) {
         raft.listen(true);
         while let Some(event) = raft.poll_event() {
@@ -90,10 +96,12 @@ impl Publisher {
         let is_observed = self.observer.is_observed(now);
         if is_observed != self.is_observed {
             self.is_observed = is_observed;
+            // Causes are tracked only while there are subscribers, so these would be incomplete.
             self.writes.clear();
             self.applies.clear();
             if is_observed && let Some((id, boot_event)) = self.boot_event.take() {
-                self.observer.push(event_report(id, None, boot_event));
+                let cause = None;
+                self.observer.push(event_report(id, cause, boot_event));
             }
         }
     }
@@ -152,8 +160,8 @@ impl Publisher {
         self.last_cause = None;
     }
 
-    /// Records everything for a while, as around an election, because a peer has probably stopped.
-    /// If that peer was the leader, a replay of the election can then show how long detection took.
+    /// Suspends sampling for a while, because a peer has probably stopped. If that peer was the
+    /// leader, an election follows, and its recording then also shows how long the detection took.
     pub fn on_peer_stopped(&mut self) {
         self.sampler.on_election();
     }
@@ -210,27 +218,29 @@ impl Publisher {
 
     /// Remembers the latest event as the cause of a write that was just passed to the disk.
     pub fn on_write(&mut self, seq: WriteSeq) {
-        if self.is_observed && self.sampler.is_open() && self.last_event_id > 0 {
+        if self.is_observed && self.sampler.has_capacity() && self.last_event_id > 0 {
             push_bounded(&mut self.writes, (seq, self.last_event_id));
         }
     }
 
     /// Remembers the latest event as the cause of applying the entries up to index `to`.
     pub fn on_apply(&mut self, to: Index) {
-        if self.is_observed && self.sampler.is_open() && self.last_event_id > 0 {
+        if self.is_observed && self.sampler.has_capacity() && self.last_event_id > 0 {
             push_bounded(&mut self.applies, (to, self.last_event_id));
         }
     }
 
-    /// Records an outgoing message, unless sampling omits it. Returns the serial number to send
-    /// with it, by which the receiver's report is matched to this one. 0 tells the receiver to omit
-    /// it too.
+    /// Records an outgoing message, unless sampling omits it.
+    ///
+    /// Returns a serial number to send with the message. The receiving node records the same
+    /// number, so that a viewer can match the two records. The number 0 asks the receiving node not
+    /// to record the message.
     pub fn sent(&mut self, message: &Message) -> u64 {
-        // Subscribers see every message that is not routine, and a sample of the routine ones.
-        let is_recorded = self.sampler.should_record(self.is_observed)
-            || self.is_observed && !is_routine(&message.body);
-        // Without subscribers, even an unrecorded message gets a serial number, so that its
-        // receiver can still record it.
+        // Subscribers see a sample of the routine messages (appends and reads), and all others.
+        let is_in_sample = self.sampler.should_record(self.is_observed);
+        let is_recorded = is_in_sample || (self.is_observed && !is_routine(&message.body));
+        // Only a node with subscribers returns 0. A node without any records almost nothing, but
+        // the receiving node may have subscribers of its own that want to see the message.
         if self.is_observed && !is_recorded {
             return 0;
         }
@@ -238,6 +248,7 @@ impl Publisher {
         let serial = self.serial;
         let to = message.to.0;
         if is_recorded {
+            // For the history alone, an outline of the message is enough.
             let content = if self.is_observed {
                 MessageView::from(message)
             } else {
@@ -259,7 +270,10 @@ impl Publisher {
         if matches!(frame.message.body, Body::PreVote { .. } | Body::Vote { .. }) {
             self.sampler.on_election();
         }
-        if frame.serial > 0 && (self.is_observed || self.sampler.should_record(self.is_observed)) {
+        // With subscribers, record every message that the sender's sampling has kept. Without
+        // subscribers, the sampler selects only the messages around an election.
+        let is_kept_by_sender = frame.serial > 0;
+        if is_kept_by_sender && (self.is_observed || self.sampler.should_record(self.is_observed)) {
             let serial = frame.serial;
             let from = frame.message.from.0;
             let boot = frame.boot;
@@ -294,9 +308,10 @@ fn is_routine(body: &Body) -> bool {
     )
 }
 
-fn push_bounded<T>(links: &mut VecDeque<T>, link: T) {
-    if links.len() >= MAX_PENDING_CAUSES {
-        links.pop_front();
+/// Remembers a cause, and forgets the oldest one if there are too many.
+fn push_bounded<T>(causes: &mut VecDeque<T>, cause: T) {
+    if causes.len() >= MAX_PENDING_CAUSES {
+        causes.pop_front();
     }
-    links.push_back(link);
+    causes.push_back(cause);
 }

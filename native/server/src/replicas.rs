@@ -24,33 +24,38 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::mpsc::UnboundedSender;
 use tracing::{info, warn};
 
-/// What the replicas share with `main`.
+/// Creates, boots and destroys this node's range replicas. Holds the resources that they share with
+/// the replica of the cluster-wide group `main`.
 pub struct Replicas {
     pub options: NodeOptions,
+    /// The random ID of this run of the process.
     pub boot: u64,
     pub peers: Arc<Peers>,
     pub settings: Arc<LocalSettings>,
-    pub main: Arc<Inbox>,
+    pub main_inbox: Arc<Inbox>,
     pub writers: Writers,
     /// Sends a booted replica to the event loop.
     pub booted: UnboundedSender<ReplicaParts>,
-    /// The name of each booted range. The range map drops the name when the range is merged.
+    /// The name of each booted range, by group number, for logging its removal. By then, the range
+    /// map no longer has the name if the range was merged into another.
     pub names: Mutex<BTreeMap<u32, String>>,
 }
 
 impl Replicas {
-    /// Executes a step. A replica must be stopped before it is destroyed.
+    /// Creates, boots or destroys the replica of `range`, and adds the range's name to any error. A
+    /// replica must be stopped before it is destroyed.
     pub fn execute_step(&self, range: &KeyRange, step: ReplicaStep) -> Result<(), NodeError> {
-        let result = self.take_step(range, step);
+        let result = self.change_replica(range, step);
         result.map_err(|err| NodeError::Data(format!("range {}: {err}", range.name)))
     }
 
-    fn take_step(&self, range: &KeyRange, step: ReplicaStep) -> Result<(), NodeError> {
+    fn change_replica(&self, range: &KeyRange, step: ReplicaStep) -> Result<(), NodeError> {
         let group = range.group;
         let data = &self.options.data;
         let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
         match step {
             ReplicaStep::Create(id) => {
+                // An earlier replica of this group may have left snapshots here.
                 remove_snapshots(data, group)?;
                 let destroyed = false;
                 self.set_replica(group, Replica { id, destroyed }, range.initial_entries(id))
@@ -62,6 +67,7 @@ impl Replicas {
                 Ok(())
             }
             ReplicaStep::Destroy(id) => {
+                // Replace the log with a tombstone.
                 let destroyed = true;
                 self.set_replica(group, Replica { id, destroyed }, Vec::new())?;
                 let name = names.remove(&group).unwrap_or_else(|| range.name.clone());
@@ -83,7 +89,8 @@ impl Replicas {
         result.map_err(|err| NodeError::disk(&err.to_string()))
     }
 
-    /// Boots the replica with this id, which is in the log.
+    /// Boots a replica of `range` that already exists in the WAL. `id` is its replica ID, which is
+    /// its Raft ID within the range's group, and differs from the node ID.
     fn start(&self, range: &KeyRange, id: u64) -> Result<ReplicaParts, NodeError> {
         let span = logging::replica(self.options.id, &range.name, id);
         let _span_guard = span.clone().entered();
@@ -93,7 +100,8 @@ impl Replicas {
             autopilot: None,
             ..self.options.config(generate_id()?)
         };
-        let inbox = Arc::new(self.main.sibling());
+        // The replica gets its own inbox, which wakes the same event loop.
+        let inbox = Arc::new(self.main_inbox.sibling());
         let metrics = Arc::new(Metrics::default());
         let disk = self.load(range, id)?;
         Ok(ReplicaParts {
@@ -113,18 +121,22 @@ impl Replicas {
         })
     }
 
+    /// Reads the replica's log and snapshot, and repairs the log if the two disagree.
     fn load(&self, range: &KeyRange, id: u64) -> Result<GroupDisk, NodeError> {
         let group = range.group;
         let log = &self.writers.log;
         let state = log.call(move |wal| Ok(wal.group(group).clone()));
         let state = state.map_err(|err| NodeError::disk(&err.to_string()))?;
+        // Tells the repair whether another replica could restore lost entries.
         let others = OtherNodes {
             me: NodeId(id),
             recorded_membership: None,
             has_peer_addresses: range.replicas.len() > 1,
         };
         let repair = |method| log.call(move |wal| wal.repair(group, method));
-        let disk = GroupDisk::load(&self.options, group, state, None, &others, repair)?;
+        // A torn tail of the shared WAL was already reported for `main` at startup.
+        let torn_tail = None;
+        let disk = GroupDisk::load(&self.options, group, state, torn_tail, &others, repair)?;
         if disk.loaded.durable.condition != Condition::Clean {
             warn!("log: {}", disk.condition);
         }

@@ -15,6 +15,8 @@ use std::sync::atomic::Ordering::Relaxed;
 #[must_use]
 pub fn status(constant: &Status, was_suspect: bool, raft: &Raft, store: &Store) -> Status {
     let view = raft.view();
+    // A log is suspect while it lacks entries that corruption has destroyed. `constant.disk`
+    // describes the log as it was at startup, so add a note if it has recovered since.
     let suspect = view.suspect().map(suspicion);
     let disk = if was_suspect && suspect.is_none() {
         format!(
@@ -48,6 +50,7 @@ pub const LOST_ENTRIES_MESSAGE: &str = "it has lost entries that it acknowledged
 /// The current members. The caller fills in their URLs.
 fn member_list(raft: &Raft) -> Vec<MemberStatus> {
     let membership = raft.view().membership();
+    // `broken` lists the peers that have lost entries which they acknowledged to this leader.
     let with_data_loss = raft.view().broken();
     let mut members = membership.map_or_else(Vec::new, |config| members::list(&config.members));
     for member in &mut members {
@@ -69,6 +72,7 @@ pub fn group_members(raft: &Raft) -> Vec<GroupMember> {
         GroupMember {
             id: id.0,
             is_voter: membership.members.is_voter(id),
+            // The leader is not among its own peers, and has its whole log.
             match_index: peer.map_or(view.last().index, |peer| peer.matched).0,
         }
     };
@@ -113,7 +117,7 @@ pub fn gauges(metrics: &Metrics, raft: &Raft, store: &Store, waiting: usize) {
         ),
         (&metrics.suspect, u64::from(view.suspect().is_some())),
     ] {
-        // `set` swaps, which costs more than a plain store.
+        // This runs in every loop iteration, and `Gauge::set` uses a more expensive atomic swap.
         gauge.inner().store(value, Relaxed);
     }
 }

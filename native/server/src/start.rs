@@ -55,11 +55,14 @@ pub struct RunningNode {
     event_loop: JoinHandle<()>,
     peers: Arc<Peers>,
     handle: Arc<NodeHandle>,
+    /// The task that asks the cluster to add this node, if it has to.
     joining: Option<JoinHandle<()>>,
     /// Receives the reason if this node can never be a member.
     join_error: oneshot::Receiver<NodeError>,
+    /// The task that serves clients.
     server: JoinHandle<()>,
-    /// Ends after the event loop, when the log has finished its work.
+    /// The task that creates and destroys replicas on disk. It ends after the event loop, once the
+    /// WAL thread has finished.
     helper: JoinHandle<()>,
     phase: watch::Sender<ShutdownPhase>,
     span: Span,
@@ -97,7 +100,7 @@ impl RunningNode {
         let disk = Disk::open(&options, &checked)?;
         // Identifies this run of the process to peers and observers.
         let boot = generate_id()?;
-        let seed = generate_id()?;
+        let random_seed = generate_id()?;
         disk.log_summary();
         if let Some(tls) = &tls {
             tls.watch_files();
@@ -110,13 +113,16 @@ impl RunningNode {
         // A removed node accepts connections but opens none.
         let urls = if removed { BTreeMap::new() } else { disk.urls };
         let records = PeerRecords::new(disk.dir)?;
+        // `admission` decides whether this node may take part in Raft. For example, an initial
+        // member with a new disk must first be accepted by the other initial members.
         let mut admission = records.admission().clone();
         admission.start(clock::now(), &disk.start);
         records.publish(&admission);
         let peers = state.peers(&checked, hello, urls, disk.moved, records);
-        // Written entries can enable authentication or raise the directory's layout version. The
-        // previous process may have crashed after syncing an entry but before acting on it, so
-        // examine them again.
+        // Some entries take effect as soon as they are written: they enable authentication, or have
+        // a newer format, which `identity.json` records to keep older versions out of this
+        // directory. The previous process may have crashed between writing such an entry and acting
+        // on it, so examine the whole log again.
         let entries = &disk.main.loaded.durable.entries;
         state.settings.on_entries_written(entries);
         let recorded = peers.levels.on_entries_written(entries);
@@ -124,36 +130,41 @@ impl RunningNode {
             .map_err(|error| NodeError::Data(format!("cannot write identity.json: {error}")))?;
         // Start the disk threads, and boot the Raft core of `main`.
         let mut config = checked.config.clone();
-        config.seed = seed;
+        config.seed = random_seed;
         let metrics = Arc::clone(&state.metrics);
         let activity = Arc::clone(&state.activity);
         let writers = Writers::start(&options, disk.wal, metrics, activity);
         let main = disk
             .main
             .boot(config, &writers, &state.inbox, &peers, &state.settings)?;
+        // With `--join`, the node asks to be added unless its log shows that it need not.
         let pending_join = join_request(&main.raft, removed).filter(|_| !options.join.is_empty());
+        // The event loop asks a helper task to boot range replicas on disk, and gets them back
+        // through the second channel.
         let (helper_sender, helper_receiver) = mpsc::unbounded_channel();
-        let (send_booted, booted) = mpsc::unbounded_channel();
-        let replicas = state.replicas(&options, boot, &peers, writers, send_booted);
-        let (leader, leaderships) = watch::channel(Leadership::default());
-        let parts = state.main_replica(main, &peers, status);
+        let (booted_sender, booted_receiver) = mpsc::unbounded_channel();
+        let replicas = state.replicas(&options, boot, &peers, writers, booted_sender);
+        let (leader_sender, leader_receiver) = watch::channel(Leadership::default());
+        let main_replica = state.main_replica(main, &peers, status);
         let channels = Channels {
             node: Arc::clone(&state.node),
             peers: Arc::clone(&peers),
             settings: Arc::clone(&state.settings),
-            leader,
+            leader: leader_sender,
             helper: helper_sender,
-            booted,
+            booted: booted_receiver,
         };
-        // Dial before the loop runs, because the loop's first writes to the data directory need the
-        // runtime.
+        // Start connecting to the peers. This must come before the event loop starts: it also gives
+        // `peers` the Tokio runtime, which the loop's first writes to the data directory need.
         peers.dial_all(options.seeds());
         let node_config = options.node_options(&checked, admission);
-        let (event_loop, end) = start_loop(EventLoop::new(node_config, parts, ranges, channels));
+        let event_loop = EventLoop::new(node_config, main_replica, ranges, channels);
+        let (event_loop, end) = start_loop(event_loop);
         // Serve clients, and ask to join the cluster if necessary.
-        let (phase, phases) = watch::channel(ShutdownPhase::default());
-        let shared = state.api_channels(&peers, leaderships, phases);
-        let api = Arc::new(Api::new(&options.api, options.node_info(&checked), shared));
+        let (phase, phase_receiver) = watch::channel(ShutdownPhase::default());
+        let api_channels = state.api_channels(&peers, leader_receiver, phase_receiver);
+        let node_info = options.node_info(&checked);
+        let api = Arc::new(Api::new(&options.api, node_info, api_channels));
         let helper = helper::run(helper_receiver, replicas, Arc::clone(&state.node));
         let helper = tokio::spawn(helper.in_current_span());
         let server = serve(api, listeners, dns, Arc::clone(&state.inbox));
@@ -162,12 +173,12 @@ impl RunningNode {
         tokio::spawn(warning::warn(options.clone(), inbox, state.settings).in_current_span());
         let (join_error_sender, join_error) = oneshot::channel();
         let join_peers = Arc::clone(&peers);
-        let run_join = |joining| async move {
-            if let Err(err) = join::join_cluster(options, &join_peers, joining).await {
+        let run_join = |request| async move {
+            if let Err(err) = join::join_cluster(options, &join_peers, request).await {
                 let _ = join_error_sender.send(err);
             }
         };
-        let joining = pending_join.map(|joining| tokio::spawn(run_join(joining).in_current_span()));
+        let joining = pending_join.map(|request| tokio::spawn(run_join(request).in_current_span()));
         for url in &listen_urls {
             info!("listening on {url}");
         }
@@ -237,7 +248,8 @@ impl SharedState {
         }
     }
 
-    /// The peers, without any connection yet.
+    /// Creates the peer table, without any connection yet. `hello` is this node's handshake
+    /// message. `moved` has the URLs that an earlier run learned and that differ from `urls`.
     fn peers(
         &self,
         checked: &ValidOptions,
@@ -261,7 +273,8 @@ impl SharedState {
         }))
     }
 
-    /// The replica of `main`, ready to run.
+    /// Assembles the replica of the cluster-wide group `main`, and routes incoming snapshot chunks
+    /// to its snapshot thread.
     fn main_replica(&self, main: Booted, peers: &Peers, status: Status) -> ReplicaParts {
         peers.groups.set_main_chunk_queue(main.snapshots.chunks());
         ReplicaParts {
@@ -290,7 +303,7 @@ impl SharedState {
             boot,
             peers: Arc::clone(peers),
             settings: Arc::clone(&self.settings),
-            main: Arc::clone(&self.inbox),
+            main_inbox: Arc::clone(&self.inbox),
             writers,
             booted,
             names: std::sync::Mutex::default(),
@@ -318,7 +331,8 @@ impl SharedState {
     }
 }
 
-/// The range replicas in the log. Also removes snapshots that a crash left of destroyed replicas.
+/// Lists the range replicas that the WAL records, by group number. A crash may have interrupted the
+/// removal of a destroyed replica's snapshots, so this also removes those.
 fn replicas_in_log(options: &NodeOptions, disk: &Disk) -> Result<Vec<(u32, Replica)>, NodeError> {
     let ranges = disk.wal.groups().filter(|(group, _)| *group != MAIN);
     let replicas: Vec<_> = ranges.map(|(group, log)| (group, log.replica)).collect();
@@ -328,8 +342,8 @@ fn replicas_in_log(options: &NodeOptions, disk: &Disk) -> Result<Vec<(u32, Repli
     Ok(replicas)
 }
 
-/// Serves clients until the node stops. A panic here stops the node, which could not otherwise
-/// report that it has lost its listeners.
+/// Serves clients until the node stops. If serving panics, the whole node is stopped, because it
+/// would otherwise keep running without listeners and without any way to report that.
 async fn serve(
     api: Arc<Api>,
     listeners: Vec<Listener>,
@@ -364,6 +378,7 @@ pub(super) fn internal_error() -> NodeError {
     NodeError::Fenced(message.to_string())
 }
 
+/// The fields of the node's status that are known at startup. Raft's state is added per request.
 fn constant_status(options: &NodeOptions, disk: &Disk) -> Status {
     Status {
         cluster: options.cluster.to_string(),

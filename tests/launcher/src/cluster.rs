@@ -134,7 +134,8 @@ impl Cluster {
                 shell
             }
         };
-        if self.etcd_ports.is_empty() {
+        let is_raftwerk = self.etcd_ports.is_empty();
+        if is_raftwerk {
             self.add_flags(id, &mut command);
         } else {
             self.add_etcd_flags(id, &mut command);

@@ -19,6 +19,7 @@ pub struct Port {
 }
 
 impl Port {
+    /// Takes the lock on this port number, and checks that the TCP port is free.
     fn claim(number: u16) -> Option<Port> {
         let _claim = UdpSocket::bind((Ipv4Addr::LOCALHOST, number)).ok()?;
         stop_listening(TcpListener::bind((Ipv4Addr::LOCALHOST, number)).ok()?);
@@ -29,7 +30,7 @@ impl Port {
     /// reach the next.
     pub fn for_node() -> Port {
         static NEXT: AtomicU16 = AtomicU16::new(0);
-        // Spread out the starting points of different processes.
+        // Processes with consecutive IDs start their search far apart, so that they rarely collide.
         let start = std::process::id().wrapping_mul(997) as u16;
         let next = |_| FIRST + start.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % COUNT;
         let found = (0..COUNT).map(next).find_map(Port::claim);
@@ -37,8 +38,9 @@ impl Port {
     }
 }
 
-/// Frees the port at once. Closing is not enough: a child that another thread is starting holds a
-/// copy of the socket until it calls `exec`, and the server could not bind the port until then.
+/// Frees the TCP port at once, by shutting the socket down. Closing it is not enough: if another
+/// thread is spawning a process, that process holds a copy of the socket until it calls `exec`, and
+/// the server could not bind the port until then.
 #[cfg(target_os = "linux")]
 fn stop_listening(listener: TcpListener) {
     let socket = std::net::TcpStream::from(std::os::fd::OwnedFd::from(listener));

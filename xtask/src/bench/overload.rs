@@ -59,6 +59,7 @@ pub fn run(run: &Run) -> Result<()> {
             .join(" / "))
         });
         table.row(name, &Result::<Vec<_>>::from_iter(cells)?);
+        // `rude` is the released name of the field for the abusive workload.
         let row = json!({"rude": name, "raftwerk": raftwerk_result, "etcd": etcd_result});
         eprintln!("{row}");
         rows.push(row);
@@ -92,6 +93,7 @@ fn measure(
         &format!("overload {workloads} {apis} {seconds}"),
     ))?;
     result["elections"] = (leader_changes()? - before).into();
+    // `VmHWM` is the peak resident memory.
     result["peak_mib"] = (cluster.memory("VmHWM:")? as u64).into();
     Ok(result)
 }

@@ -27,7 +27,8 @@ enum Load {
     ThirdParty(&'static str),
     /// `raftwerk bench`, whose clients share one connection per node.
     Shared(&'static str),
-    /// `raftwerk bench` over the HTTP API. The second field names the etcd workload to compare it with.
+    /// `raftwerk bench` over the HTTP API, which etcd lacks. The second field is the name of the
+    /// gRPC workload whose etcd result it is compared with.
     Http(&'static str, &'static str),
 }
 

@@ -33,11 +33,14 @@ pub fn run(run: &Run) -> Result<()> {
     let clients = Clients::build(run)?;
     let small = measure(run, &clients, 100_000)?;
     let large = measure(run, &clients, if run.quick { 200_000 } else { 10_000_000 })?;
-    let mut table = Table::new(small[0].0, &[&small[0].1, &large[0].1]);
+    // The first cell of each column is its number of keys, which serves as the heading.
+    let (keys_label, small_keys) = &small[0];
+    let (_, large_keys) = &large[0];
+    let mut table = Table::new(keys_label, &[small_keys, large_keys]);
     let mut rows = json!({});
     for (index, ((name, small), (_, large))) in zip(small, large).enumerate() {
         rows[name] = json!([small, large]);
-        // The first row is the number of keys, which is already the heading.
+        // Do not repeat the heading as a row.
         if index > 0 {
             table.row(name, &[small, large]);
         }
@@ -187,6 +190,7 @@ fn measure_restart(nodes: &mut Nodes, keys: f64) -> Result<[String; 4]> {
     let entries = node.metric("log_last_index")? - node.metric("snapshot_index")?;
     let seconds = nodes.restart()?.as_secs_f64();
     let node = &nodes.all[0];
+    // `VmRSS` is the process's current resident memory, and `VmHWM` is its peak.
     let resident = node.memory("VmRSS:")?;
     let peak = node.memory("VmHWM:")?;
     Ok([
@@ -253,8 +257,11 @@ fn fall_behind(nodes: &mut Nodes, _: f64) -> Result<Column> {
     learner.signal("STOP")?;
     let load = nodes.load(None)?;
     let started = Instant::now();
-    // The margin covers entries in socket buffers, and those that the log retains before a snapshot.
-    while leader.metric("snapshot_index")? < applied + 200_000.0 {
+    // The leader's snapshot must be well past the paused learner's applied index. Otherwise the
+    // learner could catch up from entries that are still in socket buffers, or from those that the
+    // leader retains after a snapshot.
+    let margin_entries = 200_000.0;
+    while leader.metric("snapshot_index")? < applied + margin_entries {
         ensure!(started.elapsed() < TIMEOUT, "the log is not trimmed");
         sleep(POLL_INTERVAL);
     }
@@ -271,11 +278,16 @@ fn fall_behind(nodes: &mut Nodes, _: f64) -> Result<Column> {
     Ok(vec![("lagging node: peak / prior memory", peak)])
 }
 
-/// Runs the abusive workloads. This must come last, because it enables authentication.
+/// Measures a well-behaved client while other clients overload the node. This must be the last
+/// measurement, because the `overload` load generator enables authentication.
 fn measure_overload(nodes: &mut Nodes, clients: &Clients) -> Result<Column> {
+    // Stop the learner that `catch_up` added.
     nodes.kill_last();
-    // The arguments are the workloads, the APIs, and the duration in seconds.
-    let load = format!("overload {},crowd grpc,gateway,http 8", overload::ALL);
+    // `crowd` adds many watchers of a small value to the usual abusive workloads.
+    let workloads = format!("{},crowd", overload::ALL);
+    let apis = "grpc,gateway,http";
+    let seconds = 8;
+    let load = format!("overload {workloads} {apis} {seconds}");
     let result = drive(clients.command(&nodes.all[0].address.to_string(), &load))?;
     // The report has a well-behaved client's results without (`alone`) and with (`beside`) the
     // abuse.

@@ -69,7 +69,8 @@ pub fn install(workspace: &Workspace) -> Result<()> {
     eprintln!("unpacking etcd from Debian {SUITE}");
     let dir = workspace.tools().join("apt");
     let mut downloaded = Ok(());
-    // Third-party repositories may reuse Debian's suite names. They fail the keyring check.
+    // Try the mirrors until one works. Some may be third-party repositories that reuse Debian's
+    // suite names, and those fail the check against Debian's keyring.
     for mirror in mirrors {
         downloaded = download(workspace, &dir, &mirror);
         if downloaded.is_ok() {

@@ -66,10 +66,12 @@ pub fn semver(workspace: &Workspace) -> Result<Outcome> {
 
 /// Runs rustdoc on the core in the checkout at `root`, and returns its JSON output.
 fn rustdoc_json(workspace: &Workspace, root: &Path) -> Result<Value> {
-    // `RUSTC_BOOTSTRAP` reruns build scripts, so it would invalidate the main target directory.
+    // JSON output is unstable, and needs `RUSTC_BOOTSTRAP`. Setting that variable reruns build
+    // scripts, so use a separate target directory to keep the main one valid.
     let target = workspace.target.join("semver/target");
     let output = target.join("doc/raftwerk_core.json");
-    // Both versions write this file, so Cargo must not consider it fresh.
+    // The baseline and the current version both write this file. Remove it, so that Cargo does not
+    // take the other version's output for up to date.
     if output.exists() {
         fs::remove_file(&output)?;
     }
@@ -127,7 +129,9 @@ fn describe(index: &Value, id: &Value, parent: &str, api: &mut BTreeSet<String>)
                 &shape["tuple"],
             ];
             children.extend(lists.into_iter().flat_map(ids));
-            // Adding a variant, or a field where all are public, breaks matches and literals.
+            // A new variant breaks exhaustive matches, and a new field breaks struct literals. So
+            // the type's own line lists its members, and changes if one is added. A struct with
+            // private fields allows no literals, so its list is left empty.
             let has_private_fields = shape["plain"]["has_stripped_fields"] == true;
             let members = children.iter().filter(|_| !has_private_fields);
             let names = Vec::from_iter(members.map(|id| &index[id.to_string()]["name"]));

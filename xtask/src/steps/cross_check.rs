@@ -27,12 +27,12 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
     passed(CHECKED.into_iter().try_for_each(|(target, selection)| {
         let mut check = workspace.cargo();
         check.args(["clippy", "--target", target]);
-        // Naming only one crate would change the features of macros and build scripts, which would
-        // then be compiled again instead of being shared with the other steps.
+        // Select the same crates as the other steps. With a single crate, Cargo would resolve other
+        // features for procedural macros and build scripts, and compile those again.
         check.args(CRATES.split(' '));
         check.args(["--exclude", "raftwerk-decoders"]);
         check.args(selection.split(' '));
-        // Code that only Linux uses would fail the lints on a Mac.
+        // Run the lints too. They find code that is dead on this target because only Linux uses it.
         check.args(["--", lint_level()]);
         // Nothing is linked, so `true` can stand in for the C compiler and archiver.
         for tool in ["CC", "AR"] {

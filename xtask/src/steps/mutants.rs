@@ -18,9 +18,11 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
         fs::remove_dir_all(&source)?;
     }
     workspace.export("HEAD", &source)?;
+    // Testing all mutants takes too long, so each run tests a random share of them.
     let shard = RandomState::new().hash_one(()) % SHARDS;
-    // The `mutants` tests compare the core's source text, so they would catch any change. A
-    // timeout counts as caught, so the limit must be high enough for a busy host.
+    // Skip the core's `mutants::` tests. They compare source text, so they would fail for any
+    // change and make every mutant look caught. A timeout also counts as caught, so the time limit
+    // must be high enough for a busy host.
     let line = format!(
         "mutants --in-place -p raftwerk-core --sharding round-robin --shard {shard}/{SHARDS} \
          --timeout-multiplier 15 -- --lib --examples --test=* -- --skip mutants:: -Z unstable-options --fail-fast"

@@ -30,6 +30,8 @@ const RELEASED: [(&str, &[&str]); 4] = [
 
 /// Upgrades a cluster from each release, under load.
 pub fn run(workspace: &Workspace) -> Result<Outcome> {
+    // The binary of `INTERMEDIATE`. `RELEASED` is ordered newest first, so it is built before the
+    // older releases that need it.
     let mut intermediate = PathBuf::new();
     for (commit, filters) in RELEASED {
         if !has_commit(workspace, commit)? {
@@ -37,6 +39,7 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
                 "the commit {commit} is not in this clone, so the released binary cannot be built: \
                  `git fetch --unshallow`"
             );
+            // Only a shallow clone may lack the commit. In a full clone, the commit ID is wrong.
             ensure!(is_shallow(workspace)?, "{reason}");
             if !fetch(workspace, commit)? {
                 return Ok(Outcome::Skipped(reason));

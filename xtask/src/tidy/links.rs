@@ -20,9 +20,11 @@ pub fn check(files: &Files) -> Vec<String> {
         let mentions = manual_paths(text).filter(|target| !exists(files, target));
         let mut broken: Vec<String> = mentions.map(String::from).collect();
         if extension(path) == "md" {
+            // A link with a colon is a URL, and is not checked.
             broken.extend(markdown::links(text).into_iter().filter(|link| {
                 !link.contains(':') && !resolve(path, link).is_some_and(|to| exists(files, &to))
             }));
+            // A guide is a page for contributors, such as ARCHITECTURE.md.
             let is_guide = GUIDES.contains(&path.as_str());
             if is_guide || path.starts_with("docs/") {
                 broken.extend(missing_sources(files, text, is_guide));
@@ -67,20 +69,22 @@ fn exists(files: &Files, target: &str) -> bool {
     files.contains_key(target) || files.keys().any(|path| path.starts_with(&directory))
 }
 
-/// The manual's files that a text mentions, with their anchors.
+/// The files under `docs/` that a text mentions, with their anchors.
 fn manual_paths(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|c: char| !c.is_alphanumeric() && !"/.-_#".contains(c));
-    // Splitting at the colon leaves URLs with two leading slashes.
+    // Skip URLs. The split removes their `https:`, so they start with two slashes.
     words
         .filter(|word| !word.starts_with("//"))
         .filter_map(|word| {
             let (before, _) = word.split_once("docs/")?;
             let path = word[before.len()..].trim_end_matches('.');
+            // `docs` must be a whole path component, and the path must name a file.
             ((before.is_empty() || before.ends_with('/')) && path.contains('.')).then_some(path)
         })
 }
 
-/// Paths in backticks that do not exist. A name after a path and a colon is a function in that file.
+/// Finds the source paths that a page mentions in backticks but that do not exist. If a path is
+/// followed by a colon and a name in backticks, the file must also define a function of that name.
 fn missing_sources(files: &Files, page: &str, is_guide: bool) -> Vec<String> {
     let prose = markdown::prose(page);
     let segments: Vec<&str> = prose.split('`').collect();
@@ -90,7 +94,8 @@ fn missing_sources(files: &Files, page: &str, is_guide: bool) -> Vec<String> {
         let Some((top, _)) = path.split_once('/') else {
             continue;
         };
-        // Other pages also put keys and data files in backticks.
+        // In a guide for contributors, every path is a source path. Other pages also show keys and
+        // data files, so there a path counts only if its first directory exists in the repository.
         let is_source = is_guide || exists(files, top);
         if !is_source || path.contains(' ') || ["", "target"].contains(&top) {
             continue;

@@ -53,8 +53,10 @@ fn first_write(state: &State) -> Write {
     }
 }
 
-/// Writes the first entry of a new log. It may be there already, if the process died before it
-/// wrote the identity.
+/// Writes the initial state to the log of a directory that has no identity file yet.
+///
+/// If an earlier start died between writing the log and writing the identity, exactly that state is
+/// already there. Any other content means that the identity file was lost, which is an error.
 pub fn bootstrap_wal(
     options: &NodeOptions,
     identity: &Identity,

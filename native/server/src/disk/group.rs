@@ -31,6 +31,7 @@ use tracing::warn;
 pub struct Writers {
     /// The WAL writer.
     pub log: Flusher<DirFiles>,
+    /// Saves each group's applied index, so that a restart can replay the log up to it.
     applied: Arc<AppliedRecorder>,
 }
 
@@ -42,18 +43,19 @@ impl Writers {
         metrics: Arc<Metrics>,
         activity: Arc<Activity>,
     ) -> Writers {
-        let timed = move |took, writes| {
+        let on_sync = move |took, writes| {
             metrics.record_sync(took, writes);
             activity.syncs.add(took);
         };
         Writers {
-            log: Flusher::start(wal, reserve(options), timed),
+            log: Flusher::start(wal, reserve_bytes(options), on_sync),
             applied: AppliedRecorder::start(&options.data.join(APPLIED)),
         }
     }
 }
 
-fn reserve(options: &NodeOptions) -> u64 {
+/// The disk space to set aside, so that the node can keep running when the disk fills up.
+fn reserve_bytes(options: &NodeOptions) -> u64 {
     options.disk_reserve.unwrap_or(RESERVE_BYTES)
 }
 
@@ -79,7 +81,8 @@ pub struct Booted {
 
 impl GroupDisk {
     /// Loads a group's snapshot, and repairs the log if the two disagree (see
-    /// `raftwerk_disk::boot`).
+    /// `raftwerk_disk::boot`). `torn` is the incomplete last write that opening the WAL truncated,
+    /// if there was one. `others` tells whether another node could restore lost entries.
     pub fn load(
         options: &NodeOptions,
         group: u32,
@@ -110,7 +113,7 @@ impl GroupDisk {
             snapshots: SnapshotDisk {
                 dir: snapshot_dir,
                 path,
-                reserve: reserve(options),
+                reserve: reserve_bytes(options),
             },
             loaded,
         })
@@ -131,21 +134,27 @@ impl GroupDisk {
             .map_err(|error| NodeError::Data(error.to_string()))?;
         // A suspect log has lost acknowledged entries, which only another voter can restore.
         if raft.view().suspect().is_some() {
+            // The loader has checked for other voters before it truncated the log, and the core
+            // checks the membership that remains.
             if loaded.is_sole_voter || raft.view().suspect_alone() {
                 return Err(unrecoverable_error(&self.data, &self.condition));
             }
             warn!("not voting until the lost log entries are recovered");
         }
         let snapshot_dir = self.snapshots.dir.clone();
-        // `levels` tracks the feature levels of the nodes, and the level that the log requires.
         let levels = Arc::clone(&peers.levels);
         let settings = Arc::clone(settings);
-        // Runs on the WAL thread for each write.
+        // Runs on the WAL thread for each write, before the write is acknowledged.
         let on_write = move |write: &Write| {
+            // An entry that enables authentication takes effect before it is applied.
             settings.on_entries_written(&write.append);
             if group == MAIN {
+                // If the entries have a newer format, keep older versions of Raftwerk out of this
+                // directory.
                 levels.on_entries_written(&write.append)?;
             } else if write.install.is_some() {
+                // The entries that a range's snapshot replaces may have announced that
+                // authentication is enabled. Assume so until `main` confirms the settings.
                 settings.on_range_snapshot();
             }
             let installed = write.install.as_ref();
@@ -185,6 +194,8 @@ impl SnapshotObserver for SnapshotListener {
         self.links.send_bulk(to, ack.encode());
     }
 
+    /// Fetches a clone of the replica's store, with which a received snapshot can share memory.
+    /// That is only an optimization, so an empty store will do if the event loop does not reply.
     fn store(&self) -> Store {
         let (reply, response) = std::sync::mpsc::channel();
         self.inbox.push_event(PriorityEvent::Store(reply));

@@ -36,7 +36,8 @@ pub fn describe(condition: Condition, torn: Option<TornTail>) -> String {
 }
 
 /// The line that an initial member logs when it starts empty. `peers` are the other initial
-/// members. It names the directory because, without peers, nothing else would reveal a wrong path.
+/// members. The line names the directory, because a single node with a mistyped `--data` would
+/// otherwise start a new, empty cluster unnoticed.
 pub fn bootstrap_message(data: &Path, peers: &[u64]) -> String {
     let path = std::path::absolute(data).unwrap_or_else(|_| data.to_path_buf());
     let when = if peers.is_empty() {

@@ -17,8 +17,12 @@ pub enum InvalidMembers {
     NoMajority(usize),
 }
 
-/// The peers that must confirm this new node, according to the `listed` node IDs and disk IDs.
-/// Returns `None` if the list does not name this data directory.
+/// Returns the peers that must connect before this new node may bootstrap the cluster.
+///
+/// Normally those are all other initial members. `--bootstrap-members` reduces them to the `listed`
+/// majority, each given by its node ID and the random ID of its data directory (disk ID). Returns
+/// `None` if the list does not have this node with its current disk ID. A node that was wiped has a
+/// new disk ID, so an old list cannot make it bootstrap again.
 pub fn required_peers(
     listed: &[(u64, String)],
     identity: &Identity,
@@ -65,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn wiped_or_unlisted_directory_gets_no_waiver() {
+    fn list_is_ignored_by_a_wiped_or_unlisted_directory() {
         assert_eq!(required(&[(1, "old"), (2, "b")]), Ok(None));
         assert_eq!(required(&[(2, "a"), (3, "c")]), Ok(None));
     }

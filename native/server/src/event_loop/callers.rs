@@ -14,8 +14,11 @@ use raftwerk_wire::lease::{LeaseList, LeaseTime};
 use tracing::error;
 
 impl Iteration<'_> {
+    /// Sends the replica's reply to the request handler that waits for it. For a read, the reply
+    /// only permits reading, so the query is executed here.
     pub(super) fn deliver(&self, caller: Option<ReplyChannel>, reply: Reply) {
-        self.count(&reply);
+        self.count_rejection(&reply);
+        // There is no caller if the node has consumed the reply itself, or will retry the request.
         let Some(ReplyChannel::Call(pending)) = caller else {
             return;
         };
@@ -28,8 +31,8 @@ impl Iteration<'_> {
         let _ = pending.reply.send(Ok(completion));
     }
 
-    /// Updates the metrics for a rejected request.
-    fn count(&self, reply: &Reply) {
+    /// Updates the metrics if the reply rejects its request.
+    fn count_rejection(&self, reply: &Reply) {
         match reply {
             Reply::Write(WriteOutcome::Corrupt) => {
                 self.driver.metrics.corrupt.inc();
@@ -53,7 +56,8 @@ impl Iteration<'_> {
         self.driver.metrics.reads.inc();
         let store = self.node[self.group].store();
         ReadResult {
-            // Set if this group cannot serve the keys, such as after a key migration.
+            // An error if this group cannot serve the keys, for example because they have moved to
+            // another group.
             missing: query.keys().and_then(|keys| store.check_keys(&keys).err()),
             result: self.look_up(query),
             revision: store.revision(),
@@ -66,17 +70,24 @@ impl Iteration<'_> {
     fn look_up(&self, query: ReadQuery) -> QueryResult {
         let store = self.node[self.group].store();
         match query {
+            // A barrier only waits until the replica is up to date.
             ReadQuery::Barrier => QueryResult::Nothing,
-            // Even one page may scan much of the history, so the handler reads it from a copy.
+            // Listing keys at a past revision may scan much of the history, which would stall the
+            // event loop. So the request handler gets a copy of the store, and reads that itself.
             ReadQuery::Range(range)
                 if range.revision > 0 && !matches!(range.keys, Keys::One(_)) =>
             {
                 QueryResult::All(store.clone().into())
             }
             ReadQuery::Range(range) => QueryResult::Range(store.read(&range)),
+            // `LeaseToChange` looks up a lease before the caller revokes it or attaches a key.
+            // While a backup is being imported, the import may still add the lease, so it is too
+            // early to say whether the lease exists.
             ReadQuery::LeaseToChange(_) if store.is_importing() => {
                 QueryResult::Undecided(raftwerk_kv::StoreError::Importing)
             }
+            // It is also too early if the lease is moving here from another group, along with its
+            // keys. `check_lease` fails for a lease that such an unfinished migration has brought.
             ReadQuery::KeepAlive(id)
             | ReadQuery::LeaseToChange(id)
             | ReadQuery::Lease(id)
@@ -85,6 +96,7 @@ impl Iteration<'_> {
             {
                 QueryResult::Undecided(raftwerk_kv::StoreError::Sealed)
             }
+            // For a keep-alive, the replica has renewed the lease already. Only the lookup remains.
             ReadQuery::KeepAlive(id) | ReadQuery::LeaseToChange(id) => {
                 QueryResult::LeaseGrant(store.lease(id))
             }
@@ -92,6 +104,7 @@ impl Iteration<'_> {
             ReadQuery::LeaseTime(id) => {
                 let lease = store.lease(id);
                 QueryResult::LeaseTime(TimeToLive {
+                    // Whether a migration has copied the lease to another group.
                     has_copies: lease.as_ref().is_some_and(|lease| lease.copies.is_some()),
                     seconds: lease.map(|_| self.node[self.group].seconds_left(id, clock::now())),
                 })
@@ -108,6 +121,7 @@ impl Iteration<'_> {
             }
             // The store is a persistent tree, so cloning it is cheap.
             ReadQuery::All => QueryResult::All(store.clone().into()),
+            // The store, and the log entries that are not applied to it yet.
             ReadQuery::AllWithLog => {
                 let log = Unapplied::of(self.node[self.group].raft().view());
                 QueryResult::AllWithLog(log.map(|log| (store.clone().into(), log)))
@@ -115,6 +129,8 @@ impl Iteration<'_> {
         }
     }
 
+    /// A lease with its remaining time and its keys. One key more than `LIST_MAX` is included, so
+    /// that the caller can tell whether the list is complete.
     fn lease(&self, id: i64) -> Option<LeaseState> {
         let store = self.node[self.group].store();
         let keys = store.keys_of_lease(id).take(LIST_MAX + 1);
@@ -125,6 +141,7 @@ impl Iteration<'_> {
         })
     }
 
+    /// A page of the leases whose IDs are greater than `after`.
     fn leases(&self, after: Option<i64>) -> LeaseList {
         let store = self.node[self.group].store();
         let now = clock::now();

@@ -29,7 +29,9 @@ fn corrupt_entry_error(entry: LogId) -> String {
 }
 
 impl Iteration<'_> {
-    /// For `main` only: updates the recorded membership and used node IDs from `output`.
+    /// If `output` reports a committed membership of `main`, records it, and marks its node IDs as
+    /// used so that they are never given to another node. Other groups are ignored, because only
+    /// the members of `main` are the nodes of the cluster.
     pub(super) fn track_membership(&mut self, output: &Output) {
         if !self.is_main() {
             return;
@@ -55,10 +57,11 @@ impl Iteration<'_> {
         }
     }
 
-    /// Formats members as node IDs for logging. `node_of` returns 0 for a new or removed replica
-    /// that the range map does not list, which is then shown by its replica ID.
+    /// Formats the members of this group for the log. The members of a range have replica IDs, but
+    /// operators know node IDs, so each member is shown as the node that hosts it.
     pub(super) fn nodes_of(&self, members: &[NodeId]) -> String {
         let node = |member: &NodeId| match self.peers.groups.node_of(self.group, *member) {
+            // The host is unknown, because the replica is new or was removed.
             0 => format!("replica {}", member.0),
             node => node.to_string(),
         };
@@ -78,7 +81,8 @@ impl Iteration<'_> {
         }
     }
 
-    /// Warns once about each data loss, on this node or another member.
+    /// Logs a warning for each member that this leader finds to have lost acknowledged entries, and
+    /// if this node's own data directory has disappeared. Each warning is logged only once.
     pub(super) fn warn_about_data_loss(&mut self) {
         let with_data_loss = self.node[self.group].raft().view().broken();
         if with_data_loss != self.driver.members_with_data_loss {
@@ -107,6 +111,7 @@ impl Iteration<'_> {
             self.driver.last_leader_term = term.0;
             self.driver.metrics.leader_changes.inc();
         }
+        // Only a leader sends snapshots, so stop any that this replica is still sending.
         if id != Some(me) {
             self.peers.transfers.abort_group(group);
         }
@@ -120,13 +125,12 @@ impl Iteration<'_> {
         }
     }
 
-    /// Handles a permanent stop of the Raft core.
+    /// Handles a Raft core that has stopped permanently (is fenced) for the reason `fence`.
     pub(super) fn on_fenced(&mut self, fence: Fence) {
         self.driver.metrics.fenced.set(1);
         if fence == Fence::Forgot {
-            // A peer has reported that this node lost its data.
-            // Keep the process running, so that it can tell clients and operators why it is
-            // excluded.
+            // `Forgot` means that a peer has reported that this node lost its data. Keep the
+            // process running, so that it can tell clients and operators why it is excluded.
             let not_admitted = self.peers.records.not_admitted();
             let not_admitted = not_admitted
                 .map(|reason| reason.to_string())
@@ -148,6 +152,7 @@ impl Iteration<'_> {
     pub(super) fn on_halted(&mut self, halt: Halt) {
         let error = match halt {
             Halt::Corrupt(id) => NodeError::Fenced(corrupt_entry_error(id)),
+            // The entry is intact, but a newer version wrote it in a format unknown to this one.
             Halt::Unreadable(id) => {
                 let entry = self.node[self.group]
                     .raft()

@@ -25,19 +25,20 @@ use tracing::Span;
 
 /// A replica that is ready to run.
 pub struct ReplicaParts {
-    /// The group number, which is 0 for `main`.
+    /// The number of the replica's Raft group: 0 for the cluster-wide group `main`, and otherwise
+    /// that of a range.
     pub group: u32,
     /// The Raft core, the store and their disk threads.
     pub booted: Booted,
-    /// How much history to retain while leading.
+    /// How many old revisions of the keys to keep. The leader compacts the rest.
     pub retention: Retention,
     /// The replica's input queue.
     pub inbox: Arc<Inbox>,
-    /// Its observe stream.
+    /// Collects the replica's events for the web UI and other subscribers.
     pub observer: Arc<Observer>,
-    /// Its metrics.
+    /// The replica's metrics.
     pub metrics: Arc<Metrics>,
-    /// The constant part of every status.
+    /// The fields of the replica's status that do not come from Raft, such as the node ID.
     pub status: Status,
     /// The tracing span for the replica's log lines.
     pub span: Span,
@@ -58,11 +59,12 @@ pub struct GroupDriver {
     pub(super) span: Span,
     /// When the replica must next run, even without input.
     pub(super) due: Time,
-    /// Whether the log had lost entries at startup.
+    /// Whether the log was suspect at startup: corruption had destroyed some of its entries.
     pub(super) was_suspect: bool,
     /// Received snapshots that the core has neither installed nor discarded yet.
     pub(super) staged: Vec<(SnapshotMeta, Store)>,
-    /// The snapshot that replaces the store after the current outputs, with its last entry.
+    /// The last entry and store of a snapshot that the core has asked to install. It replaces the
+    /// current store once the core's pending outputs are handled.
     pub(super) installing: Option<(LogId, Store)>,
     /// The last term whose leader this node has seen.
     pub(super) last_leader_term: u64,
@@ -94,13 +96,18 @@ impl GroupDriver {
         } = parts.booted;
         let mut publisher = Publisher::new(Arc::clone(&parts.observer));
         publisher.booted(&mut raft);
-        let (running, ended) = watch::channel(());
+        // Nothing is sent on this channel. It closes when the driver is dropped.
+        let (running, stopped) = watch::channel(());
         let id = raft.view().id().0;
         let was_suspect = raft.view().suspect().is_some();
         let options = ReplicaOptions {
             node: parts.status.node,
             group,
+            // A range replica pauses unless `main` has recently confirmed that this node's map of
+            // the ranges is current.
             needs_confirmed_map: group != MAIN,
+            // If the replica cannot replay its log up to where it was before the restart, it
+            // rejects stale reads until it has caught up with a leader.
             starting: !applied.can_catch_up,
             retention: Some(parts.retention),
             ..ReplicaOptions::server()
@@ -108,8 +115,10 @@ impl GroupDriver {
         let mut replica = Replica::new(raft, store, options);
         if group == MAIN {
             replica.track_settings();
+            // Nodes whose version is too old to load this store must not join the cluster.
             peers.levels.on_snapshot_loaded(replica.store());
         } else {
+            // Register the replica, so that messages and requests for its group reach it.
             peers
                 .groups
                 .get(group)
@@ -119,7 +128,7 @@ impl GroupDriver {
                     observer: parts.observer,
                     metrics: Arc::clone(&parts.metrics),
                     chunks: snapshots.chunks(),
-                    stopped: ended,
+                    stopped,
                 })));
         }
         node.handle(clock::now(), NodeInput::Start(group, replica.into()));

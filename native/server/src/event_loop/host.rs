@@ -25,7 +25,8 @@ use tracing::warn;
 /// A leader warns at most this often that memory forces it to compact.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The server's implementation of [`Host`].
+/// The server's implementation of [`Host`], through which a replica executes commands, wakes
+/// watchers and queries the state of its peers.
 pub(super) struct ServerHost {
     group: u32,
     peers: Arc<Peers>,
@@ -35,7 +36,8 @@ pub(super) struct ServerHost {
     /// Limits the keys that one loop iteration's commands may touch.
     pub budget: ApplyBudget,
     pub large_command: LargeCommand,
-    /// A handler's request for a copy of the store at a given log index.
+    /// A pending request for a copy of the store as of a given log index. Replicas use such copies
+    /// to check that their stores are identical.
     pub capture: Capture<oneshot::Sender<Box<Store>>>,
     pub disk_full: bool,
 
@@ -63,8 +65,8 @@ impl ServerHost {
         }
     }
 
-    /// Sends a copy of the store to a handler that waits for one at a given log index, once that is
-    /// possible. `applied` is the last applied log index.
+    /// Replies to the request in `capture` with a copy of `store`, if the store has reached the
+    /// requested log index. `applied` is the last applied log index.
     pub fn offer_store(&mut self, store: &Store, applied: u64) {
         if let Some(reply) = self.capture.poll(store, applied) {
             let _ = reply.send(Box::new(store.clone()));
@@ -108,7 +110,8 @@ impl Host for ServerHost {
         self.peers.levels.is_too_old(node)
     }
 
-    /// Encodes a command in a format that every node that may apply it can read.
+    /// Encodes a command in a format that every node that may apply it can read. During a rolling
+    /// upgrade there may be no such format, and then the error is the ID of the oldest member.
     fn negotiate_format(
         &mut self,
         command: Payload,
@@ -116,13 +119,15 @@ impl Host for ServerHost {
         store: &Store,
     ) -> Result<Payload, u64> {
         let store_format = store.request_version();
-        // A range's replicas can move to any node, so its commands must be readable by all nodes,
-        // not only by its current members. The other nodes are left out only if the command stays
-        // within the formats that ranges require anyway, because every node supports those.
-        let may_need_newer_format = store_format < IMPORT_VERSION
-            || Request::version_of(&command) > SETTINGS_VERSION
-            || Request::is_compaction(&command);
-        if self.group != MAIN && may_need_newer_format {
+        // Every node of a cluster with ranges can read the formats up to `SETTINGS_VERSION`.
+        let uses_newer_format = Request::version_of(&command) > SETTINGS_VERSION;
+        // `encode_for_members` may also re-encode a command in a newer format, to upgrade the
+        // store. Any command can upgrade it to `IMPORT_VERSION`, and a compaction can upgrade it
+        // further.
+        let may_upgrade_store = store_format < IMPORT_VERSION || Request::is_compaction(&command);
+        // A range's replicas can move to any node. So all nodes must support a newer format, not
+        // only the range's current members.
+        if self.group != MAIN && (uses_newer_format || may_upgrade_store) {
             let nodes = self.peers.nodes();
             return self
                 .peers
@@ -134,7 +139,8 @@ impl Host for ServerHost {
             .encode_for_members(command, members, store_format)
     }
 
-    /// Whether the entry can be applied now. A large command is started on another thread instead.
+    /// Whether the entry can be applied now. If its command touches too many keys for the event
+    /// loop, this starts the command on another thread, and returns false until it has finished.
     fn can_execute(
         &mut self,
         store: &Store,
@@ -153,10 +159,12 @@ impl Host for ServerHost {
     }
 
     fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> CommandResult {
-        // A handler may be waiting for the store as it is just before this entry.
+        // A copy of the store may have been requested as of the previous index. This is the last
+        // chance to make it.
         self.offer_store(store, index - 1);
         // If this is a large command, it has already been executed on another thread.
         let background_result = self.large_command.finish(store, index);
+        // The server does not timestamp commands.
         let timestamp = 0;
         background_result.unwrap_or_else(|| store.apply_decoded(index, timestamp, entry))
     }
@@ -177,14 +185,16 @@ impl Host for ServerHost {
         reader.notify_one();
     }
 
+    /// Drops the stores on another thread, because freeing a large store is slow.
     fn free(&mut self, stores: Vec<Arc<Store>>) {
         tokio::task::spawn_blocking(move || drop(stores));
     }
 
     fn applied(&mut self, store: &Store, command: &[u8], result: &CommandResult) {
-        // A range's command may show that authentication is enabled. Commands are examined when
-        // they are written to the WAL, but a follower may apply one before that, so examine it here
-        // too.
+        // When authentication is enabled, a notice is written to the log of each range, and a node
+        // that sees the notice must stop serving anonymous requests. The WAL thread looks for the
+        // notice in each write. But a follower may apply a command before it is written, so
+        // `on_applied` looks for the notice too.
         if self.group != MAIN {
             self.peers.levels.on_applied(command);
         }

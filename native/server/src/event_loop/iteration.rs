@@ -34,6 +34,7 @@ impl Iteration<'_> {
         for event in batch {
             self.handle_event(now, event);
         }
+        // Pass the queued requests to the replica, one at a time.
         while self.step(now, ReplicaWork::Queued) {
             self.drain(now);
         }
@@ -41,11 +42,13 @@ impl Iteration<'_> {
         if now >= self.node[self.group].timer() {
             self.input(now, Input::Deadline);
         }
+        // End the batch of inputs, so that the replica produces its outputs for all of them.
         self.step(now, ReplicaWork::Flush);
         self.driver.host.budget.reset();
         self.drain(now);
-        // Runs after the watches have released the old store, so that it is not freed on this
-        // thread.
+        // A large command runs on a copy of the store, which then replaces the original. Open
+        // watches may share the original until `drain` has run. Release it only now, so that the
+        // last reference is dropped on a background thread, where slow freeing does no harm.
         self.driver
             .host
             .large_command
@@ -54,9 +57,11 @@ impl Iteration<'_> {
         self.driver
             .host
             .offer_store(replica.store(), replica.applied().0);
+        // The snapshot thread skips incoming snapshots that end at or before the commit index.
         let commit = replica.raft().view().commit();
         self.driver.snapshots.set_commit_index(commit.0);
         if self.is_main() {
+            // If this node is excluded from the cluster, show the reason to observers.
             let exclusion = self.peers.records.not_admitted();
             self.driver
                 .publisher
@@ -77,7 +82,9 @@ impl Iteration<'_> {
         if progress.is_campaigning() && !was_campaigning {
             self.driver.metrics.elections.inc();
         }
-        let watches = self.driver.host.watches.count() + self.node.lock_watches(self.group);
+        let client_watches = self.driver.host.watches.count();
+        // A request that waits for a lock holds a watch too.
+        let watches = client_watches + self.node.lock_watches(self.group);
         self.driver.metrics.watches.set(watches as u64);
         report::gauges(
             &self.driver.metrics,
@@ -91,8 +98,8 @@ impl Iteration<'_> {
         let raft = self.node[self.group].raft();
         let store = self.node[self.group].store();
         match event {
-            // Until this node is admitted to the cluster, the `Node` state machine discards the
-            // Raft messages that it is given, so count this one as dropped.
+            // This node accepts no Raft messages: it still waits for the other initial members, or
+            // it has lost its data. `self.input` will discard the message, so count it as dropped.
             PriorityEvent::Message(frame) if !self.node.admission().is_open() => {
                 self.driver
                     .metrics
@@ -110,6 +117,8 @@ impl Iteration<'_> {
                 self.input(now, Input::Persisted(seq));
             }
             PriorityEvent::Disk(DiskReport::LowSpace(low)) => self.on_disk_space_changed(now, low),
+            // All groups share one WAL. This group's entries keep too many old segments from being
+            // deleted, and a snapshot would release them.
             PriorityEvent::Disk(DiskReport::SnapshotNeeded) => {
                 self.input(now, Input::LogBlocksCleanup)
             }
@@ -123,11 +132,12 @@ impl Iteration<'_> {
                 self.driver.publisher.on_peer_stopped();
                 self.input(now, Input::PeerStopped(peer));
             }
-            PriorityEvent::Snapshot(report) => self.snapshot_report(now, report),
+            PriorityEvent::Snapshot(event) => self.on_snapshot_event(now, event),
             PriorityEvent::Store(reply) => {
                 let _ = reply.send(store.clone());
             }
-            // A snapshot transfer has ended. `lane` identifies its replication session.
+            // This leader has finished or given up sending a snapshot to the follower `to`, in the
+            // replication session `lane`. `corrupt` means that the local snapshot file is damaged.
             PriorityEvent::Streamed {
                 to,
                 lane,
@@ -139,17 +149,16 @@ impl Iteration<'_> {
                 }
                 self.input(now, Input::Streamed(to, lane, outcome));
             }
+            // A large command has finished on its own thread. `apply` picks up the result.
             PriorityEvent::Executed(done) => {
                 self.driver.host.large_command = LargeCommand::Done(done)
             }
             PriorityEvent::Ping(reply) => {
-                // A core that has stopped permanently (is fenced) does not respond. The exception
-                // is a node that lost its data, which keeps running so that it can report the loss.
-                if raft
-                    .view()
-                    .fenced()
-                    .is_none_or(|cause| cause == Fence::Forgot)
-                {
+                // The ping checks liveness, so it gets no reply if the core has stopped permanently
+                // (is fenced). The exception is a node that lost its data (`Forgot`), which must
+                // keep running so that it can report the loss.
+                let fence = raft.view().fenced();
+                if matches!(fence, None | Some(Fence::Forgot)) {
                     let _ = reply.send(());
                 }
             }
@@ -162,7 +171,9 @@ impl Iteration<'_> {
                 let _ = reply.send(Box::new(status));
             }
             PriorityEvent::Members(reply) => _ = reply.send(report::group_members(raft)),
+            // `offer_store` replies with a copy of the store once `index` is applied.
             PriorityEvent::StoreAt(index, reply) => self.driver.host.capture.request(index, reply),
+            // Makes the election timer expire now.
             PriorityEvent::TimeOut => self.input(now, Input::Fire(Timer::Election)),
             PriorityEvent::Node(_) | PriorityEvent::Forwarded(..) => {
                 unreachable!("`serve_main` handles node-wide events")
@@ -172,12 +183,14 @@ impl Iteration<'_> {
         }
     }
 
+    /// Passes an input to the replica, and publishes the trace events that it causes.
     pub fn input(&mut self, now: Time, input: Input) {
         self.driver.publisher.begin_input();
         self.node.handle(now, NodeInput::Replica(self.group, input));
         self.publish_events();
     }
 
+    /// Makes the replica perform `step`. Returns whether that gave the replica new work.
     pub fn step(&mut self, now: Time, step: ReplicaWork) -> bool {
         self.node.step(now, self.group, step, &mut self.driver.host)
     }
@@ -202,7 +215,9 @@ impl Iteration<'_> {
                     self.track_membership(&output);
                     self.output(output);
                 }
-                // Raft has no more output, so apply committed entries, which may produce more.
+                // The core has no more output for now, so apply the committed entries, unless an
+                // entry that cannot be applied has halted the replica. Applying may produce more
+                // output, and in `main` it may change the cluster settings.
                 ReplicaOutput::Drained => {
                     self.driver.publisher.begin_input();
                     if let Some(halt) = self.node[self.group].halted() {
@@ -212,6 +227,8 @@ impl Iteration<'_> {
                     {
                         super::publish_settings(settings, self.settings, self.peers);
                     }
+                    // Reads are served next. Applying may have taken so long that the leader lease
+                    // has expired, so they need the current time.
                     now = clock::now();
                 }
                 // A replica that is stopping takes no more snapshots.
@@ -233,7 +250,9 @@ impl Iteration<'_> {
         matches!(self.driver.exit, Some(Err(_)))
     }
 
-    /// Brings the store up to date. Returns whether there was anything to do.
+    /// Installs a pending snapshot, or else applies committed entries. Returns false if there is
+    /// nothing to apply, or if applying has to wait: for a large command on another thread, or for
+    /// the next iteration, because this one has touched its maximum number of keys.
     fn apply(&mut self, now: Time) -> bool {
         if let Some((last, store)) = self.driver.installing.take() {
             self.install(now, last, store);
@@ -268,6 +287,7 @@ impl Iteration<'_> {
                 self.driver.flusher.write(write);
             }
             Output::Send(message) => {
+                // The serial number lets observers match this message with its receipt.
                 let serial = self.driver.publisher.sent(&message);
                 self.peers.links.send(self.group, serial, message);
             }
@@ -282,7 +302,8 @@ impl Iteration<'_> {
                 let state = if committed { "committed" } else { "in force" };
                 info!("voters [{voters}], learners [{learners}], {state}");
             }
-            // The range map decides when a range replica is destroyed.
+            // The replica has left its group's membership. The event loop need not react: the node
+            // destroys a range replica when the range map stops listing it.
             Output::Removed => {}
             // The log had lost entries to corruption, and has now recovered them.
             Output::Trusted => {
@@ -293,6 +314,7 @@ impl Iteration<'_> {
                 );
             }
             Output::Fenced(reason) => self.on_fenced(reason),
+            // The core accepts a received snapshot. `apply` will replace the store with it.
             Output::Install { meta } => self.driver.installing = Some(self.take_staged(&meta)),
             // Send a snapshot to a follower, within the replication session `lane`.
             Output::Stream { to, meta, lane } => {
@@ -301,6 +323,7 @@ impl Iteration<'_> {
                     .transfers
                     .start(self.group, to, lane, *meta, paths);
             }
+            // The core does not need this received snapshot.
             Output::Discard { meta } => {
                 self.drop_staged(&meta);
                 self.driver.snapshots.discard(*meta);

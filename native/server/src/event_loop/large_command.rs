@@ -16,21 +16,22 @@ pub(super) enum LargeCommand {
     #[default]
     None,
     Running,
-    /// The clone has executed the command, with this result.
+    /// The command has finished. Holds the clone of the store on which it ran, and its result.
     Done(Box<(Store, CommandResult)>),
-    /// The clone has replaced this store.
+    /// The clone has become the replica's store. Holds the original, until it can be freed.
     Replaced(Box<Store>),
 }
 
 impl LargeCommand {
-    /// Starts executing the command at `index`. The inbox receives [`PriorityEvent::Executed`] when it is
-    /// done.
+    /// Starts executing the command at `index` on a clone of `store`, on another thread. The inbox
+    /// receives [`PriorityEvent::Executed`] when it is done.
     pub fn start(&mut self, store: &Store, index: u64, command: &Payload, inbox: &Arc<Inbox>) {
         let mut store = store.clone();
         let command = command.clone();
         let inbox = Arc::clone(inbox);
         let earlier = std::mem::replace(self, LargeCommand::Running);
         let executing = spawn_blocking(move || {
+            // The previous large command may have left a store, which is slow to free.
             drop(earlier);
             let timestamp = 0;
             let result = store.apply(index, timestamp, &command);

@@ -19,7 +19,8 @@ use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::KeyRange;
 use tracing::{debug, info, warn};
 
-/// The server's implementation of [`Environment`].
+/// The server's implementation of [`Environment`], through which the `Node` state machine queries
+/// connections, disks and settings.
 struct Server<'a> {
     peers: &'a Peers,
     groups: &'a [GroupDriver],
@@ -46,7 +47,10 @@ impl Environment for Server<'_> {
 }
 
 impl EventLoop {
+    /// Passes a node-wide input to the `Node` state machine.
     pub(super) fn input(&mut self, now: Time, input: NodeInput) {
+        // The helper task has finished creating, booting or destroying a replica. If it has booted
+        // one, that replica waits in `booted`, and must be running before the node hears of it.
         if let NodeInput::ReplicaStepDone = input
             && let Ok(parts) = self.channels.booted.try_recv()
         {
@@ -74,9 +78,9 @@ impl EventLoop {
                 }
                 return;
             }
-            // The client no longer waits, so drop the response instead of decoding it.
+            // The request was a client's, but that client no longer waits, so drop the response.
             Ok(_) if !self.internal_attempts.contains(&attempt) => return,
-            // The node needs the decoded result of its internal write.
+            // The request was a write that the node made itself, and the node needs its result.
             Ok(reply) => match forwarding::applied_write(peer, &reply) {
                 Ok(write) => {
                     written = Reply::Write(WriteOutcome::Applied(write));
@@ -89,8 +93,9 @@ impl EventLoop {
             Err(failure) => {
                 let (outcome, problem) = *failure;
                 match self.node.caller(attempt) {
-                    // The response was too large for the connection for small messages, so send the
-                    // read again as a large one.
+                    // Reads are first forwarded over a connection that allows only small responses.
+                    // This response was too large, so send the read again over the connection for
+                    // large reads.
                     Some(ReplyChannel::Call(pending))
                         if problem.error_kind() == ErrorKind::AnswerTooLarge
                             && pending.switch_to_large_reads() =>
@@ -130,7 +135,10 @@ impl EventLoop {
                 }
             }
             Output::Forward(attempt) => self.forward(attempt),
-            Output::Failed(ReplyChannel::Call(pending), end) => drop(pending.reply.send(Err(end))),
+            // These outputs complete a request. A send fails only if the caller has gone.
+            Output::Failed(ReplyChannel::Call(pending), error) => {
+                drop(pending.reply.send(Err(error)))
+            }
             Output::MembersChanged(ReplyChannel::Call(pending), outcome) => {
                 drop(pending.reply.send(Ok(Completion::Admin(outcome))))
             }
@@ -146,15 +154,19 @@ impl EventLoop {
             | Output::MembersChanged(..) => {
                 unreachable!("a reply is of the same kind as its request")
             }
-            Output::Lock(number, step) => {
-                if let Some(ReplyChannel::Lock(handler)) = self.node.lock_caller(number) {
-                    // A cancelled handler notifies the node itself, after its last write.
+            // Acquiring a lock takes several steps. Tell the request handler which is next.
+            Output::Lock(lock_call, step) => {
+                if let Some(ReplyChannel::Lock(handler)) = self.node.lock_caller(lock_call) {
+                    // The send fails if the handler was cancelled. That needs no cleanup here,
+                    // because a cancelled handler notifies the node after its last write.
                     let _ = handler.steps.send(*step);
                 }
             }
             Output::PeerTimedOut(node) => self.forwarder.reconnect(node),
+            // Freeing a stopped replica's store may be slow.
             Output::Stopped(replica) => drop(tokio::task::spawn_blocking(move || drop(replica))),
-            Output::Replica(range, step) => self.replica_step(range, step),
+            Output::Replica(range, step) => self.start_replica_step(range, step),
+            // Tell the other nodes which ranges this node leads.
             Output::Reports(reports) => peers.links.send_reports(&reports),
             Output::MigrationProgress(progress) => {
                 debug!("has copied {} of {} keys", progress.copied, progress.keys)
@@ -164,6 +176,7 @@ impl EventLoop {
                 _ = peers.groups.get(group).leader.send_replace(leadership)
             }
             Output::ViewChanged => self.channels.node.publish(self.node.view().clone()),
+            // The leader of `main` has confirmed that this node's map of the ranges is current.
             Output::MapConfirmed(until) => self.channels.settings.set_confirmed_until(until),
             Output::AdmissionChanged => peers.records.publish(self.node.admission()),
             Output::DataLossDetected => peers.on_data_loss_reported(),
@@ -176,6 +189,7 @@ impl EventLoop {
                     info!("rejoined the cluster");
                 }
             }
+            // Keep connections to exactly these nodes.
             Output::Peers(nodes) => peers.serve_only(nodes),
             Output::Info(line) => info!("{line}"),
             Output::Warning(line) => warn!("{line}"),
@@ -184,6 +198,8 @@ impl EventLoop {
 
     /// Sends a request to another node, unless its caller has gone.
     fn forward(&mut self, attempt: Attempt) {
+        // The envelope is the client's request in the form in which peers receive it. A write that
+        // the node made itself has neither a caller nor an envelope.
         let envelope = match self.node.caller(attempt.id) {
             Some(ReplyChannel::Call(pending)) => Some(pending.envelope.clone()),
             _ if attempt.is_internal => {
@@ -204,7 +220,7 @@ impl EventLoop {
 
     /// Passes a replica's creation, start or destruction to the helper task. A replica is stopped
     /// before it is destroyed.
-    fn replica_step(&mut self, range: Box<KeyRange>, step: ReplicaStep) {
+    fn start_replica_step(&mut self, range: Box<KeyRange>, step: ReplicaStep) {
         let position = self
             .groups
             .iter()
@@ -218,7 +234,8 @@ impl EventLoop {
         self.send_to_helper(Work::Replica(range, step));
     }
 
-    /// Sending cannot fail unnoticed: the helper exits only after telling the event loop to stop.
+    /// Queues work for the helper task. A failed send is ignored, because the helper receives until
+    /// the event loop drops its end of the channel.
     fn send_to_helper(&self, work: Work) {
         let _ = self.channels.helper.send(work);
     }

@@ -11,12 +11,13 @@ use tracing::{info, warn};
 
 impl Iteration<'_> {
     /// Handles a report of the snapshot thread.
-    pub(super) fn snapshot_report(&mut self, now: Time, report: SnapshotEvent) {
+    pub(super) fn on_snapshot_event(&mut self, now: Time, report: SnapshotEvent) {
         match report {
             SnapshotEvent::Taken(meta) => {
                 let last = meta.last;
                 info!("wrote a snapshot up to {last}, {} bytes", meta.bytes);
                 self.input(now, Input::SnapshotTaken(*meta));
+                // The core now knows this snapshot, so older ones can be deleted.
                 self.driver.snapshots.set_active(last);
                 self.driver.metrics.snapshots_taken.inc();
             }
@@ -25,19 +26,23 @@ impl Iteration<'_> {
                 self.input(now, Input::SnapshotFailed);
                 self.driver.metrics.snapshots_failed.inc();
             }
-            // A received snapshot is verified and on disk. Keep its store until the core installs
-            // or discards it. `lane` is the replication session in which it arrived.
+            // A snapshot from the leader is staged: verified and on disk, but not installed. Keep
+            // its decoded store until the core installs or discards it. `lane` is the replication
+            // session in which the snapshot arrived.
             SnapshotEvent::Staged { lane, meta, store } => {
                 if let Some(store) = store {
                     self.drop_staged(&meta);
                     self.driver.staged.push(((*meta).clone(), *store));
                 }
-                if self
+                // If the leader sends the same snapshot again, this event is repeated without the
+                // store. The core may have installed or discarded the snapshot since, and must not
+                // be offered a snapshot whose store is gone.
+                let has_store = self
                     .driver
                     .staged
                     .iter()
-                    .any(|(staged, _)| *staged == *meta)
-                {
+                    .any(|(staged, _)| *staged == *meta);
+                if has_store {
                     self.input(now, Input::Staged(lane, *meta));
                 }
             }
@@ -45,6 +50,7 @@ impl Iteration<'_> {
         }
     }
 
+    /// Frees the store of a staged snapshot, if it is still there.
     pub(super) fn drop_staged(&mut self, meta: &SnapshotMeta) {
         for (_, store) in self
             .driver
@@ -69,7 +75,10 @@ impl Iteration<'_> {
     /// Replaces the store with a snapshot that is now durable on disk.
     pub(super) fn install(&mut self, now: Time, last: LogId, store: Store) {
         if self.is_main() {
+            // Nodes whose version is too old to load this store must not join the cluster.
             self.peers.levels.on_snapshot_loaded(&store);
+            // The snapshot may skip membership changes, so ask the other members again which node
+            // IDs have been used.
             self.peers.roster.reset_id_reports();
         }
         let revision = store.revision();

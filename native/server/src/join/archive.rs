@@ -24,8 +24,12 @@ pub fn schedule(data: &Path) -> Result<(), NodeError> {
     created.map_err(|err| archive_error(data, &err))
 }
 
-/// Archives the data if the node was removed, and returns the archive's path. The files in `needed`
-/// stay, because flags refer to them.
+/// If the node was removed from its cluster, moves its data into an archive directory so that it
+/// can join as a new node, and returns the archive's path. The files in `needed` stay, because
+/// flags refer to them.
+///
+/// The files first go to a staging directory, which is renamed last. So if that directory exists,
+/// archiving was scheduled or interrupted, and this call finishes it.
 ///
 /// # Errors
 /// The directory is in use, or cannot be changed.
@@ -39,6 +43,7 @@ pub fn archive_if_removed(data: &Path, needed: &[&PathBuf]) -> Result<Option<Pat
     check_layout(data).map_err(NodeError::Newer)?;
     schedule(data)?;
     move_all(data, needed).map_err(|err| archive_error(data, &err))?;
+    // Remember that a cluster exists, so that the emptied node never bootstraps a second one.
     let was_member = true;
     record::write(&record::new(was_member)?, data)?;
     let finished =
@@ -47,6 +52,7 @@ pub fn archive_if_removed(data: &Path, needed: &[&PathBuf]) -> Result<Option<Pat
     Ok(Some(data.join(ARCHIVE_DIR)))
 }
 
+/// Deletes any previous archive, and moves the data into the staging directory.
 fn move_all(data: &Path, needed: &[&PathBuf]) -> io::Result<()> {
     if data.join(ARCHIVE_DIR).exists() {
         fs::remove_dir_all(data.join(ARCHIVE_DIR))?;

@@ -26,15 +26,18 @@ use tracing::{info, warn};
 /// The delay between discovery rounds.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Completes the options of a node without `--id`.
+/// Fills in the node ID, the cluster ID and the members for a node that was started without `--id`.
+/// These make up its assignment, which it obtains on its first start and then reads from
+/// `joining.json`.
 ///
 /// # Errors
 /// The data directory cannot be used, or a node without `--expect` finds no cluster in time.
 pub async fn complete(options: &mut NodeOptions, socket: &TcpListener) -> Result<(), NodeError> {
-    let is_new = options.id == 0;
+    // The ID is already known if the data directory has an identity from an earlier run.
+    let needs_id = options.id == 0;
     let assignment = match record::read(&options.data)?.and_then(|record| record.assignment) {
         Some(assignment) => assignment,
-        None if is_new => obtain(options, socket).await?,
+        None if needs_id => obtain(options, socket).await?,
         None => return Ok(()),
     };
     let Assignment {
@@ -43,7 +46,7 @@ pub async fn complete(options: &mut NodeOptions, socket: &TcpListener) -> Result
         initial_members,
         urls,
     } = assignment;
-    if is_new {
+    if needs_id {
         let number = u128::from_str_radix(&cluster, 16);
         let number = number
             .map_err(|_| NodeError::Data(format!("{cluster:?} is not a valid cluster ID")))?;
@@ -54,7 +57,8 @@ pub async fn complete(options: &mut NodeOptions, socket: &TcpListener) -> Result
         // assignment no longer applies.
         return Ok(());
     }
-    // An initial member need not ask to be added. It uses `--join` only to find its peers.
+    // An initial member need not ask to be added, so clear `join`. Keep the addresses, because the
+    // node still needs them to find its peers.
     if initial_members.contains(&id) {
         options.names.bootstrap_seeds = std::mem::take(&mut options.join);
     }
@@ -82,19 +86,21 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
         warn!(parent: &logging::node(0), "{note}");
     }
     let tls = with_id.certificates(&checked)?;
-    // The wait for an ID may be unbounded. So start the task that reloads renewed certificates, and
-    // that stops tracking closed connections.
+    // The wait for an ID may take so long that certificates are renewed meanwhile, so start the
+    // task that reloads them. That task also frees the records of closed connections.
     if let Some(tls) = &tls {
         logging::node(0).in_scope(|| tls.watch_files());
     }
     let probes = open_for_probes(&mut options.listen_metrics_urls.clone(), tls.as_ref())?;
+    // The certificates may be needed only for other listeners, while `--listen` is plaintext.
     let tls = tls.filter(|_| options.listen_tls);
+    // Resume from the state that an earlier attempt saved, or else start as a new node.
     let was_member = false;
     let record = record::read(&options.data)?.map_or_else(|| record::new(was_member), Ok)?;
     record::write(&record, &options.data)?;
-    // With --expect, tell systemd now that the node is ready, because the nodes that it waits for
-    // may be started only after that. Without --expect, the wait has a deadline, and missing it
-    // must count as a failed start.
+    // With --expect, this node waits until enough nodes are running to bootstrap a cluster. Those
+    // may be started only after systemd has reported this one as ready, so notify systemd now.
+    // Without --expect, the wait has a deadline, and missing it must count as a failed start.
     if options.placement.expect.is_some() {
         systemd::notify_ready(&logging::node(0));
     }
@@ -104,6 +110,7 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
         expect: options.placement.expect,
         cluster: (!options.names.accepts_any_cluster).then_some(options.cluster),
     };
+    // The temporary server shows this state to other nodes that are also looking for a cluster.
     let (published, state) = watch::channel(search.published_state());
     let driver = Driver {
         options,
@@ -181,19 +188,20 @@ impl Driver<'_> {
         let random_id = ClusterId(generate_id()?.into());
         Ok(match self.search.decide(&survey, random_id) {
             JoinDecision::Wait(waiting_for) => Err(Waiting(waiting_for)),
-            // The plan for bootstrapping a new cluster has changed. Persist it before others see
+            // No cluster exists yet, and this node has adopted or withdrawn a plan for
+            // bootstrapping one. Other nodes will rely on the plan, so save it before publishing
             // it.
-            JoinDecision::Plan(plan, line) => {
+            JoinDecision::Plan(plan, log_message) => {
                 self.search.state.plan = plan;
                 record::write(&self.search.state, &self.options.data)?;
                 self.published.send_replace(self.search.published_state());
-                Err(Waiting(line.to_string()))
+                Err(Waiting(log_message.to_string()))
             }
-            JoinDecision::RequestId(members) => {
-                let members = members.into_iter();
-                let members = members.map(|index| (&seeds[index], &survey.members[index]));
-                let members = Vec::from_iter(members);
-                match self.own_member(&members) {
+            // A cluster exists. The indexes select its members among the nodes that responded.
+            JoinDecision::RequestId(indexes) => {
+                let address_and_status = |index: usize| (&seeds[index], &survey.members[index]);
+                let members = Vec::from_iter(indexes.into_iter().map(address_and_status));
+                match self.registered_assignment(&members) {
                     Ok(Some(assignment)) => Ok(assignment),
                     Ok(None) => self.request_id(members).await,
                     Err(err) => {
@@ -208,15 +216,20 @@ impl Driver<'_> {
     /// Returns the ID that an operator has registered for this node's URL with `member add`, if
     /// any. `members` has the status of each member that responded. Fails if the URL belongs to a
     /// member that has run before.
-    fn own_member(&self, members: &[(&Seed, &Status)]) -> Result<Option<Assignment>, UrlTaken> {
+    fn registered_assignment(
+        &self,
+        members: &[(&Seed, &Status)],
+    ) -> Result<Option<Assignment>, UrlTaken> {
         // With --expect, nodes add themselves, so a member with this URL is a dead node whose
         // address was reused. Its ID must not be taken over.
         if self.search.expect.is_some() {
             return Ok(None);
         }
-        // The ID may be used only if the member has never run. One that has run may have voted, and
-        // this node's empty disk would not remember that vote. A member's feature level is 0 in the
-        // status of a node to which it has never connected.
+        // This node may take a registered ID only if no process has ever run with that ID. Such a
+        // process may have voted, and this node's empty disk would not remember the vote.
+        //
+        // A status shows whether its node has ever seen a member running: `member.level` is the
+        // feature level that the member announced on connecting, and 0 if it never connected.
         let registered_id = |status: &Status| {
             let mut unstarted = status
                 .members
@@ -242,7 +255,8 @@ impl Driver<'_> {
         // A lagging node may still list a removed member, so the newest status decides.
         let statuses = members.iter().map(|(_, status)| status);
         if let Some(newest) = statuses.max_by_key(|status| (status.term, status.last)) {
-            check_url(None, &self.search.url, &newest.members)?;
+            let own_id = None;
+            check_url(own_id, &self.search.url, &newest.members)?;
         }
         Ok(None)
     }
@@ -273,6 +287,7 @@ impl Driver<'_> {
                 Err(ReserveError::Unsupported)
             }
             Ok(problem) => Err(ReserveError::Rejected(problem.detail)),
+            // The body is not an error report, so it should be the ID.
             Err(_) => serde_json::from_slice(&response.body)
                 .map_err(|_| ReserveError::InvalidResponse(response.status)),
         }

@@ -27,13 +27,17 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+/// The response header in which a node without an ID describes itself to other such nodes.
 const HEADER: &str = "raftwerk-newcomer";
 
 /// How long open connections may delay the node's start.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Serves until `search` completes, and returns its result. The socket stays open for the node, and
-/// the probe listeners are closed.
+/// Runs a temporary HTTP server while `search` looks for a cluster, and returns the result of
+/// `search`. The server rejects all requests except liveness probes, and puts `state` in
+/// [`HEADER`].
+///
+/// Afterward, `socket` stays open for the node's real server. The `probes` listeners are closed.
 pub async fn serve<T>(
     socket: &TcpListener,
     tls: Option<Arc<Tls>>,
@@ -76,8 +80,9 @@ pub async fn serve<T>(
     Ok(result)
 }
 
-/// Queries all `--join` addresses concurrently. Also returns the addresses at which members
-/// responded.
+/// Queries all `--join` addresses concurrently, and sorts them into cluster members, nodes that
+/// have no ID yet, and unreachable addresses. The second result has the address of each member, in
+/// the same order.
 pub async fn survey(options: &NodeOptions, client: &Client) -> (DiscoveryRound, Vec<Seed>) {
     let (seeds, unreachable) = seeds::resolve(&options.seeds(), options.listen_tls).await;
     let mut survey = DiscoveryRound {
@@ -90,6 +95,7 @@ pub async fn survey(options: &NodeOptions, client: &Client) -> (DiscoveryRound, 
         .map(|seed| seed.request(client, Method::GET, "/v1/cluster", &[]));
     let is_same_family = |seed: &Seed| seed.address.is_ipv4() == options.listen.is_ipv4();
     for (seed, response) in seeds.iter().zip(join_all(requests).await) {
+        // Only a node that has no ID yet sends this header.
         let header = response
             .as_ref()
             .ok()
@@ -100,7 +106,9 @@ pub async fn survey(options: &NodeOptions, client: &Client) -> (DiscoveryRound, 
             survey.unassigned.push(unassigned);
             continue;
         }
-        // A name may list each node with IPv4 and IPv6, although nodes listen on only one.
+        // A host name may resolve to both an IPv4 and an IPv6 address for each node, although the
+        // nodes listen on only one. Assume that they use the same family as this node, and do not
+        // report an address of the other family as unreachable.
         let is_duplicate = !is_same_family(seed)
             && seeds
                 .iter()
@@ -139,6 +147,7 @@ mod tests {
             while !response.ends_with("ok\n") {
                 assert_ne!(stream.read_line(&mut response).await.unwrap(), 0);
             }
+            // The search ends right after this request is sent, which closes the server.
             stream
                 .write_all(b"DELETE /v1/kv/a HTTP/1.1\r\nHost: localhost\r\n\r\n")
                 .await

@@ -16,13 +16,15 @@ use tokio::time::sleep;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Waits until this node's removal is confirmed.
+/// Waits until the cluster's leader confirms that this node's removal is committed. The node then
+/// gives up its data, so a stale or uncommitted membership is not enough.
 pub async fn wait(options: &NodeOptions, client: &Client) {
     let own_url = options.advertise.as_slice();
     loop {
         sleep(POLL_INTERVAL).await;
+        // Start with this node's own status. If it follows a leader and knows of no removal, it is
+        // still a member, and there is no need to ask other nodes.
         let mut known = statuses(options, client, own_url).await;
-        // A node that follows a leader and knows of no removal is still a member.
         if known
             .iter()
             .any(|(_, local)| local.leader.is_some() && !local.removed)
@@ -30,7 +32,7 @@ pub async fn wait(options: &NodeOptions, client: &Client) {
             continue;
         }
         known.extend(statuses(options, client, &options.seeds()).await);
-        // The leader may not be among the nodes of `--join`.
+        // The leader may not be among the `--join` nodes, so look up its URL in their statuses.
         let leaders = known.iter().filter_map(|(_, status)| {
             let leader = status
                 .members
@@ -69,7 +71,8 @@ async fn is_removal_committed(leader: &Seed, client: &Client, before: &Status) -
     if !ready.is_ok_and(|response| response.status.is_success()) {
         return false;
     }
-    // Under load, the commit index always trails the last index slightly.
+    // Under load, the commit index always trails the last index. So give the leader time to commit,
+    // and compare its new commit index with the earlier last index.
     sleep(POLL_INTERVAL / 4).await;
     let now = leader.status(client).await;
     now.is_ok_and(|now| is_committed(before, &now))

@@ -19,6 +19,7 @@ impl Write for Output {
     }
 }
 
+/// Runs `emit` with a logger that writes to memory, and returns the logged lines.
 fn logged(log_level: LogLevel, log_format: LogFormat, emit: impl FnOnce(&Output)) -> Vec<String> {
     let out = Output::default();
     let options = LogOptions {
@@ -43,8 +44,10 @@ fn lines_name_their_node_at_every_level() {
         let _outer = node(1).entered();
         debug!("details");
         info!("leads");
+        // A node has ID 0 until the cluster assigns one.
         warn!(parent: &node(0), "waits");
         replica(2, "users", 7).in_scope(|| error!("fails"));
+        // Events from libraries are never logged.
         error!(target: "h2", "a library");
     };
     let all = [
@@ -53,6 +56,7 @@ fn lines_name_their_node_at_every_level() {
         "node 2, range users: ERROR: fails",
     ];
     let levels = [LogLevel::Info, LogLevel::Warn, LogLevel::Error];
+    // Each stricter level omits one more line from the start of `all`.
     for (skipped, level) in levels.into_iter().enumerate() {
         let lines = logged(level, LogFormat::Text, emit);
         assert_eq!(without_times(&lines), all[skipped..]);
@@ -93,6 +97,7 @@ fn blocked_output_drops_and_counts_lines() {
     let (kept, notes): (Vec<&str>, Vec<&str>) = without_times(&lines)
         .into_iter()
         .partition(|line| *line == "a line");
+    // The queue holds `LOG_LINES` lines, and the blocked writer thread holds one more.
     assert!(kept.len() <= LOG_LINES + 1);
     let lost = 3 * LOG_LINES - kept.len();
     let note = format!("WARNING: {lost} log lines were lost: the output is too slow");

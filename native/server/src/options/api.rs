@@ -17,6 +17,7 @@ impl NodeOptions {
             own_url,
             data: self.data.clone(),
             guard: self.guard(checked),
+            // Authentication can be enabled at run time, so prepare the warning for both cases.
             exposure_warnings: [false, true].map(|has_auth| self.exposure_warning(has_auth)),
             page: self.page,
             confirmed_for: checked.confirmed_for(),
@@ -24,6 +25,9 @@ impl NodeOptions {
         }
     }
 
+    /// Builds the check of each request's `Host` and `Origin` headers. It allows the host names of
+    /// this node and its peers. It is stricter if the node listens only on loopback, so it is given
+    /// a non-loopback listen address if there is one.
     fn guard(&self, checked: &ValidOptions) -> Guard {
         let names = checked.urls.values().map(|url| url.host().to_string());
         let exposed = self.all_urls().find(|url| !url.address.ip().is_loopback());
@@ -34,19 +38,16 @@ impl NodeOptions {
     /// The client URLs for etcd's member list. Clients replace their endpoints with these, so a
     /// loopback listener is included only if the node listens only on loopback.
     fn client_urls(&self, own_url: &PeerUrl) -> Vec<String> {
-        // Omit port 0 (not bound yet), and ports that `--etcd-range` dedicates to one range.
+        let serves_only_one_range = |port: u16| {
+            let mut dedicated = self.api.etcd_range.iter();
+            dedicated.any(|(range_port, _)| *range_port == port)
+        };
         let reachable = |url: &ListenUrl| match (url.address.ip(), url.address.port()) {
+            // The listener is not bound yet.
             (_, 0) => None,
-            (_, port)
-                if self
-                    .api
-                    .etcd_range
-                    .iter()
-                    .any(|(range_port, _)| *range_port == port) =>
-            {
-                None
-            }
+            (_, port) if serves_only_one_range(port) => None,
             (ip, _) if ip.is_loopback() && !self.listen.ip().is_loopback() => None,
+            // Clients cannot connect to 0.0.0.0, so use the host by which peers reach this node.
             (ip, port) if ip.is_unspecified() => {
                 let scheme = if url.tls { "https" } else { "http" };
                 Some(format!("{scheme}://{}:{port}", own_url.host()))

@@ -26,7 +26,8 @@ impl NodeOptions {
     pub fn check_explicit_flags(mut self) -> Result<(), NodeError> {
         let mut errors = Vec::new();
         if !self.join.is_empty() || !self.initial_cluster.is_empty() {
-            // Without --id, check the flags as the first initial member.
+            // Without --id, check the flags as if this were the first node in --initial-cluster.
+            // --advertise may belong to a different member, so ignore it.
             let is_id_missing = self.id == 0;
             if is_id_missing && let Some((first, _)) = self.initial_cluster.first() {
                 self.id = *first;

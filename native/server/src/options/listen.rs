@@ -38,8 +38,8 @@ impl NodeOptions {
             .chain(self.listen_metrics_urls.iter().copied())
     }
 
-    /// Validates `--etcd-range`. With a mistyped port, the intended port's clients would silently
-    /// use `main`.
+    /// Validates `--etcd-range`, which dedicates a port to one range. A mistyped port must be an
+    /// error: clients of the intended port would otherwise silently use the default group, `main`.
     pub(super) fn check_range_ports(&self, errors: &mut Vec<String>) {
         let mut seen = BTreeSet::new();
         for (port, _) in &self.api.etcd_range {
@@ -67,8 +67,8 @@ impl NodeOptions {
         let urls = initial.map(|(_, url)| url).chain(&self.etcd_advertise);
         // Nodes without `--id` may all be started with the same flags, so a `--join` name may
         // resolve to this node too.
-        let shared = self.seeds();
-        let urls = urls.chain(shared.iter().filter(|_| self.names.cluster_assigns_id));
+        let join_urls = self.seeds();
+        let urls = urls.chain(join_urls.iter().filter(|_| self.names.cluster_assigns_id));
         let urls = urls.filter_map(|url| PeerUrl::parse(url).ok());
         let urls = urls.chain(checked.urls.get(&self.id).cloned());
         let hosts = urls.map(|url| url.host().to_string());

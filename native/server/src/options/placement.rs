@@ -40,7 +40,8 @@ pub struct PlacementOptions {
 }
 
 impl ValidOptions {
-    /// How long a confirmation of the range map lasts.
+    /// How long range replicas may rely on this node's copy of the range map, after the leader of
+    /// `main` has confirmed that the copy is current.
     pub(crate) fn confirmed_for(&self) -> Span {
         let election = self.config.timing.election_max.0;
         let elections = election.saturating_mul(MAP_CONFIRMATION_ELECTIONS);
@@ -77,10 +78,15 @@ impl NodeOptions {
             max_replica_id: None,
             timing: Timing {
                 round: span(RANGE_REPORT_INTERVAL),
+                // A node's report of the ranges that it leads stays valid for at least four
+                // intervals, so that a few lost reports do no harm.
                 report_lifetime: timing.election_min.max(span(4 * RANGE_REPORT_INTERVAL)),
                 stable_after: policy.stable_after,
                 dead_after: policy.dead_after,
+                // A node may have given up a leadership in order to stop, so wait this long before
+                // giving the leadership back.
                 return_after: span(TRANSFER_TIMEOUT),
+                // How long a change of the range map is retried after conflicts.
                 retry: span(REQUEST_TIMEOUT),
                 leave: span(LEAVE_MOVE_TIMEOUT),
                 leave_blocked: span(LEAVE_BLOCKED_TIMEOUT),

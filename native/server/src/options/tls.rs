@@ -13,8 +13,10 @@ impl NodeOptions {
         self.listen_tls || self.tls.tls_migration
     }
 
-    /// Only `--listen` and `--tls-migration` enable TLS between nodes. Without them, any option that
-    /// needs TLS is an error.
+    /// Checks the TLS flags, and switches all peer `urls` to HTTPS if `--listen` uses it.
+    ///
+    /// Only `--listen https://` and `--tls-migration` enable TLS between nodes. Without them, any
+    /// option that needs such TLS is an error.
     pub(super) fn check_tls(&self, urls: &mut BTreeMap<u64, PeerUrl>, errors: &mut Vec<String>) {
         if self.tls.tls_migration {
             return errors.extend(self.migration_error(urls).map(String::from));
@@ -23,16 +25,19 @@ impl NodeOptions {
             return urls.values_mut().for_each(|url| url.tls = true);
         }
         let join = self.join.iter().filter_map(|url| PeerUrl::parse(url).ok());
-        let without_certificates = TlsOptions {
+        // Whether any TLS flag is set, apart from those that only select protocols.
+        let only_protocols = TlsOptions {
             protocols: self.tls.protocols.clone(),
             ..TlsOptions::default()
         };
+        let has_certificate_flags = self.tls != only_protocols;
         // `--listen` is plaintext. If another setting needs TLS, name that setting in the error.
         let needs_tls = match urls.values().cloned().chain(join).find(|url| url.tls) {
             Some(url) => format!("a cluster with the node {url}"),
             None if self.tls.peer_cert.is_some() => "--peer-cert".to_string(),
             None if self.tls.require_peer_cert => "--require-peer-cert".to_string(),
-            None if self.uses_tls() || self.tls == without_certificates => return,
+            // Other certificate flags are valid if another listener, such as an etcd one, uses TLS.
+            None if self.uses_tls() || !has_certificate_flags => return,
             None => "a certificate flag".to_string(),
         };
         errors.push(format!(
@@ -42,7 +47,8 @@ impl NodeOptions {
         ));
     }
 
-    /// A migrating node still uses plaintext, so it rejects every setting that promises otherwise.
+    /// `--tls-migration` converts a running cluster to TLS, and accepts plaintext peers meanwhile.
+    /// Returns an error message if another setting requires TLS from all peers.
     fn migration_error(&self, urls: &BTreeMap<u64, PeerUrl>) -> Option<&'static str> {
         if self.listen_tls {
             Some("--listen https:// completes this node's migration: omit --tls-migration")
@@ -76,6 +82,7 @@ impl NodeOptions {
         if !self.uses_tls() {
             return Ok(None);
         }
+        // The names that a generated certificate must cover. IPv6 addresses have no brackets there.
         let mut hosts = BTreeSet::from(["localhost", "127.0.0.1", "::1"].map(String::from));
         hosts.extend(self.all_urls().map(|url| url.address.ip().to_string()));
         let own_hosts = self.own_hosts(checked);
@@ -120,11 +127,12 @@ impl NodeOptions {
         let exposed = self
             .exposed_urls()
             .filter(|url| !requires_peer_cert(url.address));
+        // Describe the least protected listener: a plaintext one, if there is any.
         let url = exposed.min_by_key(|url| url.tls)?;
-        // Describe the least protected listener.
         let full_access = "read and change everything";
         let (missing, danger) = match (url.tls, has_auth) {
             (false, false) => ("TLS and authentication", full_access),
+            // Peers connect to `--listen`, and without TLS they are not authenticated.
             (false, true) if url.address == self.listen => {
                 ("TLS", "impersonate a node without a password")
             }
@@ -157,9 +165,9 @@ mod tests {
     fn tls_options_require_an_https_listener() {
         let mut with_file = options("http://a:1");
         with_file.tls.tls_cert = Some("cert.pem".into());
-        let mut guarded = options("http://a:1");
-        guarded.tls.require_peer_cert = true;
-        for mut options in [options("https://a:1"), with_file, guarded] {
+        let mut peer_cert_required = options("http://a:1");
+        peer_cert_required.tls.require_peer_cert = true;
+        for mut options in [options("https://a:1"), with_file, peer_cert_required] {
             assert!(options.check().unwrap_err()[0].contains("--listen https://"));
             options.listen_tls = true;
             assert!(options.check().unwrap().urls[&1].tls);
@@ -174,6 +182,7 @@ mod tests {
         assert!(options.tls_warnings()[0].contains("add --require-client-cert"));
         options.tls.require_client_cert = true;
         assert!(options.tls_warnings()[0].starts_with("http://127.0.0.1:7878 serves keys"));
+        // A plaintext listener that serves only metrics and probes exposes no keys.
         options.listen_metrics_urls = options.listen_urls().collect();
         options.listen_tls = true;
         assert!(options.tls_warnings().is_empty());
@@ -233,13 +242,13 @@ mod tests {
         assert!(migrating.warnings()[0].contains("plaintext"));
 
         // Each of these settings rules out plaintext, so it conflicts with `--tls-migration`.
-        let mut finished = migrating.clone();
-        finished.listen_tls = true;
-        let mut guarded = migrating.clone();
-        guarded.tls.require_peer_cert = true;
-        let mut advertised = migrating;
-        advertised.advertise = Some("https://a:1".into());
-        for invalid in [finished, guarded, advertised] {
+        let mut https_listener = migrating.clone();
+        https_listener.listen_tls = true;
+        let mut peer_cert_required = migrating.clone();
+        peer_cert_required.tls.require_peer_cert = true;
+        let mut https_advertised = migrating;
+        https_advertised.advertise = Some("https://a:1".into());
+        for invalid in [https_listener, peer_cert_required, https_advertised] {
             assert!(invalid.check().unwrap_err()[0].contains("--tls-migration"));
         }
     }

@@ -14,11 +14,13 @@ pub(super) struct Sampler {
     count: u64,
     /// How many more items are exempt from sampling because of an election.
     election_items: usize,
-    /// Whether the previous period exceeded the limit, which reduces this period's sample.
+    /// Whether the previous period had more than `OBSERVE_ROUTINE` items (events and messages). If
+    /// so, this period records only `OBSERVE_SAMPLE` of them.
     pub busy: bool,
 }
 
 impl Sampler {
+    /// Starts a new period if the current one is over.
     pub fn advance(&mut self, now: Time) {
         if now.since(self.period_start) >= PERIOD {
             self.busy = self.count > OBSERVE_ROUTINE;
@@ -29,7 +31,7 @@ impl Sampler {
 
     /// Whether this period still records items. It records its first items rather than scattered
     /// ones, because only consecutive items show which event caused which.
-    pub fn is_open(&self) -> bool {
+    pub fn has_capacity(&self) -> bool {
         let limit = if self.busy {
             OBSERVE_SAMPLE
         } else {
@@ -38,13 +40,15 @@ impl Sampler {
         self.count < limit
     }
 
+    /// Records the next `ELECTION_ITEMS` items regardless of the limit, even without subscribers.
     pub fn on_election(&mut self) {
         self.election_items = ELECTION_ITEMS;
     }
 
-    /// Counts an item. Returns whether to record it.
+    /// Counts an item, and returns whether to record it. `is_observed` says whether the node has
+    /// subscribers. Without any, only the items around an election are recorded.
     pub fn should_record(&mut self, is_observed: bool) -> bool {
-        let is_recorded = self.election_items > 0 || is_observed && self.is_open();
+        let is_recorded = self.election_items > 0 || (is_observed && self.has_capacity());
         self.election_items = self.election_items.saturating_sub(1);
         self.count += u64::from(is_observed);
         is_recorded

@@ -63,6 +63,7 @@ fn open_extra(
     let mut listeners = Vec::new();
     for (requested, urls) in sockets {
         let (socket, address) = adopt(bind(requested, flag)?)?;
+        // The requested port may have been 0, so record the one that was bound.
         let same = listed.iter_mut().filter(|url| url.address == requested);
         same.for_each(|url| url.address = address);
         let policy = ListenerPolicy {
@@ -84,6 +85,7 @@ fn bind(address: SocketAddr, flag: &str) -> Result<TcpListener, NodeError> {
     })
 }
 
+/// Converts a listener for use with Tokio, and returns it with the address that it is bound to.
 fn adopt(listener: TcpListener) -> Result<(tokio::net::TcpListener, SocketAddr), NodeError> {
     let adopt = || {
         listener.set_nonblocking(true)?;

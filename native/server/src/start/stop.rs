@@ -29,7 +29,8 @@ use tracing::{info, warn};
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl RunningNode {
-    /// `--leave`: returns when this node has left the cluster, or cannot.
+    /// Implements `--leave`. Returns once this node has been removed from the cluster, or once the
+    /// request to leave has ended, which it also does if the node cannot leave.
     pub async fn leave(&self) {
         let removed = async {
             while self.peers.records.not_admitted().is_none() {
@@ -43,7 +44,8 @@ impl RunningNode {
         }
     }
 
-    /// Stops the node, in the order that the module documentation describes.
+    /// Stops the node gracefully. It transfers its leaderships, lets client requests finish, closes
+    /// the peer connections, and finally waits for the event loop and the disk.
     pub async fn stop(mut self) {
         self.phase.send_replace(ShutdownPhase::Draining);
         self.transfer_all().await;
@@ -51,7 +53,7 @@ impl RunningNode {
         // No request outlasts the request timeout.
         let _ = timeout(REQUEST_TIMEOUT, &mut self.server).await;
         self.server.abort();
-        // The node may have been re-elected meanwhile.
+        // The node may have been elected again while the requests finished.
         self.transfer_all().await;
         self.phase.send_replace(ShutdownPhase::Stopped);
         for task in self
@@ -66,8 +68,8 @@ impl RunningNode {
         self.inbox.push_event(PriorityEvent::Stop);
         match timeout(STOP_TIMEOUT, join(&mut self.event_loop, &mut self.helper)).await {
             Ok(_) => {
-                // A connected client can keep the node alive briefly, so release the directory lock
-                // explicitly.
+                // The task of a client connection may hold a reference to the directory lock for a
+                // little longer. Release the lock now, so that the node can restart at once.
                 self.peers.records.unlock();
                 info!(parent: &self.span, "stopped");
             }
@@ -90,17 +92,18 @@ impl RunningNode {
     }
 
     /// Transfers leadership, if this node leads, so that writes pause only for a round of votes and
-    /// not for an election timeout. Does not wait if no other node can take over.
+    /// not for an election timeout. Does not wait if no other node can take over. Returns the ID of
+    /// the new leader.
     async fn transfer(&self, group: u32) -> Option<u64> {
         let deadline = Instant::now() + TRANSFER_TIMEOUT;
         while Instant::now() < deadline && !self.event_loop.is_finished() {
-            let mut call = Call::new(
-                group,
-                Request::Admin(AdminRequest::Transfer(None)),
-                RetryWindow::Short,
-            );
+            let any_successor = None;
+            let request = Request::Admin(AdminRequest::Transfer(any_successor));
+            let mut call = Call::new(group, request, RetryWindow::Short);
+            // If another node leads, the request must fail instead of being forwarded to it.
             call.policy.executor = Executor::LocalLeader;
             let (submission, result) = Submission::new(call);
+            // Retry if the inbox does not accept the request, for example because it is full.
             if self.inbox.request(submission).is_err() {
                 sleep(POLL_INTERVAL).await;
                 continue;
@@ -109,6 +112,7 @@ impl RunningNode {
                 result = result => result,
                 () = self.all_peers_disconnected() => break,
             };
+            // A rejected transfer arrives as an error that wraps the same type of outcome.
             let outcome = match result {
                 Ok(Ok(Completion::Admin(outcome))) => outcome,
                 Ok(Err(RequestError::Failed(failure))) => match *failure {

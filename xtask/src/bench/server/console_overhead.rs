@@ -13,7 +13,8 @@ use crate::bench::{Run, number};
 pub fn run(run: &Run) -> Result<()> {
     let servers = Servers::new(run)?;
     let (rounds, samples) = if run.quick { (2, 1) } else { (5, 6) };
-    // Samples within a round share their leaders, so only the rounds are independent.
+    // Each round starts new clusters. Its samples all have the same leaders, so they are not
+    // independent, and the standard error is computed over the rounds.
     let percentages = (0..rounds).map(|_| round(&servers, samples));
     let percentages: Vec<f64> = percentages.collect::<Result<_>>()?;
     let average = mean(&percentages);
@@ -41,7 +42,8 @@ fn round(servers: &Servers, samples: usize) -> Result<f64> {
     let baseline = start()?;
     let rate = |cluster: &Cluster| {
         let writes = || measure(cluster, bench(servers, cluster, "--seconds 1"));
-        // Warm up: a node switches to sampled reporting after half a second under load.
+        // Discard the first run. A node sends fewer events to the console once it has been under
+        // load for half a second, and that steady state is what counts.
         writes()?;
         number(&writes()?["per_second"])
     };
@@ -51,6 +53,7 @@ fn round(servers: &Servers, samples: usize) -> Result<f64> {
             .and_then(|_feeds| rate(&with_console))
     };
     // Alternate the order of the two measurements to cancel out drift.
+    // Both arms compute the same ratio.
     let percentages = (0..samples).map(|sample| match sample % 2 {
         0 => Ok(100.0 * console_rate()? / rate(&baseline)?),
         _ => Ok(100.0 / rate(&baseline)? * console_rate()?),

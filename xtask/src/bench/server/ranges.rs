@@ -23,13 +23,11 @@ pub fn run(run: &Run) -> Result<()> {
     let servers = Servers::new(run)?;
     let mut table = Table::new(COLUMNS[0], &COLUMNS[1..]);
     let mut rows = Vec::new();
+    let range_counts: &[u64] = if run.quick { &[64] } else { &[0, 1, 4, 16, 64] };
     for nodes in [3, 5] {
-        for ranges in if run.quick {
-            &[64][..]
-        } else {
-            &[0, 1, 4, 16, 64]
-        } {
+        for ranges in range_counts {
             let row = row(&servers, nodes, *ranges)?;
+            // The first value is the number of nodes, which is the row's label.
             table.row(nodes, &row.map(|cell| format!("{cell:.0}"))[1..]);
             rows.push(row);
         }
@@ -45,7 +43,7 @@ pub fn run(run: &Run) -> Result<()> {
 /// [`COLUMNS`].
 fn row(servers: &Servers, nodes: usize, ranges: u64) -> Result<[f64; 7]> {
     let mut cluster = servers.start(System::Raftwerk, nodes)?;
-    // The load generator spreads its keys over all 32-bit numbers.
+    // The load generator's keys are `bench/` and a 32-bit number. Split them into equal ranges.
     let bound = |index: u64| format!("bench/{:010}", (index << 32) / ranges);
     for index in 0..ranges {
         let add = json!({"do": "add", "name": format!("r{index}"), "from": bound(index), "to": bound(index + 1)});
@@ -67,11 +65,12 @@ fn row(servers: &Servers, nodes: usize, ranges: u64) -> Result<[f64; 7]> {
     let victim = leader_ids.iter().copied().max_by_key(count).unwrap_or(1);
     cluster.kill(victim as usize - 1)?;
     let killed_at = Instant::now();
-    // Node IDs start at 1 and indexes at 0, so this polls the node after the victim.
-    // A leader ID of 0 means that a group has no leader.
-    while leaders(&cluster, victim as usize % nodes)?
+    // Node IDs start at 1 and indexes at 0, so this is the index of the node after the victim.
+    let survivor_index = victim as usize % nodes;
+    let no_leader = 0;
+    while leaders(&cluster, survivor_index)?
         .iter()
-        .any(|node| [0, victim].contains(node))
+        .any(|leader| [no_leader, victim].contains(leader))
     {
         ensure!(
             killed_at.elapsed().as_secs() < 30,

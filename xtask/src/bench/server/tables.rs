@@ -43,6 +43,7 @@ pub fn write(results: &Results, other: System) -> String {
         ratios.row(load, &fields.map(|field| ratio(load, field)));
         medians.row(load, &COLUMNS.map(|(_, field)| both_medians(load, field)));
     }
+    // The `filled` workload writes one key per completed (`answered`) request.
     let keys = rounded(median(values(results, "Raftwerk filled", "answered")));
     let memory = format!("resident memory of a node with {keys} keys, MiB");
     let mut others = Table::new("measurement", &[both_heading, ratio_heading]);

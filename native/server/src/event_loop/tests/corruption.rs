@@ -17,11 +17,15 @@ fn corrupt_command() -> Payload {
 fn corrupt_write_is_rejected() {
     let harness = start();
     harness.put("1");
-    assert_eq!(harness.propose(corrupt_command())(), WriteOutcome::Corrupt);
+    let wait_for_outcome = harness.propose(corrupt_command());
+    assert_eq!(wait_for_outcome(), WriteOutcome::Corrupt);
     // The write never reached the log, and the node keeps working.
     assert!(matches!(harness.put("3"), WriteOutcome::Applied { .. }));
     let after = view(&harness);
-    assert_eq!((after.commit, after.store.revision), (4, 3));
+    // The log holds the initial membership, the leader's no-op and two puts.
+    assert_eq!(after.commit, 4);
+    // The empty store has revision 1, and each put adds one.
+    assert_eq!(after.store.revision, 3);
     harness.inbox.push_event(PriorityEvent::Stop);
     harness.end().expect("a clean shutdown");
 }

@@ -39,6 +39,7 @@ fn disk_failure_stops_the_node() {
     harness.put("1");
     let progress = harness.inbox.progress();
     assert_eq!(progress.written(), progress.synced());
+    // The next file operation fails with the message "the test wants this call to fail".
     harness.files.fail_after(0);
     assert!(matches!(harness.put("2"), WriteOutcome::Unknown));
     assert!(progress.written() > progress.synced());
@@ -82,15 +83,19 @@ fn restart_from_snapshot_restores_the_store() {
     let Lookup::Snapshot(meta, mut store) = found else {
         panic!("{found:?}");
     };
-    assert!(corrupt_snapshots.is_empty() && meta.last.index >= Index(50));
+    assert!(corrupt_snapshots.is_empty());
+    // The test configuration takes a snapshot after 50 entries.
+    assert!(meta.last.index >= Index(50));
     for entry in &log.group(MAIN).entries {
         if entry.id.index > meta.last.index
             && let EntryBody::Command(bytes) = &entry.body
         {
-            store.apply(entry.id.index.0, 0, bytes);
+            let timestamp = 0;
+            store.apply(entry.id.index.0, timestamp, bytes);
         }
     }
     assert_eq!(store.revision(), before.store.revision);
+    // The test has put the values 0 to 199.
     let item = store.get(b"x").expect("the key exists");
     assert_eq!((&*item.value, item.version), (&b"199"[..], 200));
 }

@@ -100,23 +100,27 @@ pub fn start_with(command: Option<Payload>) -> Harness {
     let mut durable = Durable::bootstrap(&Members::of_voters([node]));
     if let Some(command) = command {
         durable.hard_state.term = Term(1);
+        // Term 1, index 2. The first entry is the initial membership.
         let id = LogId::new(1, 2);
         let body = EntryBody::Command(command);
         durable.entries.push(Entry { id, body });
     }
     wal.append(&[(MAIN, bootstrap(&durable))])
         .expect("the append succeeds");
-    let mut config = Config::demo(node, cluster, 1);
+    let seed = 1;
+    let mut config = Config::demo(node, cluster, seed);
     config.switches.snapshots = true;
     let metrics = Arc::new(Metrics::default());
     let handle = Arc::new(NodeHandle::default());
     let inbox = Arc::clone(&handle.inbox);
-    let observer = Arc::new(Observer::new(1, 7, Arc::clone(&metrics)));
+    // The ID of this run of the process. Any value will do.
+    let boot = 7;
+    let observer = Arc::new(Observer::new(node.0, boot, Arc::clone(&metrics)));
     // The node has no peers, so nothing dials this placeholder URL.
     let hello = PeerHello {
         cluster,
         node,
-        boot: 7,
+        boot,
         disk: 1,
         to: node,
         initial_members_checksum: 0,
@@ -142,27 +146,31 @@ pub fn start_with(command: Option<Payload>) -> Harness {
     let report_to = Arc::clone(&inbox);
     let report = move |report| report_to.push_event(PriorityEvent::Disk(report));
     let snapshot_dir = SnapshotDir::new(MemFiles::default(), cluster);
-    let install_in = snapshot_dir.clone();
+    let wal_snapshot_dir = snapshot_dir.clone();
     let harness_snapshot_dir = snapshot_dir.clone();
     let on_write = move |write: &Write| {
         let installed = write.install.as_ref();
-        installed.map_or(Ok(()), |meta| install_in.install(meta.last))
+        installed.map_or(Ok(()), |meta| wal_snapshot_dir.install(meta.last))
     };
-    let mut applied =
-        applied::AppliedRecorder::start(&path.join("applied")).tracker(MAIN, |_| true);
+    // The node has never run, so it has no earlier applied index to catch up with. Treat it as
+    // caught up, which lets it serve stale reads from the start.
+    let applied_recorder = applied::AppliedRecorder::start(&path.join("applied"));
+    let mut applied = applied_recorder.tracker(MAIN, |_| true);
     applied.can_catch_up = true;
+    let reserve_bytes = 0;
+    let wal_thread = Flusher::start(wal, reserve_bytes, |_, _| ());
     let reporter = SnapshotReporter(Arc::clone(&inbox));
     let snapshots = SnapshotDisk {
         dir: snapshot_dir,
         path: path.clone(),
-        reserve: 0,
+        reserve: reserve_bytes,
     };
     let main = ReplicaParts {
         group: MAIN,
         booted: crate::disk::Booted {
             raft: Raft::boot(config, durable, clock::now()).expect("a valid initial state"),
             store: Store::new(),
-            log: Box::new(Flusher::start(wal, 0, |_, _| ()).queue(MAIN, on_write, report)),
+            log: Box::new(wal_thread.queue(MAIN, on_write, report)),
             snapshots: Snapshots::start(snapshots, reporter),
             applied,
         },

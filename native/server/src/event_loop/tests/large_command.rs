@@ -42,7 +42,8 @@ fn execute<const N: usize>(harness: &Harness, commands: [Command; N]) -> [Comman
     })
 }
 
-/// Each read nearly uses up an iteration's key budget, so the later commands must be deferred.
+/// One loop iteration may touch only `KEYS_PER_ITERATION` keys. Each read here touches nearly that
+/// many, so the later commands must be deferred to later iterations.
 #[test]
 fn commands_near_the_iteration_budget_all_execute() {
     let harness = start();
@@ -53,6 +54,7 @@ fn commands_near_the_iteration_budget_all_execute() {
         &harness,
         [read(), read(), read(), Command::put("x", "after")],
     );
+    // The store starts at revision 1. Each batch adds one, and so does the put.
     let revision = batches + 2;
     let previous = None;
     assert_eq!(last, CommandResult::Put { revision, previous });
@@ -79,6 +81,7 @@ fn large_commands_execute_once_and_in_order() {
         Command::put("x", "after"),
     ];
     let results = execute(&harness, commands);
+    // The first put has revision `filled + 1`. The delete follows it, and removes its key too.
     let deleted = raftwerk_kv::OperationResult::Deleted {
         revision: filled + 2,
         count: 128 * batches + 1,
