@@ -251,6 +251,8 @@ async fn session_retries_are_deduplicated() {
     let cluster = Cluster::started(3).await;
     let opened = cluster.client(2).post("/v1/sessions", "").await;
     assert_eq!(opened.status, 201);
+    // The store is still empty, although the log has several entries.
+    assert_eq!(number(&opened, "raftwerk-revision"), 1);
     let opened: SessionOpened = serde_json::from_slice(&opened.body).expect("a session");
     let session = opened.session.to_string();
     let put = async |id, sequence: &str, value: &[u8]| {

@@ -25,11 +25,13 @@ pub async fn open(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
         Stored::SessionOpened { session: id } => {
             let session = encrypt_session_id(&group.node.settings().access, &call.caller, id);
             let response = json(StatusCode::CREATED, &SessionOpened { session });
+            // Opening a session creates no revision, so report the latest one that this node knows.
+            let revision = group.local_revision().unwrap_or(0);
             group.with_range_header(Ok(with_revision_headers(
                 response,
                 applied.leader,
                 applied.term,
-                applied.index,
+                revision,
             )))
         }
         other => Err(session_error(&other)),

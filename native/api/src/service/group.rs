@@ -184,6 +184,12 @@ impl GroupHandle {
             .expect("a group without a replica forwards its requests")
     }
 
+    /// The store revision of its replica on this node, if it has one.
+    pub fn local_revision(&self) -> Option<u64> {
+        let replica = self.replica.as_ref()?;
+        Some(replica.inbox.progress().revision())
+    }
+
     /// Waits until client connections must close, or the local replica stops.
     pub async fn closed(&self) {
         let closing = reached(self.node.phases.clone(), ShutdownPhase::Closing);
