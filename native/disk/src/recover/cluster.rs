@@ -63,7 +63,10 @@ pub fn reconcile(map: &mut RangeMap, stores: &mut Stores) -> Vec<String> {
         let missing = rebuild(map, group, own_store, donor.as_ref(), keeps_outgoing_keys);
         let name = map.name_of(group);
         losses.extend(missing.iter().map(|keys| {
-            format!("{name} missed part of a key migration, so keys in {keys} may be missing")
+            format!(
+                "{name} missed part of a key migration, so keys in {keys} may be missing or \
+                 outdated, and deleted keys may reappear"
+            )
         }));
     }
     if waiting_source.is_none() {

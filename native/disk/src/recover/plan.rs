@@ -84,7 +84,7 @@ pub struct Plan<'a, S> {
     /// Each key interval with the store that supplies it, in ascending order. If an interval is
     /// listed twice, the second store supplies only the keys after the first store's last one.
     assignments: Vec<(Keys, &'a Source<'a, S>)>,
-    /// The intervals in which keys may be missing.
+    /// The intervals in which keys may be missing or outdated, and deleted keys may reappear.
     pub missing: Vec<Keys>,
 }
 
@@ -235,6 +235,11 @@ impl<'a, S: SavedStore> Planner<'a, S> {
                 // This donor may lack keys or have outdated ones. A migration copies in ascending
                 // order, so use the keys that have already reached the own store, and the donor
                 // only for the keys after those.
+                //
+                // A backup does not record which keys were copied, so this is a guess. An old key
+                // in the own store hides the donor's lower keys. If the copy ended in a later
+                // interval, the donor may add deleted keys to this one. Looking at later intervals
+                // would prevent that, but would let an old key hide even more.
                 if donor.role == Role::Partial {
                     assignments.extend(self.own_source().map(|source| (interval.clone(), source)));
                     missing.push(interval.clone());

@@ -2,10 +2,12 @@
 
 use super::plan::{Planner, Role};
 use super::{LeaseCopies, Stores, reconcile};
+use crate::backup::{BackupHeader, BackupSource};
 use raftwerk_kv::{
     Command, Copies, Keys, Lease, MigrationStep, Operation, Put, Request, Store, StoreError,
     Transaction,
 };
+use raftwerk_node::unapplied::Unapplied;
 use raftwerk_wire::ranges::{
     KeyMigration, KeyRange, MigrationEvent, MigrationPhase, RangeMap, range_keys,
 };
@@ -50,22 +52,27 @@ fn store_after(commands: &[Command]) -> Store {
 /// to the new range `TARGET`. They belong to `TARGET` once the phase is `Switched`. A `phase` of
 /// `None` means that the migration has finished.
 fn split_map(phase: Option<MigrationPhase>) -> RangeMap {
+    split_map_at("a", "m", phase)
+}
+
+/// Like [`split_map`], with other lower bounds for the two ranges.
+fn split_map_at(source_from: &str, target_from: &str, phase: Option<MigrationPhase>) -> RangeMap {
     let range = |group, from: &str| KeyRange {
         group,
         from: from.into(),
         ..KeyRange::default()
     };
     let mut map = RangeMap {
-        ranges: vec![range(SOURCE, "a")],
+        ranges: vec![range(SOURCE, source_from)],
         ..RangeMap::default()
     };
     let migration = KeyMigration {
         id: 1,
         source: SOURCE,
         target: TARGET,
-        from: "m".into(),
+        from: target_from.into(),
         // The range that the split creates. It owns no keys while they are being copied.
-        unrouted_range: Some(range(TARGET, "m")),
+        unrouted_range: Some(range(TARGET, target_from)),
         ..KeyMigration::default()
     };
     record(&mut map, MigrationEvent::Begin(migration.into()));
@@ -433,4 +440,62 @@ fn lagging_source_does_not_restore_deleted_keys() {
         let found = Vec::from_iter(items.iter().flat_map(|item| [item.key[0], item.value[0]]));
         assert_eq!(str::from_utf8(&found), Ok(expected));
     }
+}
+
+/// Saves the target and an unsealed source as `range recover` does, and returns the keys that it
+/// would restore to the target.
+fn range_recovery_keys(map: &RangeMap, source: Store, target: Store) -> Vec<String> {
+    let migration = map.incoming_migration(TARGET).unwrap();
+    let header = |group| BackupHeader {
+        range: map.name_of(group).to_string(),
+        ..BackupHeader::default()
+    };
+    let target = BackupSource::new(target, Unapplied::default());
+    let (target_header, target) = target.finish(map, TARGET, header(TARGET));
+    let mut source = BackupSource::new(source, Unapplied::default());
+    source.include_migration(migration.id);
+    let (source_header, source) = source.finish(map, SOURCE, header(SOURCE));
+
+    let mut planner = Planner::new(map, TARGET);
+    planner.add_backup(&target_header, &target, &[]);
+    planner.add_migration_source(migration, &source_header, &source);
+    let mut keys = Vec::new();
+    let scanned = planner.plan().scan(&mut |item| {
+        keys.push(String::from_utf8(item.key.to_vec()).unwrap());
+        Ok(())
+    });
+    scanned.unwrap();
+    keys
+}
+
+/// The target never started the migration, so its key `z` says nothing about the source's `n`.
+#[test]
+#[ignore = "known bug: a saved replica does not record whether its keys were copied"]
+fn range_recovery_keeps_source_keys_below_old_key() {
+    let map = split_map(Some(MigrationPhase::Switched));
+    let source = store_after(&[Command::put("n", "v")]);
+    let target = store_after(&[Command::put("z", "old")]);
+    assert_eq!(range_recovery_keys(&map, source, target), ["n", "z"]);
+}
+
+/// `/skydns/` divides the migrating keys into two intervals. The copy has reached `n` in the second
+/// one, so `/c`, which only the lagging source has, was deleted before the migration.
+#[test]
+#[ignore = "known bug: a saved replica does not record the last copied key"]
+fn range_recovery_omits_deleted_keys_before_dns_prefix() {
+    let mut map = split_map_at("/", "/a", Some(MigrationPhase::Copying));
+    let keys = 3;
+    let revision = 20;
+    record(&mut map, MigrationEvent::Switch { keys, revision });
+    let source = store_after(&["/b", "/c", "n", "o"].map(|key| Command::put(key, "0")));
+    let copied = store_after(&["/b", "n"].map(|key| Command::put(key, "1")));
+    let step = |step| Command::Migration { id: 1, step };
+    let parts = range_keys("/a", "");
+    let leases = Vec::new();
+    let items = copied.range(b"", None, usize::MAX).items;
+    let target = store_after(&[
+        step(MigrationStep::Receive { parts }),
+        step(MigrationStep::Add { leases, items }),
+    ]);
+    assert_eq!(range_recovery_keys(&map, source, target), ["/b", "n", "o"]);
 }

@@ -26,7 +26,7 @@ pub enum Loss<'a> {
     Unsaved(u64, &'a str),
     /// The log on this node has lost entries, as described.
     Corrupt(u64, &'a str),
-    /// Keys in these intervals may be missing.
+    /// Keys in these intervals may be missing or outdated, and deleted keys may reappear.
     Missing(&'a [Keys]),
 }
 
