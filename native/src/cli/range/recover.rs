@@ -459,8 +459,9 @@ fn missing_keys_message(name: &str, missing: &[Keys], data: &RecoverySource<Back
         _ => "no reachable replica is known to hold them all".to_string(),
     };
     format!(
-        "range {name} may lack keys in {missing}: they were migrated to it, and {message}. To keep \
-         them, start a failed node, or pass a full cluster backup with --from"
+        "range {name} may lack keys in {missing}, or restore outdated or deleted ones: the keys \
+         were migrated to it, and {message}. To keep them, start a failed node, or pass a full \
+         cluster backup with --from"
     )
 }
 
