@@ -23,7 +23,7 @@ use entry::CommittedLog;
 use ghosts::Ghosts;
 use grid::Grid;
 use raftwerk_core::trace::Kind;
-use raftwerk_wire::view::{EventView, LostEntry};
+use raftwerk_wire::view::{ClusterView, EventView, LostEntry, SHOWN_KEYS};
 use row::Rows;
 use std::collections::BTreeSet;
 use web_sys::Element;
@@ -147,8 +147,7 @@ pub fn Logs(props: &PanelProps) -> Html {
                         <div class="log-grid">{ rows.ruler() }{ Html::from_iter(cards().map(|card| rows.entries(card))) }</div>
                     </div>
                 </div>
-                // Live clusters, and lessons that only fill logs, have too many keys to list.
-                if !props.caps.is_live() && display.clients {
+                if shows_state(props) {
                     <div class="log-states">
                         <span class="log-ruler">{ t!("logs.state") }</span>{ Html::from_iter(cards().map(|card| rows.state(card))) }
                     </div>
@@ -158,6 +157,25 @@ pub fn Logs(props: &PanelProps) -> Html {
             { summary::table(&props.view) }
         </section>
     }
+}
+
+/// Whether there is a column with each node's most recently modified key.
+fn shows_state(props: &PanelProps) -> bool {
+    if props.caps.is_live() {
+        lists_every_key(&props.view)
+    } else {
+        // Lessons without clients only fill the logs.
+        props.display.clients
+    }
+}
+
+/// Whether the view has keys, and omits none for lack of space. Real nodes report only their first
+/// keys, so the newest of a larger store is unknown. A replay may have been saved without keys.
+fn lists_every_key(view: &ClusterView) -> bool {
+    let nodes = view.nodes.iter().filter_map(|card| card.view.as_ref());
+    let mut stores = nodes.map(|node| &node.store);
+    stores.clone().all(|store| store.keys <= SHOWN_KEYS)
+        && stores.any(|store| !store.items.is_empty())
 }
 
 /// Whether entries that are not on disk yet are marked. In the playground, the mark would only flicker.
@@ -194,8 +212,15 @@ fn legend(props: &PanelProps) -> Html {
     } else {
         t!("logs.not_committed")
     };
+    // The keys take the newest entry's color, because gray is the color of term 0.
+    let nodes = props
+        .view
+        .nodes
+        .iter()
+        .filter_map(|card| card.view.as_ref());
+    let term = nodes.map(|node| node.log.last_term).fold(1, u64::max);
     html! {
-        <div class={classes!("legend", term_class(0))} aria-hidden="true">
+        <div class={classes!("legend", term_class(term))} aria-hidden="true">
             { key("key committed", t!("logs.committed")) }
             { key("key", dashed) }
             { key("key conflict", t!("logs.conflict")) }
@@ -236,5 +261,27 @@ fn lost_note(lost: &LostEntry, events: &[EventView]) -> Html {
         <p class="lost-write" data-committed={lost.committed.to_string()}>
             <s translate="no">{ truncate(entry::label(&lost.entry), 12) }</s>{ " " }{ note }
         </p>
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_wire::view::{ItemView, NodeView};
+
+    #[test]
+    fn live_state_needs_a_complete_list_of_keys() {
+        let lists = |keys, listed| {
+            let mut node = NodeView::default();
+            node.store.keys = keys;
+            node.store.items = vec![ItemView::default(); listed];
+            lists_every_key(&ClusterView {
+                nodes: vec![entry::tests::running(node)],
+                ..ClusterView::default()
+            })
+        };
+        assert!(lists(3, 3));
+        assert!(!lists(SHOWN_KEYS + 1, SHOWN_KEYS));
+        assert!(!lists(3, 0));
     }
 }

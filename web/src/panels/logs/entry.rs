@@ -7,6 +7,9 @@ use raftwerk_wire::view::{ClusterView, CommandView, EntryView, NodeCard, NodeCon
 use std::collections::BTreeMap;
 use yew::prelude::*;
 
+/// A longer label is set in smaller type.
+const SHORT_LABEL_CHARS: usize = 5;
+
 /// An entry's short label, such as `x=1`, `no-op` or `config`.
 #[must_use]
 pub fn label(entry: &EntryView) -> &str {
@@ -119,7 +122,8 @@ pub fn class(entry: &EntryView, status: Status) -> Classes {
         "cell",
         term_class(entry.term),
         status.class(),
-        is_write(entry).then_some("write")
+        is_write(entry).then_some("write"),
+        (label(entry).chars().count() > SHORT_LABEL_CHARS).then_some("long-label")
     )
 }
 
