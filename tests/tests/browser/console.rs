@@ -68,7 +68,7 @@ async fn failover_test_loses_no_write_and_fits_a_phone() -> Result<()> {
     let summary = summary.await?;
     let summary = summary.as_str().context("the result is not a string")?;
     for part in [
-        &format!("S{old_leader} was killed"),
+        &format!("S{old_leader} crashed, and"),
         "Writes paused for ",
         "None were lost",
     ] {

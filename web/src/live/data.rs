@@ -308,7 +308,7 @@ impl Data {
                         onchange={link.callback(|_| Msg::ToggleValues)} />
                     { t!("data.include_values") }
                 </label>
-                <div class="choices" role="group" aria-label={t!("data.list_mode")}>
+                <div class="segments" role="group" aria-label={t!("data.list_mode")}>
                     { for [ListMode::Folders, ListMode::Keys, ListMode::Deleted].map(show) }
                 </div>
             </div>

@@ -85,13 +85,14 @@ pub fn summary(
         (None, Health::Healthy) => ("well", t!("health.all_well").to_string()),
         (None, _) => ("unknown", t!("health.unknown", reason = health.name())),
     };
-    let details = [
-        worst.map(|worst| worst.remedy.replace('`', "")),
-        metrics.and_then(tolerance),
-    ];
+    let remedy = worst.map(|worst| {
+        let cause = undoable.and_then(|view| undo(worst, view)?.cause);
+        cause.map_or_else(|| worst.remedy.replace('`', ""), str::to_string)
+    });
+    let details = [remedy, metrics.and_then(tolerance)];
     let details = Vec::from_iter(details.into_iter().flatten()).join(" ");
     let undo = metrics.zip(undoable).and_then(|(metrics, view)| {
-        let (label, action) = metrics
+        let Undo { label, action, .. } = metrics
             .problems
             .iter()
             .find_map(|problem| undo(problem, view))?;
@@ -117,15 +118,34 @@ fn tolerance(metrics: &ClusterMetrics) -> Option<String> {
     })
 }
 
-/// The button that undoes the injected fault behind a problem.
-fn undo(problem: &HealthProblem, view: &ClusterView) -> Option<(String, SimAction)> {
+/// The injected fault behind a problem, and the button that undoes it.
+struct Undo {
+    /// Replaces the server's remedy, where that would contradict the button.
+    cause: Option<&'static str>,
+    label: String,
+    action: SimAction,
+}
+
+fn undo(problem: &HealthProblem, view: &ClusterView) -> Option<Undo> {
     if problem.kind == PEER_UNREACHABLE && !view.cuts.is_empty() {
-        return Some((t!("stage.heal").to_string(), SimAction::Heal));
+        return Some(Undo {
+            cause: Some(t!("health.partitioned")),
+            label: t!("stage.heal").to_string(),
+            action: SimAction::Heal,
+        });
     }
     let node = problem.node?;
     match view.nodes.iter().find(|card| card.id == node)?.condition {
-        NodeCondition::Crashed => Some((t!("health.restart", node), SimAction::Restart(node))),
-        NodeCondition::Frozen => Some((t!("health.thaw", node), SimAction::Thaw(node))),
+        NodeCondition::Crashed => Some(Undo {
+            cause: None,
+            label: t!("health.restart", node),
+            action: SimAction::Restart(node),
+        }),
+        NodeCondition::Frozen => Some(Undo {
+            cause: Some(t!("health.frozen")),
+            label: t!("health.thaw", node),
+            action: SimAction::Thaw(node),
+        }),
         _ => None,
     }
 }

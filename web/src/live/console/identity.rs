@@ -102,13 +102,15 @@ pub fn Identity(props: &IdentityProps) -> Html {
     });
     // The number of nodes that are reporting, and of all known nodes.
     let (count, all) = props.connected;
+    // Reports and health arrive separately, so they can disagree briefly, as in "Healthy, 1 of 3 up".
+    let is_unsettled = summary.health == Health::Healthy && count < all;
     let can_sign_out =
         Host::is_node() && (summary.user.is_some() || summary.health == Health::SignedIn);
     html! {
         <p id="identity" data-health={format!("{:?}", summary.health)} title={summary.problem.clone()}>
             <span class="state">
                 <b>{ summary.health.name() }</b>
-                if count > 0 { <span id="live-status">{ t!("console.nodes_up", count, all) }</span> }
+                if count > 0 { <span id="live-status" class={is_unsettled.then_some("unsettled")}>{ t!("console.nodes_up", count, all) }</span> }
             </span>
             <span class="names">
                 if let Some(problem) = &summary.problem { <span class="problem">{ problem }</span> }

@@ -466,7 +466,7 @@ impl KeyDetails {
         };
         html! { <>
             <div class="row between">
-                <div class="choices" role="group" aria-label={t!("data.value_format")}>
+                <div class="segments" role="group" aria-label={t!("data.value_format")}>
                     { for formats.iter().map(format_button) }
                 </div>
                 { editor::export_buttons(entry, &ctx.props().dispatch) }

@@ -132,7 +132,7 @@ impl KeyDetails {
             _ => value::view(&version.data, None, self.expand_button(ctx)),
         };
         html! { <>
-            <div class="choices" role="group" aria-label={t!("data.version_view")}>
+            <div class="segments" role="group" aria-label={t!("data.version_view")}>
                 if before.is_some() { { mode_button(t!("data.changes"), Compare::Before) } }
                 if later.is_some() { { mode_button(t!("data.compare"), Compare::Now) } }
                 { mode_button(t!("data.value"), Compare::Nothing) }
