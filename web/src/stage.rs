@@ -74,6 +74,9 @@ impl PartialEq for SharedLayer {
 pub struct StageProps {
     /// The cluster as of the last event. It need not include logs.
     pub view: ViewProp,
+    /// The live cluster as it is now, while `view` is a replay.
+    #[prop_or_default]
+    pub present: Option<ViewProp>,
     /// The cluster with its logs. If present, the stage has a headline.
     #[prop_or_default]
     pub summary: Option<ViewProp>,
@@ -122,6 +125,11 @@ pub struct StageProps {
 }
 
 impl StageProps {
+    /// The cluster on which the buttons act.
+    fn target_view(&self) -> &ViewProp {
+        self.present.as_ref().unwrap_or(&self.view)
+    }
+
     fn has_action_bar(&self) -> bool {
         self.actions && self.faults != FaultSupport::None && !self.view.nodes.is_empty()
     }
@@ -282,8 +290,14 @@ impl Component for Stage {
             Msg::KeyDown(event) => return self.on_key_down(ctx, &event),
             Msg::Key(key) => self.draft.key = Some(key),
             Msg::Value(value) => self.draft.value = Some(value),
-            Msg::Write(node) => press(props, vec![self.draft.write(&props.view, props.caps, node)]),
-            Msg::Read(node) => press(props, vec![self.draft.read(&props.view, props.caps, node)]),
+            Msg::Write(node) => press(
+                props,
+                vec![self.draft.write(props.target_view(), props.caps, node)],
+            ),
+            Msg::Read(node) => press(
+                props,
+                vec![self.draft.read(props.target_view(), props.caps, node)],
+            ),
             Msg::Press(actions) => press(props, actions),
         }
         true

@@ -48,6 +48,15 @@ async fn a_crash_is_replayed_and_opens_without_a_cluster() -> Result<()> {
     let new = leader(&url)?;
     step_until(&browser, "[data-flight][data-kind=Vote]").await?;
     browser.screenshot(&artifact("replay-vote.png")).await?;
+    // The buttons act on the present, even where the replay still shows the old leader.
+    browser.press("Home").await?;
+    browser
+        .find(&format!("[data-node='{old}'][data-condition=up]"))
+        .await?;
+    browser.find("#acts-on-present").await?;
+    browser
+        .wait_for_text("[data-action=crash]", &format!("S{new}"))
+        .await?;
     browser.press("End").await?;
     browser
         .wait_for_text(".feed", &format!("S{new} wins term"))

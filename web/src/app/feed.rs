@@ -41,13 +41,15 @@ pub struct Snapshot {
 pub struct Feed {
     /// The node diagram's view as of the last event. It omits the logs, so it is cheap to build.
     pub view: Rc<ClusterView>,
+    /// The live cluster as it is now, while a replay is shown in its place.
+    pub present: Option<Rc<ClusterView>>,
     /// The latest complete snapshot.
     pub snapshot: Snapshot,
     /// The narration as of `snapshot`, newest first.
     pub lines: Rc<Vec<Line>>,
     pub timeline: Rc<Timeline>,
     /// The phases of the replay that is shown.
-    pub periods: Option<Rc<Vec<timeline::Period>>>,
+    pub phases: Option<Rc<timeline::ReplayPhases>>,
     pub live_timeline: Rc<LiveTimeline>,
     pub branches: Rc<Vec<BranchInfo>>,
     /// The simulation's state hash, in hexadecimal.
@@ -76,6 +78,8 @@ impl Feed {
         let cluster = shared.cluster();
         let now = real_now();
         self.view = replicas.view(cluster.stage_view());
+        let replaced = shared.live.as_ref().filter(|_| shared.replay.is_some());
+        self.present = replaced.map(Cluster::stage_view);
         let roles_changed = !same_roles(&self.view, &self.snapshot.view);
         let is_live = cluster.capabilities().is_live();
         // The minimum time between snapshots. A paused view, a slow-motion replay and a role change
@@ -116,13 +120,13 @@ impl Feed {
     /// its `age` changes, which is the time since the last report once the nodes have gone silent.
     fn update_timeline(&mut self, shared: &mut Shared, now: f64, is_due: bool) {
         let replicas = replicas::current_replicas();
-        self.periods = None;
+        self.phases = None;
         if let Some(player) = &shared.replay {
-            let (timeline, periods) = player.replay().timeline();
+            let (timeline, phases) = player.replay().timeline();
             shared.timeline_start = 0;
             shared.timeline_duration = timeline.end_time;
             self.timeline = Rc::new(timeline);
-            self.periods = Some(Rc::new(periods));
+            self.phases = Some(Rc::new(phases));
         } else if let Some(live) = shared
             .live
             .as_ref()

@@ -303,8 +303,11 @@ impl Shared {
         }
         if let Some(playhead) = self.animated.playhead.cast::<HtmlElement>() {
             self.text_buffer.clear();
-            let fraction = ((now - self.timeline_start as f64) / self.timeline_duration as f64)
-                .clamp(0.0, 1.0);
+            let offset = match &self.replay {
+                Some(player) => player.playhead() as f64,
+                None => now - self.timeline_start as f64,
+            };
+            let fraction = (offset / self.timeline_duration as f64).clamp(0.0, 1.0);
             let _ = write!(self.text_buffer, "translateX({:.3}%)", 100.0 * fraction);
             let _ = playhead
                 .style()

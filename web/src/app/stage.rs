@@ -3,6 +3,7 @@
 use super::views::View;
 use super::{App, Tab};
 use crate::app::action::{FaultSupport, Selection};
+use crate::live::replay::Replay;
 use crate::stage::display::DisplayOptions;
 use crate::stage::layout::Layout;
 use crate::stage::{Repair, Stage};
@@ -34,6 +35,14 @@ impl App {
             .is_some_and(|lesson| lesson.challenge.is_some())
     }
 
+    /// The replay that a phone shows. Its messages need the space of the buttons, and that of the
+    /// client unless the client takes part.
+    fn phone_replay(&self) -> Option<Rc<Replay>> {
+        let shared = self.shared.borrow();
+        let player = shared.replay.as_ref().filter(|_| self.prefs.narrow)?;
+        Some(Rc::clone(player.replay()))
+    }
+
     /// Renders the diagram of nodes, clients and messages.
     pub(super) fn stage(&self) -> Html {
         let view = self.current_view();
@@ -50,7 +59,8 @@ impl App {
                 caps={self.caps()} past={self.is_past()} reduced_motion={self.prefs.reduced_motion} menu={self.stage.menu_requests}
                 layout={self.stage.layout.clone()} move_tool={self.stage.move_tool} nudge={self.stage.nudge}
                 layer={self.shared.borrow().layer.clone()} large={matches!(view, View::Presentation | View::Check)}
-                actions={is_free_play} faults={self.faults()} picked={self.stage.partition_side.clone()} dispatch={&self.callbacks.dispatch} />
+                actions={is_free_play && self.phone_replay().is_none()} present={self.feed.present.clone().map(ViewProp)}
+                faults={self.faults()} picked={self.stage.partition_side.clone()} dispatch={&self.callbacks.dispatch} />
         }
     }
 
@@ -70,7 +80,8 @@ impl App {
             }
             // A cluster that accepts no faults, such as a production cluster, has no demo client.
             View::Console => DisplayOptions {
-                clients: self.faults() != FaultSupport::None,
+                clients: self.faults() != FaultSupport::None
+                    && self.phone_replay().is_none_or(|replay| replay.is_request()),
                 ..basic
             },
             _ => self

@@ -13,7 +13,7 @@ use raftwerk_wire::view::NodeCondition;
 use std::collections::BTreeMap;
 
 /// The minimum time span shown (microseconds).
-const MIN_SPAN: u64 = 60_000_000;
+const MIN_SPAN: u64 = 30_000_000;
 /// Spans shorter than the timeline divided by this are merged into their predecessor, except a
 /// leader's.
 const RESOLUTION: u64 = 1_500;

@@ -9,9 +9,11 @@
 //! A replay has two time scales. *Time* is measured, and is what labels show. A *position* is a point
 //! in the playback. The two are not proportional: a message takes 0.1 ms and an election timeout
 //! 1,000 ms, and both must be watchable. Both are in microseconds, and they order steps the same way.
+//! The timeline draws the phases by their time, so `axis` maps positions onto it.
 //!
 //! Everything except `capture` and `player` is a pure function of the recording.
 
+mod axis;
 pub mod capture;
 mod clocks;
 pub mod file;
@@ -29,6 +31,7 @@ pub use player::{AtEnd, Player};
 
 use crate::live::flights::flight_id;
 use crate::text::t;
+use axis::Axis;
 use gaps::Gap;
 use order::{RecordedStep, StepKind};
 use pacing::FLIGHT;
@@ -79,6 +82,7 @@ pub struct Replay {
     /// The recorded steps to show. `positions` holds the slow-motion playback time of each.
     steps: Vec<RecordedStep>,
     positions: Vec<u64>,
+    axis: Axis,
     /// The trace events. An event's `step` field is its playback position, and its `at` field is
     /// the measured time since the start of the replay.
     events: Vec<EventView>,
@@ -113,9 +117,11 @@ impl Replay {
             initial,
             steps,
             positions,
+            axis: Axis::default(),
             events: Vec::new(),
             flights: Vec::new(),
         };
+        replay.axis = replay.build_axis();
         replay.events = replay.link_events(&arrivals);
         replay.flights = replay.build_flights(&arrivals);
         Ok(replay)
@@ -127,7 +133,7 @@ impl Replay {
     }
 
     /// Whether it shows a write or a read.
-    fn is_request(&self) -> bool {
+    pub fn is_request(&self) -> bool {
         matches!(
             self.scope.subject,
             ReplaySubject::Write { .. } | ReplaySubject::Read { .. }
@@ -161,6 +167,15 @@ impl Replay {
         }
         let index = self.steps.partition_point(|step| step.time < time);
         self.positions.get(index).copied().unwrap_or(self.length())
+    }
+
+    fn build_axis(&self) -> Axis {
+        let phases = self.scope.phases.iter().map(|phase| {
+            let time = &phase.time;
+            let positions = self.position_of(time.start)..self.position_of(time.end);
+            (positions, time.end.abs_diff(time.start))
+        });
+        Axis::new(&Vec::from_iter(phases), self.length())
     }
 
     /// The measured time from the start to a step.
@@ -245,6 +260,7 @@ impl Replay {
                 })
             });
             content.last_entry = appended
+                .or_else(|| self.first_probe_end(index, *to, &content))
                 .and_then(|last| self.recorded_data.entry(step.node, last, content.term))
                 .map(|entry| Box::new(entry.clone()));
             if content.kind == "AppendReply" {
@@ -262,6 +278,31 @@ impl Replay {
             });
         }
         flights
+    }
+
+    /// The last index in the AppendEntries request at step index `sent`, if a new leader sent it
+    /// before it received anything from the follower. Such a request starts at the leader's no-op,
+    /// so its entries are known even if it never arrives.
+    fn first_probe_end(&self, sent: usize, follower: u64, content: &MessageView) -> Option<u64> {
+        let later_entries = content.entries.checked_sub(1)?;
+        let process = self.steps[sent].process();
+        // A gap could hide a response.
+        if self.gaps.iter().any(|gap| gap.node == process.0) {
+            return None;
+        }
+        let earlier = self.steps[..sent].iter().rev();
+        earlier
+            .filter(|step| step.process() == process)
+            .take_while(|step| {
+                step.received()
+                    .is_none_or(|((from, _), _)| from != follower)
+            })
+            .find_map(|step| match step.event()?.kind {
+                Kind::AppendedNoop { id } if id.term.0 == content.term => {
+                    id.index.0.checked_add(later_entries as u64)
+                }
+                _ => None,
+            })
     }
 
     /// Fills in the result of the AppendEntries response at step index `sent`. Recordings omit the
@@ -294,6 +335,20 @@ impl Replay {
                 _ => None,
             });
         }
+    }
+
+    /// Whether a candidate ignored a pre-vote that it no longer needed. That happens in almost every
+    /// election of more than three nodes, and decides nothing.
+    fn is_late_pre_vote(&self, view: &EventView) -> bool {
+        let Kind::Ignored { from, .. } = view.event.kind else {
+            return false;
+        };
+        let arrived = self.flights.iter().filter(|flight| {
+            (flight.from, flight.to) == (from.0, view.event.node.0)
+                && flight.due.is_some_and(|due| due <= view.step)
+        });
+        let last = arrived.max_by_key(|flight| flight.due);
+        last.is_some_and(|flight| flight.content.kind == "PreVoteReply")
     }
 
     /// The faults and recoveries, with their positions.

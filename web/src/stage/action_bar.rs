@@ -22,7 +22,8 @@ impl Stage {
                 if let Some(picked) = &props.picked {
                     { picking_buttons(ctx, picked) }
                 } else {
-                    if !props.view.clients.is_empty() { { self.request_controls(ctx, suggestion) } }
+                    if !props.target_view().clients.is_empty() { { self.request_controls(ctx, suggestion) } }
+                    if props.present.is_some() { <small id="acts-on-present">{ t!("replay.acts_on_present") }</small> }
                     { fault_buttons(ctx, suggestion) }
                 }
             </div>
@@ -33,7 +34,7 @@ impl Stage {
     fn request_controls(&self, ctx: &Context<Self>, suggestion: Option<Suggestion>) -> Html {
         let props = ctx.props();
         let link = ctx.link();
-        let Some(node) = menus::likely_leader(&props.view) else {
+        let Some(node) = menus::likely_leader(props.target_view()) else {
             return html! {};
         };
         let field = |name: &'static str,
@@ -53,7 +54,7 @@ impl Stage {
             (event.key() == "Enter").then_some(Msg::Write(node))
         });
         // With one leader, the buttons need not name their target.
-        let target = (menus::leaders(&props.view).len() > 1)
+        let target = (menus::leaders(props.target_view()).len() > 1)
             .then(|| html! { <span class="target">{ format!(" \u{2192} S{node}") }</span> });
         let class = |wanted| (suggestion == Some(wanted)).then_some("primary");
         html! { <>
@@ -62,11 +63,10 @@ impl Stage {
             <div class="pair" {onkeydown}>
                 { field("key", t!("kv.key"), self.draft.key(props.caps), Msg::Key) }
                 <span aria-hidden="true">{ "=" }</span>
-                { field("value", t!("kv.value"), self.draft.value(&props.view, props.caps), Msg::Value) }
+                { field("value", t!("kv.value"), self.draft.value(props.target_view(), props.caps), Msg::Value) }
             </div>
             <button data-action="read" class={class(Suggestion::Read)} title={t!("stage.read_from", node)}
                 onclick={link.callback(move |_| Msg::Read(node))}>{ t!("stage.read") }{ target }</button>
-            <span class="grow" />
         </> }
     }
 }
@@ -87,7 +87,7 @@ fn button(
 /// The Crash, Partition and Heal buttons. The suggested button is highlighted.
 fn fault_buttons(ctx: &Context<Stage>, suggestion: Option<Suggestion>) -> Html {
     let props = ctx.props();
-    let view = &ctx.props().view;
+    let view = props.target_view();
     let target = crash_target(props);
     let label = target.map_or(t!("stage.crash_short").to_string(), |node| {
         t!("stage.crash_node", node)
@@ -112,7 +112,7 @@ fn fault_buttons(ctx: &Context<Stage>, suggestion: Option<Suggestion>) -> Html {
 fn picking_buttons(ctx: &Context<Stage>, picked: &[u64]) -> Html {
     let props = ctx.props();
     let names: String = picked.iter().map(|id| format!(" S{id}")).collect();
-    let cut = partition::cut_off(&props.view, picked);
+    let cut = partition::cut_off(props.target_view(), picked);
     let cut = cut.map_or(Vec::new(), |cut| {
         vec![Action::Intervene(cut), Action::PickPartitionSide(None)]
     });
@@ -139,15 +139,20 @@ pub(super) fn can_crash(props: &StageProps) -> bool {
 
 /// The selected node if it is running, otherwise the leader or a candidate.
 fn crash_target(props: &StageProps) -> Option<u64> {
-    let is_running = |id: &u64| menus::condition(&props.view, *id) != NodeCondition::Crashed;
+    let is_running =
+        |id: &u64| menus::condition(props.target_view(), *id) != NodeCondition::Crashed;
     match props.selection {
         Selection::Node(id) if is_running(&id) => Some(id),
         _ => {
-            let nodes = props.view.nodes.iter().filter(|card| is_running(&card.id));
+            let nodes = props
+                .target_view()
+                .nodes
+                .iter()
+                .filter(|card| is_running(&card.id));
             let candidate = nodes
                 .filter_map(|card| card.view.as_ref())
                 .find(|node| node.role == Role::Candidate);
-            menus::newest_leader(&props.view)
+            menus::newest_leader(props.target_view())
                 .or(candidate)
                 .map(|node| node.id)
         }

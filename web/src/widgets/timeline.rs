@@ -5,7 +5,7 @@ mod nodes;
 mod periods;
 
 pub use nodes::NodeLanes;
-pub use periods::{Period, Phase};
+pub use periods::{Bracket, Measurement, Period, Phase, ReplayPhases};
 
 use crate::app::action::{Action, ReplayAction};
 use crate::stage::display::truncate;
@@ -51,9 +51,9 @@ pub struct TimelineProps {
     /// replays.
     #[prop_or_default]
     pub is_live: bool,
-    /// Periods to draw instead of those derived from the nodes' roles in `data.lanes`.
+    /// A replay's phases, which replace the periods derived from the nodes' roles in `data.lanes`.
     #[prop_or_default]
-    pub periods: Option<Rc<Vec<Period>>>,
+    pub replay: Option<Rc<ReplayPhases>>,
     /// The playhead, which the frame loop moves.
     pub playhead: NodeRef,
     /// The current language, so that changing it redraws the text.
@@ -83,7 +83,7 @@ pub fn TimelineBar(props: &TimelineProps) -> Html {
             aria-valuenow={(props.now / 1_000).to_string()} aria-valuetext={format!("{:.3} s", props.now as f64 / 1e6)}
             onpointerdown={scrub.down} onpointermove={scrub.moved} onkeydown={key_handler(&props.dispatch)}
             onpointerup={scrub.stop.clone()} onpointercancel={scrub.stop}>
-            <Track data={data.clone()} {width} {axis_end} is_live={props.is_live} periods={props.periods.clone()}
+            <Track data={data.clone()} {width} {axis_end} is_live={props.is_live} replay={props.replay.clone()}
                 at_end={props.at_end} shows_ranges={props.shows_ranges} lang={props.lang} dispatch={&props.dispatch} />
             <div class="playhead" ref={&props.playhead} />
         </div>
@@ -113,7 +113,7 @@ struct TrackProps {
     width: f64,
     axis_end: u64,
     is_live: bool,
-    periods: Option<Rc<Vec<Period>>>,
+    replay: Option<Rc<ReplayPhases>>,
     at_end: bool,
     shows_ranges: bool,
     lang: &'static str,
@@ -125,10 +125,9 @@ struct TrackProps {
 fn Track(props: &TrackProps) -> Html {
     let data = &props.data;
     let x = |time: u64| props.width * time as f64 / props.axis_end as f64;
-    let periods = props
-        .periods
-        .clone()
-        .unwrap_or_else(|| Rc::new(periods(&data.lanes)));
+    let replay = props.replay.as_deref();
+    let periods = replay.map_or_else(|| periods(&data.lanes), |replay| replay.periods.clone());
+    let bracket = replay.and_then(|replay| replay.bracket.as_ref());
     // Each period is a colored bar with the longest label that fits.
     let period = |(index, Period { from, phase }): (usize, &Period)| {
         let left = x(*from);
@@ -157,8 +156,9 @@ fn Track(props: &TrackProps) -> Html {
             "period",
             term_class(term),
             (*phase == Phase::Election).then_some("election"),
-            matches!(phase, Phase::Measured { .. }).then_some("measured"),
-            phase.is_shortened().then_some("shortened"),
+            matches!(phase, Phase::Measured(_)).then_some("measured"),
+            matches!(phase, Phase::Measured(measured) if measured.is_shortened)
+                .then_some("shortened"),
         );
         (drawn_width >= 1.0).then(|| html! {
             <span {class} title={labels[0].clone()}
@@ -173,10 +173,10 @@ fn Track(props: &TrackProps) -> Html {
         _ => true,
     }));
     let mut captions = Vec::from_iter(marks.iter().filter_map(|mark| {
-        let rank = if mark.kind == TimelineMarkerKind::Request {
-            Rank::Request
-        } else {
-            Rank::Fault
+        let rank = match mark.kind {
+            TimelineMarkerKind::Leader => Rank::Replay,
+            TimelineMarkerKind::Request => Rank::Request,
+            _ => Rank::Fault,
         };
         // An election's mark offers a replay. Any other mark without a user action gets a caption
         // only on a live cluster.
@@ -191,37 +191,63 @@ fn Track(props: &TrackProps) -> Html {
             text,
         })
     }));
-    // An election too narrow for a label inside its bar gets a caption above it, and so does a
-    // phase that is not drawn to scale.
+    // A phase that is too narrow for its name gets a caption above it.
     let ends = periods
         .iter()
         .skip(1)
         .map(|next| next.from)
         .chain([data.end_time]);
     for (period, end) in periods.iter().zip(ends) {
-        let election = t!("timeline.election");
-        let is_narrow = x(end) - x(period.from) <= text_width(election) + LABEL_PADDING;
-        let text = match period.phase {
-            Phase::Election if is_narrow => election,
-            phase if phase.is_shortened() => t!("replay.shortened"),
+        let (name, text) = match period.phase {
+            Phase::Election => (t!("timeline.election"), t!("timeline.election").to_string()),
+            Phase::Measured(measured) => (measured.name, timed_name(measured)),
             _ => continue,
         };
-        captions.push(Caption {
-            rank: Rank::Election,
-            x: x(period.from.midpoint(end)),
-            text: text.to_string(),
-        });
+        if x(end) - x(period.from) <= text_width(name) + LABEL_PADDING {
+            captions.push(Caption {
+                rank: Rank::Election,
+                x: x(period.from.midpoint(end)),
+                text,
+            });
+        }
     }
-    let caption = |(left, text): (f64, String)| {
-        html! { <span class="caption" style={format!("left:{left:.1}px")}>{ text }</span> }
+    let bracket = bracket.map(|bracket| {
+        let left = x(bracket.offsets.start);
+        let width = x(bracket.offsets.end) - left;
+        let labels = measurement_labels(bracket.measurement);
+        // A long label extends to the right, since the space on the left is the election's.
+        let label = labels
+            .iter()
+            .find(|label| left + text_width(label) <= props.width);
+        captions.extend(label.map(|label| Caption {
+            rank: Rank::Election,
+            x: left + width.max(text_width(label)) / 2.0,
+            text: label.clone(),
+        }));
+        html! {
+            <span class={classes!("bracket", term_class(bracket.term))} title={labels[0].clone()}
+                style={format!("left:{left:.1}px;width:{width:.1}px")} />
+        }
+    });
+    let (buttons, captions): (Vec<_>, Vec<_>) = captions::place(captions, props.width)
+        .into_iter()
+        .partition(|(_, caption)| caption.rank == Rank::Replay);
+    let caption = |(left, caption): (f64, Caption)| {
+        html! { <span class="caption" style={format!("left:{left:.1}px")}>{ caption.text }</span> }
     };
-    // Each mark is a clickable dot. A dot that the next one would cover is left out, unless it
-    // marks an election, a commit or a violation.
+    // Each mark is a clickable dot. Of overlapping dots, only the last and the important ones are
+    // drawn. An election is a button instead, with a label if there is room.
     let mark = |(index, mark): (usize, &&TimelineMarker)| {
         let left = x(mark.time);
+        let button = |mark: &TimelineMarker| {
+            let is_its_own = |(_, button): &&(f64, Caption)| button.x == x(mark.time);
+            let own = buttons.iter().find(is_its_own);
+            own.filter(|_| mark.kind == TimelineMarkerKind::Leader)
+        };
         let is_covered = marks
             .get(index + 1)
-            .is_some_and(|next| x(next.time) - left < MARK_WIDTH);
+            .is_some_and(|next| x(next.time) - left < MARK_WIDTH && button(next).is_none());
+        let label = button(mark).map(|(_, button)| button.text.clone());
         let is_violation = mark.kind == TimelineMarkerKind::Violation;
         let is_commit = mark.kind == TimelineMarkerKind::Commit;
         let is_election = mark.kind == TimelineMarkerKind::Leader;
@@ -238,32 +264,41 @@ fn Track(props: &TrackProps) -> Html {
         let class = classes!(
             "event",
             is_election.then_some("election"),
+            label.is_some().then_some("labeled"),
             is_violation.then_some("violation")
         );
         (!is_covered || is_election || is_commit || is_violation).then(|| html! {
-            <span {class} style={format!("left:{left:.1}px")} title={truncate(&mark.text, 200)} onpointerdown={seek} />
+            <span {class} style={format!("left:{left:.1}px")} title={truncate(&mark.text, 200)} onpointerdown={seek}>{ label }</span>
         })
     };
     html! { <>
-        <div>{ for periods.iter().enumerate().filter_map(period) }</div>
-        <div translate="no">{ for captions::place(captions, props.width).into_iter().map(caption) }</div>
+        <div>{ for periods.iter().enumerate().filter_map(period) }{ bracket }</div>
+        <div translate="no">{ for captions.into_iter().map(caption) }</div>
         <div>{ for marks.iter().enumerate().filter_map(mark) }</div>
     </> }
+}
+
+fn timed_name(measured: Measurement) -> String {
+    format!("{}, {}", measured.name, format_millis(measured.micros))
+}
+
+/// The labels of a replay's phase, from longest to shortest.
+fn measurement_labels(measured: Measurement) -> Vec<String> {
+    let label = timed_name(measured);
+    let shortened = measured.is_shortened.then(|| t!("replay.shortened", label));
+    let others = [
+        label,
+        measured.name.to_string(),
+        format_millis(measured.micros),
+    ];
+    shortened.into_iter().chain(others).collect()
 }
 
 /// The term that colors a period, and its labels from longest to shortest.
 fn labels(phase: Phase) -> (u64, Vec<String>) {
     match phase {
         Phase::Unknown => (0, vec![t!("live.no_reports").to_string()]),
-        Phase::Measured {
-            name, micros, term, ..
-        } => {
-            let time = format_millis(micros);
-            (
-                term,
-                vec![format!("{name}, {time}"), name.to_string(), time],
-            )
-        }
+        Phase::Measured(measured) => (0, measurement_labels(measured)),
         Phase::NoLeader => (0, vec![t!("timeline.no_leader").to_string()]),
         Phase::Election => (0, vec![t!("timeline.election").to_string()]),
         Phase::Led { term, leader } => {

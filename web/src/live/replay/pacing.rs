@@ -4,13 +4,15 @@ use super::order::{self, RecordedStep};
 use super::scope::Scope;
 use raftwerk_wire::observe::ReportKind;
 use raftwerk_wire::recording::{ReplaySubject, is_heartbeat};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How long the view stays still before the first step and after the last.
 pub const LEAD_IN: u64 = 700_000;
 pub const LEAD_OUT: u64 = 1_500_000;
 /// The shortest flight of a message that has an effect.
 pub const FLIGHT: u64 = 650_000;
+/// No message arrives for this long after one has left, so that it gets clear of its sender.
+pub const HEAD_START: u64 = FLIGHT / 2;
 /// The measured time is stretched to this length, before flights are lengthened.
 const STRETCHED_LENGTH: u64 = 3_000_000;
 /// The longest pause between two steps.
@@ -31,6 +33,7 @@ pub fn positions(
         .iter()
         .filter(|(sent, arrival)| is_read || has_effect(steps, **sent, **arrival));
     let departures = BTreeMap::from_iter(animated.map(|(sent, arrival)| (*arrival, *sent)));
+    let animated_sends = BTreeSet::from_iter(departures.values().copied());
     let duration = steps
         .last()
         .map_or(0, |last| last.time.abs_diff(scope.start));
@@ -38,6 +41,7 @@ pub fn positions(
     let mut positions: Vec<u64> = Vec::with_capacity(steps.len());
     let mut position = 0;
     let mut time = scope.start;
+    let mut last_departure = 0;
     for (index, step) in steps.iter().enumerate() {
         if index == 0 || !is_same_input(&steps[index - 1], step) {
             let pause = step.time.abs_diff(time).saturating_mul(STRETCHED_LENGTH) / duration.max(1);
@@ -46,6 +50,10 @@ pub fn positions(
         // Delay an arrival until its message has been visible for a full flight.
         if let Some(sent) = departures.get(&index) {
             position = position.max(positions[*sent] + FLIGHT);
+            position = position.max(last_departure + HEAD_START);
+        }
+        if animated_sends.contains(&index) {
+            last_departure = position;
         }
         time = step.time;
         positions.push(position);

@@ -1,6 +1,7 @@
 //! Plays a [`Replay`]. To the rest of the UI, it is a cluster that cannot be changed.
 
 use super::Replay;
+use super::pacing::HEAD_START;
 use crate::app::action::{Action, FaultSupport};
 use crate::app::cluster::{Capabilities, Cluster};
 use crate::live::SeekOutcome;
@@ -69,6 +70,11 @@ impl Player {
         done.last().map_or(0, |step| self.replay.elapsed(step))
     }
 
+    /// The playhead's offset on the timeline.
+    pub fn playhead(&self) -> u64 {
+        self.replay.axis.offset(self.position)
+    }
+
     /// Advances by one frame of `elapsed_ms` milliseconds. Returns whether the view must be
     /// rendered again.
     pub fn frame(&mut self, elapsed_ms: f64) -> bool {
@@ -101,8 +107,8 @@ impl Player {
     /// The positions at which Back and Step stop: one for each narrated event or fault.
     ///
     /// A real node sends its messages some time after the event that causes them, and they have
-    /// arrived by the next event. Each stop is therefore moved to the last send before the next
-    /// event, so that those messages are visible in flight.
+    /// arrived by the next event. Each stop is therefore moved past the last send before the next
+    /// event, so that those messages are visible in mid-flight.
     fn stops(&self) -> impl Iterator<Item = u64> {
         let events = self.replay.events.iter();
         let events = events.filter(|event| self.is_notable(event));
@@ -116,7 +122,7 @@ impl Player {
         let ends = narrated.iter().copied().skip(1).chain([u64::MAX]);
         let stops = narrated.iter().copied().zip(ends).map(|(start, end)| {
             let last_departure = departures.range(start..end).next_back();
-            last_departure.copied().unwrap_or(start)
+            last_departure.map_or(start, |sent| (sent + HEAD_START).min(end) - 1)
         });
         Vec::from_iter(stops).into_iter()
     }
@@ -193,7 +199,9 @@ impl Cluster for Player {
 
     fn is_notable(&self, event: &EventView) -> bool {
         let kind = &event.event.kind;
-        is_narrated(kind) && !matches!(kind, Kind::LeaseTaken { .. })
+        is_narrated(kind)
+            && !matches!(kind, Kind::LeaseTaken { .. })
+            && !self.replay.is_late_pre_vote(event)
     }
 
     fn intervene(&mut self, _: &SimAction) -> Result<Option<Undo>, String> {
@@ -219,7 +227,8 @@ impl Cluster for Player {
             Action::ForwardTime => current + TICK,
             Action::Start => 0,
             Action::End => length,
-            Action::Seek(position) | Action::SeekTime(position) => *position,
+            Action::Seek(position) => *position,
+            Action::SeekTime(offset) => self.replay.axis.position(*offset),
             _ => return SeekOutcome::NotHandled,
         };
         self.position = position.min(length);

@@ -16,7 +16,7 @@ const FAULT_TIME: Range<i64> = 150_000..1_500_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PhaseKind {
-    /// From the fault, or else the closed connection or the last heartbeat, to the first campaign.
+    /// From the fault, or else the refused reconnect or the last heartbeat, to the first campaign.
     Detection,
     /// From the first campaign to the win.
     Election,
@@ -195,9 +195,10 @@ impl Search<'_> {
         })
     }
 
-    /// The step at which the node that started `campaign` noticed that the leader's connections had closed.
+    /// The step at which the node that started `campaign` concluded that the leader had stopped, because
+    /// its connections had closed and a reconnect was refused.
     ///
-    /// The Raft core emits no event for a closed connection. However, the node then sends the
+    /// The Raft core emits no event for this. However, the node then sends the
     /// leader a ReadIndex request as a probe, and no other request until its pre-vote, so the last
     /// such request marks the time.
     fn leader_probe(&self, search_start: usize, campaign: usize) -> Option<usize> {

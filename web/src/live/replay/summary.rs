@@ -7,14 +7,11 @@ use super::scope::PhaseKind;
 use crate::panels::narration::node_list;
 use crate::panels::panel::format_duration;
 use crate::text::t;
-use crate::widgets::timeline::{Period, Phase};
+use crate::widgets::timeline::{Bracket, Measurement, Period, Phase, ReplayPhases};
 use crate::widgets::units::{format_millis, grouped};
 use raftwerk_sim::{Timeline, TimelineMarker, TimelineMarkerKind};
 use raftwerk_wire::recording::ReplaySubject;
 use raftwerk_wire::view::NodeCondition;
-
-/// A phase is marked as shortened if it is drawn at less than this fraction of the largest scale.
-const SHORTENED_BELOW: f64 = 0.5;
 
 impl Replay {
     pub fn title(&self) -> String {
@@ -105,49 +102,46 @@ impl Replay {
         marks
     }
 
-    /// The timeline and its periods, in playback positions.
-    pub fn timeline(&self) -> (Timeline, Vec<Period>) {
+    /// The timeline and its phases, in timeline offsets.
+    pub fn timeline(&self) -> (Timeline, ReplayPhases) {
         let leader_phase = |leader: Option<(u64, u64)>| {
             leader.map_or(Phase::Unknown, |(leader, term)| Phase::Led { term, leader })
         };
         let period = |from, phase| Period { from, phase };
         let mut periods = vec![period(0, leader_phase(self.scope.old_leader))];
-        // The timeline shows playback time, in which a phase without messages is cut short.
-        let slowdown = |phase: &super::scope::Phase| {
-            let played = self
-                .position_of(phase.time.end)
-                .abs_diff(self.position_of(phase.time.start));
-            played as f64 / phase.time.end.abs_diff(phase.time.start).max(1) as f64
-        };
-        let max_slowdown = self.scope.phases.iter().map(slowdown).fold(0.0, f64::max);
-        for (phase, (name, micros)) in self.scope.phases.iter().zip(self.phases()) {
-            // The new leader already leads while it waits for its first commit.
-            let leader = self
-                .scope
-                .new_leader
-                .filter(|_| phase.kind == PhaseKind::FirstCommit);
-            let measured = Phase::Measured {
+        let mut bracket = None;
+        let phases = self.scope.phases.iter().zip(&self.axis.phases);
+        for ((phase, extent), (name, micros)) in phases.zip(self.phases()) {
+            let offsets = extent.offsets.clone();
+            let measurement = Measurement {
                 name,
                 micros,
-                term: leader.map_or(0, |(_, term)| term),
-                is_shortened: slowdown(phase) < SHORTENED_BELOW * max_slowdown,
+                is_shortened: extent.is_shortened,
             };
-            periods.push(period(self.position_of(phase.time.start), measured));
-        }
-        if let Some(last) = self.scope.phases.last() {
-            let from = self.position_of(last.time.end);
-            periods.push(period(from, leader_phase(self.scope.new_leader)));
+            // A phase in which a node leads does not interrupt that node's term.
+            if !matches!(phase.kind, PhaseKind::Detection | PhaseKind::Election) {
+                bracket = Some(Bracket {
+                    offsets,
+                    term: self.scope.new_leader.map_or(0, |(_, term)| term),
+                    measurement,
+                });
+                continue;
+            }
+            periods.push(period(offsets.start, Phase::Measured(measurement)));
+            if phase.kind == PhaseKind::Election {
+                periods.push(period(offsets.end, leader_phase(self.scope.new_leader)));
+            }
         }
         let mut marks = self.timeline_markers();
         for mark in &mut marks {
-            mark.time = mark.position;
+            mark.time = self.axis.offset(mark.position);
         }
         let timeline = Timeline {
             end_time: self.length(),
             lanes: Vec::new(),
             marks,
         };
-        (timeline, periods)
+        (timeline, ReplayPhases { periods, bracket })
     }
 }
 

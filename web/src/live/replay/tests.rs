@@ -5,6 +5,8 @@ use super::gaps::GapKind;
 use super::*;
 use crate::app::action::Action;
 use crate::app::cluster::Cluster;
+use crate::panels::narration::is_narrated;
+use crate::widgets::timeline::Phase;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::observe::{Report, SupervisorEvent};
 use raftwerk_wire::recording::{RecordingItem, ReplaySubject, ReplayTarget};
@@ -95,17 +97,68 @@ fn failover_has_three_phases_and_commits_the_no_op() {
 }
 
 #[test]
-fn stepping_shows_the_vote_requests_in_flight() {
+fn stepping_shows_each_broadcast_in_mid_flight() {
     let replay = Rc::new(Replay::new(failover()).unwrap());
     let mut player = Player::new(Rc::clone(&replay), AtEnd::Pause, Vec::new());
-    let mut kinds = Vec::new();
+    let mut broadcasts = Vec::new();
     while player.time() < replay.length() as f64 {
         player.navigate(&Action::NextNotableEvent);
-        let flights = player.full_view().flights.into_iter();
-        let departing = flights.filter(|flight| flight.sent == player.time() as u64);
-        kinds.extend(departing.map(|flight| flight.content.kind));
+        let view = player.full_view();
+        let under_way = view.flights.iter().filter(|flight| {
+            let is_heartbeat = flight.content.kind == "Append" && flight.content.entries == 0;
+            !is_heartbeat && view.now - flight.sent >= FLIGHT / 3
+        });
+        for kind in ["PreVote", "Vote", "Append"] {
+            let copies = under_way
+                .clone()
+                .filter(|flight| flight.content.kind == kind);
+            if copies.count() == 4 {
+                broadcasts.push(kind);
+            }
+        }
     }
-    assert!(kinds.iter().any(|kind| kind == "Vote"), "{kinds:?}");
+    broadcasts.dedup();
+    assert_eq!(broadcasts, ["PreVote", "Vote", "Append"]);
+}
+
+#[test]
+fn a_late_pre_vote_is_not_narrated() {
+    let replay = Rc::new(Replay::new(failover()).unwrap());
+    let player = Player::new(Rc::clone(&replay), AtEnd::Pause, Vec::new());
+    let mut events = replay.events.iter();
+    let ignored = events.find(|view| matches!(view.event.kind, Kind::Ignored { .. }));
+    let ignored = ignored.unwrap();
+    assert!(is_narrated(&ignored.event.kind) && !player.is_notable(ignored));
+}
+
+#[test]
+fn the_no_op_is_named_on_every_link() {
+    let replay = Replay::new(failover()).unwrap();
+    let appends = replay
+        .flights
+        .iter()
+        .filter(|flight| flight.content.entries > 0);
+    let kinds = appends.map(|flight| flight.content.last_entry.as_ref().map(|entry| &*entry.kind));
+    // One copy goes to the crashed node, and has no arrival to take its entry from.
+    assert_eq!(Vec::from_iter(kinds), [Some("noop"); 4]);
+}
+
+#[test]
+fn the_new_term_starts_on_the_timeline_when_its_leader_wins() {
+    let replay = Rc::new(Replay::new(failover()).unwrap());
+    let (leader, term) = replay.scope.new_leader.unwrap();
+    let (_, phases) = replay.timeline();
+    let last = phases.periods.last().unwrap();
+    assert_eq!(last.phase, Phase::Led { term, leader });
+    assert_eq!(phases.bracket.unwrap().offsets.start, last.from);
+
+    let mut player = Player::new(Rc::clone(&replay), AtEnd::Pause, Vec::new());
+    for (offset, leads) in [(last.from - 20_000, false), (last.from + 20_000, true)] {
+        player.navigate(&Action::SeekTime(offset));
+        assert!(player.playhead().abs_diff(offset) < 100);
+        let node = player.full_view().nodes.remove(leader as usize - 1);
+        assert_eq!(node.view.unwrap().role == Role::Leader, leads);
+    }
 }
 
 #[test]

@@ -6,9 +6,17 @@ const GAP: f64 = 7.0;
 /// How far a caption that is not centered extends past its mark.
 const OVERHANG: f64 = 5.0;
 
+/// The distance from an election to its replay button, which leaves room for the caption of the
+/// fault that caused it.
+const REPLAY_INDENT: f64 = OVERHANG + GAP;
+/// The width of the icon in a replay button, with its margins.
+const ICON_WIDTH: f64 = 16.0;
+
 /// From most to least important.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
+    /// The button that replays an election. It starts at its mark, with an icon.
+    Replay,
     Fault,
     Request,
     Election,
@@ -21,15 +29,32 @@ pub struct Caption {
     pub text: String,
 }
 
+impl Caption {
+    fn width(&self) -> f64 {
+        match self.rank {
+            Rank::Replay => ICON_WIDTH + text_width(&self.text),
+            _ => text_width(&self.text),
+        }
+    }
+}
+
 pub fn text_width(text: &str) -> f64 {
     CHAR_WIDTH * text.chars().count() as f64
 }
 
-/// Returns the captions that fit into `width` without overlapping, each with its left edge.
-/// Captions are placed in order of importance (their rank), and from right to left within a rank. A
-/// client request that does not fit next to a fault is merged into the fault's caption, as in
-/// "partition, x=2".
-pub fn place(mut captions: Vec<Caption>, width: f64) -> Vec<(f64, String)> {
+/// Returns the captions that fit into `width`, each with its left edge. Within a rank, later
+/// captions win. A request that does not fit next to a fault is merged into the fault's caption, as
+/// in "partition, x=2".
+pub fn place(mut captions: Vec<Caption>, width: f64) -> Vec<(f64, Caption)> {
+    // A replay button that reached past a later election would seem to belong to that one.
+    let elections = captions
+        .iter()
+        .filter(|caption| caption.rank == Rank::Replay);
+    let elections = Vec::from_iter(elections.map(|caption| caption.x));
+    captions.retain(|caption| {
+        let is_under = |x: &f64| caption.x < *x && *x < caption.x + REPLAY_INDENT + caption.width();
+        caption.rank != Rank::Replay || !elections.iter().any(is_under)
+    });
     captions.sort_by(|a, b| a.rank.cmp(&b.rank).then(b.x.total_cmp(&a.x)));
     let mut placed: Vec<(f64, Caption)> = Vec::new();
     for caption in captions {
@@ -63,23 +88,22 @@ pub fn place(mut captions: Vec<Caption>, width: f64) -> Vec<(f64, String)> {
         };
         placed.insert(index, entry);
     }
-    Vec::from_iter(
-        placed
-            .into_iter()
-            .map(|(left, caption)| (left, caption.text)),
-    )
+    placed
 }
 
 /// A left edge near its mark at which a caption overlaps no other.
 fn find_free_position(caption: &Caption, placed: &[(f64, Caption)], width: f64) -> Option<f64> {
     let x = caption.x;
-    let size = text_width(&caption.text);
+    let size = caption.width();
     let is_free = |left: &f64| {
         let is_apart = |(edge, other): &(f64, Caption)| {
-            left + size + GAP <= *edge || edge + text_width(&other.text) + GAP <= *left
+            left + size + GAP <= *edge || edge + other.width() + GAP <= *left
         };
         *left >= -OVERHANG && left + size <= width + OVERHANG && placed.iter().all(is_apart)
     };
+    if caption.rank == Rank::Replay {
+        return Some(x + REPLAY_INDENT).filter(is_free);
+    }
     // Try centered on the mark, then to its left, then to its right.
     let options = [x - size / 2.0, x + OVERHANG - size, x - OVERHANG];
     options.into_iter().find(is_free)
@@ -101,7 +125,30 @@ mod tests {
             caption(Rank::Fault, 100.0, "partition"),
             caption(Rank::Request, 101.0, "x=2"),
         ];
-        let texts = Vec::from_iter(place(captions, 300.0).into_iter().map(|(_, text)| text));
+        let texts = Vec::from_iter(
+            place(captions, 300.0)
+                .into_iter()
+                .map(|(_, caption)| caption.text),
+        );
         assert_eq!(texts, ["partition, x=2", "x=1"]);
+    }
+
+    #[test]
+    fn a_crash_keeps_its_label_beside_the_replay_button() {
+        let caption = |rank, x, text: &str| Caption {
+            rank,
+            x,
+            text: text.to_string(),
+        };
+        let captions = vec![
+            caption(Rank::Fault, 100.0, "S1 crashed"),
+            caption(Rank::Replay, 100.5, "Replay"),
+        ];
+        let edges = Vec::from_iter(place(captions, 300.0).into_iter().map(|(left, _)| left));
+        assert_eq!(edges, [112.5, 41.0]);
+
+        // The second button has no room, and the first would cover its mark.
+        let close = [230.0, 270.0].map(|x| caption(Rank::Replay, x, "Replay"));
+        assert!(place(close.into(), 300.0).is_empty());
     }
 }

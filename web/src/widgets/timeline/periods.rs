@@ -3,6 +3,7 @@
 use raftwerk_core::trace::Role;
 use raftwerk_sim::Lane;
 use raftwerk_wire::view::NodeCondition;
+use std::ops::Range;
 
 /// The priority of a phase that any leader's term overrides.
 const LOWEST_PRIORITY: u64 = 0;
@@ -18,29 +19,32 @@ pub enum Phase {
         term: u64,
         leader: u64,
     },
-    /// A phase of a real cluster's slow-motion replay, and how long the phase really took.
-    Measured {
-        name: &'static str,
-        micros: u64,
-        /// The term that colors it, or 0 if there is no leader.
-        term: u64,
-        /// Whether it is drawn much narrower than its duration, compared with another phase.
-        is_shortened: bool,
-    },
+    /// A phase of a replay in which no node leads.
+    Measured(Measurement),
 }
 
-impl Phase {
-    /// Whether it is a replay's phase that is not drawn to scale.
-    #[must_use]
-    pub fn is_shortened(self) -> bool {
-        matches!(
-            self,
-            Phase::Measured {
-                is_shortened: true,
-                ..
-            }
-        )
-    }
+/// A phase of a replay, and how long it really took.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Measurement {
+    pub name: &'static str,
+    pub micros: u64,
+    /// Whether it is drawn narrower than its duration.
+    pub is_shortened: bool,
+}
+
+/// A phase of a replay in which a node leads. It is drawn above that node's term.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Bracket {
+    pub offsets: Range<u64>,
+    pub term: u64,
+    pub measurement: Measurement,
+}
+
+/// What the timeline shows of a replay.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReplayPhases {
+    pub periods: Vec<Period>,
+    pub bracket: Option<Bracket>,
 }
 
 /// A phase that lasts until the next period starts.
