@@ -1,6 +1,6 @@
 //! The `sim` and `mutation` commands.
 //!
-//! Each also runs under its released name, `storm` or `sabotage`. Their code is in the library so that
+//! Each also runs under its former name, `storm` or `sabotage`. Their code is in the library so that
 //! it is compiled once for both names.
 
 #[cfg(feature = "mutants")]

@@ -63,7 +63,8 @@ const RECOVERY_CLIENT: u64 = BACKUP_CLIENT + 1;
 /// Transactions run only in `main`, and stray writes and recoveries only in ranges, so they can
 /// share client IDs.
 const TRANSACTION_CLIENTS: [u64; 2] = [STRAY_CLIENT, RECOVERY_CLIENT];
-/// The log index for which `Cluster::store_at` returns the store after a group's last migration step.
-const LATEST: u64 = u64::MAX;
+/// The log index for which `Cluster::store_at` returns a group's store as it was after the last step
+/// of a key migration or an import. Later writes are not in that store.
+const LAST_MIGRATION_OR_IMPORT: u64 = u64::MAX;
 /// The number of clients that each group needs.
 pub const CLIENTS: u64 = RECOVERY_CLIENT;

@@ -39,7 +39,7 @@ pub use groups::GROUP_PROFILES;
 /// The default length of a single-group fault phase, in events. Other values scale a cluster's fault phase.
 pub const DEFAULT_STEPS: u64 = 20_000;
 
-/// Released profile names, and the current ones.
+/// Former profile names that are still accepted, each with its current name.
 pub const ALIASES: [(&str, &str); 14] = [
     ("storm", "classic"),
     ("return", "follower-rejoins"),

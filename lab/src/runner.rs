@@ -155,7 +155,7 @@ impl<'a> Runner<'a> {
             .filter(|plugin| script.enables(plugin));
         let names = Vec::from_iter(enabled.clone().map(|plugin| plugin.name));
         let mut world = World::recorded(&script.setup, names.contains(&"trace"));
-        if script.skipped.contains(&"invariants") {
+        if script.disabled_checkers.contains(&"invariants") {
             world.mute_checks();
         }
         let mut cx = match script.profile.is_cluster() {

@@ -282,7 +282,7 @@ fn print_results(options: &Options, runs: &[SearchRun], seconds: f64) {
     }
 }
 
-/// Converts a scope's result to JSON. The field names are a released format.
+/// Converts a scope's result to JSON. The field names must not change.
 fn run_json(run: &SearchRun) -> Value {
     let report = match &run.result {
         Ok(report) => report,

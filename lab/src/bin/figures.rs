@@ -61,7 +61,7 @@ fn run_panels(max_trials: u64) -> Value {
             panels.push(json!({"rules": name, "panel": panel, "lines": series_list}));
         }
     }
-    // The JSON names are released: `patience` is the trial timeout, and `lines` are the series.
+    // The JSON names are fixed: `patience` is the trial timeout, and `lines` are the series.
     json!({"figure": 16, "patience": TRIAL_TIMEOUT, "panels": panels})
 }
 

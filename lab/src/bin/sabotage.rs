@@ -1,4 +1,4 @@
-//! The released name of the `mutation` binary.
+//! The former name of the `mutation` binary.
 
 fn main() -> std::process::ExitCode {
     raftwerk_lab::cli::mutation::main()

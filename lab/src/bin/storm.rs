@@ -1,4 +1,4 @@
-//! The released name of the `sim` binary.
+//! The former name of the `sim` binary.
 
 fn main() -> std::process::ExitCode {
     raftwerk_lab::cli::sim::main()

@@ -111,7 +111,7 @@ fn profile_name(name: &str) -> Result<String, &'static str> {
         .ok_or("no mutant has this profile; see lab/mutants.txt")
 }
 
-/// The released name of a check, for JSON output. The manifest has its title.
+/// Converts a check's title, as the manifest has it, to the name that JSON output uses.
 fn check_name(title: &str) -> &str {
     let found = statements().find(|(name, _)| check_title(name) == title);
     found.map_or(title, |(name, _)| name)
@@ -182,11 +182,12 @@ fn run(options: &Options) -> (Vec<String>, Value) {
         }
         // Also run the profiles without any mutant, which must pass. Skip the first one, `classic`,
         // because the test suite runs it separately.
-        errors.extend(control::control(options, CONTROL_SEEDS, &GROUP_PROFILES[1..]).0);
+        let (failures, _) = control::control(options, CONTROL_SEEDS, &GROUP_PROFILES[1..]);
+        errors.extend(failures);
     }
     let mut summary = json!({ "rows": rows.len(), "wrong": errors.len() });
     if !options.mode.check {
-        // Released JSON names: `switches` is the number of mutants, and `rules` their results.
+        // The JSON names must not change: `switches` counts the mutants, and `rules` lists them.
         summary = json!({
             "switches": rows.len(),
             "killed": rows.len() - survivors,
@@ -224,7 +225,7 @@ fn print_details(mutant: &Mutant, steps: u64) {
     }
 }
 
-/// Converts a mutant's result to JSON. The field names are a released format.
+/// Converts a mutant's result to JSON. The field names must not change.
 fn outcome_json(Outcome { mutant, result }: &Outcome) -> Value {
     let seed = mutant.seed.filter(|_| result.is_ok());
     let explored = mutant.explored;

@@ -87,15 +87,15 @@ impl Lesson {
         failures.filter(|(check, _)| wanted(check)).collect()
     }
 
-    /// Runs the scenario, with the mutant active if `broken` is set.
+    /// Runs the scenario, with or without the mutant.
     ///
     /// # Panics
     /// If the scenario is invalid; a test plays every one.
     #[must_use]
-    pub fn play(&self, broken: bool) -> Run {
+    pub fn play(&self, with_mutant: bool) -> Run {
         let name = format!("{}.json", self.mutant.name);
         let mut file = ScenarioFile::read(&name, self.scenario).expect("the scenario is valid");
-        file.mutant = file.mutant.filter(|_| broken);
+        file.mutant = file.mutant.filter(|_| with_mutant);
         let mut setup = file.setup().expect("the scenario's setup is valid");
         setup.only_safety = false;
         let mut world = World::traced(&setup);
@@ -121,8 +121,7 @@ impl Lesson {
     #[must_use]
     pub fn mismatch(&self) -> Option<String> {
         let name = self.mutant.name;
-        let correct = self.play(false);
-        let mutated = self.play(true);
+        let [correct, mutated] = [false, true].map(|with_mutant| self.play(with_mutant));
         if mutated.failed != self.failures || mutated.stopped.is_some() {
             return Some(format!(
                 "{name}: other checks fail than expected: {mutated:?}"

@@ -95,6 +95,13 @@ struct Read {
     copy: Option<Store>,
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum BackupStatus {
+    Running,
+    Succeeded,
+    Abandoned,
+}
+
 impl Plugin for Backups {
     fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         if cx.phase != Phase::Faults {
@@ -112,15 +119,15 @@ impl Plugin for Backups {
             running.recorded_version = Some(cx.expected.version);
             running.expected_states.push(cx.expected.items());
         }
-        let succeeded = running.advance(&mut cx.cluster, BACKUP_CLIENT);
-        // Simulate the write pause that a round may request by stopping the background load.
-        let is_paused = succeeded.is_none() && cx.cluster.now() < running.paused_until;
+        let status = running.advance(&mut cx.cluster, BACKUP_CLIENT);
+        // A round may request a pause in writes. Simulate that by stopping the background load.
+        let is_paused = status == BackupStatus::Running && cx.cluster.now() < running.paused_until;
         cx.cluster
             .act(Event::Load(if is_paused { 0 } else { cx.load_rate }))?;
-        match succeeded {
-            None => self.running = Some(running),
-            Some(false) => cx.count("backups.abandoned", 1),
-            Some(true) => Backups::complete(cx, running)?,
+        match status {
+            BackupStatus::Running => self.running = Some(running),
+            BackupStatus::Abandoned => cx.count("backups.abandoned", 1),
+            BackupStatus::Succeeded => Backups::complete(cx, running)?,
         }
         Ok(())
     }
@@ -170,11 +177,8 @@ impl Backups {
         // only in the store of the group that owns them according to the range map.
         let mut stores = running.copies;
         for (group, store) in &mut stores {
-            keep_owned_keys(
-                store,
-                |_| running.rounds.owns_staged_keys(*group),
-                min_revision(&map, *group),
-            );
+            let owns_migrating_keys = running.rounds.owns_staged_keys(*group);
+            keep_owned_keys(store, |_| owns_migrating_keys, min_revision(&map, *group));
         }
         check(&stores, &running.expected_states)?;
         cx.count("backups.completed", 1);
@@ -183,7 +187,8 @@ impl Backups {
             cx.backups.remove(0);
         }
         // The first store is that of `main`, and the ranges follow in map order.
-        let mut backup = Backup::new(BackupHeader::default(), stores.remove(0).1);
+        let (_, main_store) = stores.remove(0);
+        let mut backup = Backup::new(BackupHeader::default(), main_store);
         for (range, (_, store)) in map.ranges.iter().zip(stores) {
             let saved = SavedRange::new(&map, range, store.revision(), store.keys() as u64);
             backup.header.ranges.push(saved);
@@ -197,15 +202,14 @@ impl Backups {
 }
 
 impl BackupInProgress {
-    /// Advances the reads. Returns `None` while the backup is in progress, and then whether it
-    /// succeeded.
-    fn advance(&mut self, cluster: &mut Cluster, client: u64) -> Option<bool> {
+    /// Advances the reads of the current round, and starts the next round once all have completed.
+    fn advance(&mut self, cluster: &mut Cluster, client: u64) -> BackupStatus {
         let now = cluster.now();
         if self.step == RoundStep::TimedOut || now > self.deadline {
-            return Some(false);
+            return BackupStatus::Abandoned;
         }
         if now < self.next_round_at {
-            return None;
+            return BackupStatus::Running;
         }
         // A round may start a write pause. Clear the flag, so that it starts only once.
         if let RoundStep::Round { pauses_writes, .. } = &mut self.step
@@ -218,7 +222,7 @@ impl BackupInProgress {
             read.advance(cluster, self.node, client);
         }
         if self.reads.iter().any(|read| read.copy.is_none()) {
-            return None;
+            return BackupStatus::Running;
         }
         // Every group has responded, so this round is complete.
         let copies = self.reads.drain(..);
@@ -230,7 +234,10 @@ impl BackupInProgress {
         if self.step == RoundStep::Confirm {
             let read_index = cluster.group(MAIN).read_at(client);
             let current_map = cluster.map_at(read_index);
-            return Some(self.rounds.is_valid_for(current_map));
+            return match self.rounds.is_valid_for(current_map) {
+                true => BackupStatus::Succeeded,
+                false => BackupStatus::Abandoned,
+            };
         }
         let revisions = copies.iter().map(|(_, store)| store.revision()).collect();
         let next = self.rounds.after_round(Time(now), revisions);
@@ -246,6 +253,7 @@ impl BackupInProgress {
             groups.extend(self.map.ranges.iter().map(|range| range.group));
             self.next_round_at = now + pause.0;
         } else {
+            // The stores have been copied, or the backup has timed out. Let writes resume.
             self.paused_until = 0;
         }
         let read = |group| Read {

@@ -273,7 +273,7 @@ impl Platform for Hosts {
 
     fn before_sync(&mut self, world: &mut World, machine: u64) -> bool {
         if let Some(host) = self.host_at(machine) {
-            host.record_log_level(world);
+            host.update_required_feature_level(world);
         }
         true
     }
@@ -289,7 +289,7 @@ impl Platform for Hosts {
         if let Some(host) = self.host_at(machine) {
             // The node's unsynced entries may survive the crash, so record the protocol version
             // that is needed to read them.
-            host.record_log_level(world);
+            host.update_required_feature_level(world);
             if matches!(host.process, Process::Running(_)) {
                 host.process = Process::Down;
             }
@@ -327,8 +327,8 @@ impl Platform for Hosts {
         true
     }
 
-    fn reply(&mut self, world: &mut World, machine: u64, number: u64, reply: &Reply) {
-        self.on_reply(world, machine, number, reply);
+    fn reply(&mut self, world: &mut World, machine: u64, request_id: u64, reply: &Reply) {
+        self.on_reply(world, machine, request_id, reply);
     }
 
     fn act(&mut self, world: &mut World, machine: u64, action: HostAction) -> bool {

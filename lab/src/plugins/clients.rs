@@ -37,7 +37,7 @@ pub struct Observation {
     pub store: Store,
     /// The group's store before the entry, if the event applies an entry that no other replica has
     /// applied yet.
-    pub previous: Option<Store>,
+    pub store_before_first_apply: Option<Store>,
 }
 
 /// The pending calls of all workloads, and the events that the replicas reported in this tick.
@@ -49,10 +49,11 @@ pub struct Clients {
     /// ID of the call's handler.
     pub lock_steps: BTreeMap<u64, LockStep>,
     /// The most advanced store of each group.
-    pub stores: BTreeMap<u32, Store>,
+    pub newest_stores: BTreeMap<u32, Store>,
     responses: BTreeMap<u64, Response>,
     pending: BTreeMap<u64, Pending>,
-    /// Calls that have not reached their node yet, by arrival time and ID.
+    /// Calls that have not reached their node yet, by arrival time and call ID. Each is stored with
+    /// the ID of its target replica.
     delayed: BTreeMap<(u64, u64), (u64, Call)>,
     issued_ids: u64,
 }
@@ -75,12 +76,14 @@ impl Clients {
         self.responses.remove(&call)
     }
 
-    /// The entries that were applied for the first time in this tick.
+    /// The entries of this tick that a replica has applied before any other replica of its group.
     pub fn applied(&self) -> impl Iterator<Item = (&Observation, &[u8], &CommandResult)> {
         self.observations
             .iter()
             .filter_map(|observation| match &observation.event {
-                NodeEvent::Applied(entry, result) if observation.previous.is_some() => {
+                NodeEvent::Applied(entry, result)
+                    if observation.store_before_first_apply.is_some() =>
+                {
                     Some((observation, &**entry, result))
                 }
                 _ => None,
@@ -89,16 +92,16 @@ impl Clients {
 
     /// Records a replica event, and tracks the group's most advanced store.
     fn observe(&mut self, (group, replica): Target, event: NodeEvent, store: Store) {
-        let newest = self.stores.entry(group).or_default();
+        let newest = self.newest_stores.entry(group).or_default();
         let is_first =
             matches!(event, NodeEvent::Applied(..)) && store.applied() > newest.applied();
-        let previous = is_first.then(|| std::mem::replace(newest, store.clone()));
+        let store_before_first_apply = is_first.then(|| std::mem::replace(newest, store.clone()));
         self.observations.push(Observation {
             group,
             replica,
             event,
             store,
-            previous,
+            store_before_first_apply,
         });
     }
 }
@@ -215,7 +218,7 @@ impl Context {
         clients.observations.clear();
         clients.lock_steps.clear();
         clients
-            .stores
+            .newest_stores
             .retain(|group, _| !self.recovered.contains(group));
         // A call that has timed out has an unknown outcome.
         let expired = clients

@@ -47,7 +47,7 @@ impl Plugin for Regrants {
     fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let now = cx.cluster.now();
         // Once the grant is acknowledged, schedule the next one for just before its expiry.
-        if let Some((write, store)) = self.call.and_then(|call| applied(cx, call))
+        if let Some((write, store)) = self.call.and_then(|call| take_applied_write(cx, call))
             && matches!(write.result, CommandResult::LeaseGranted { .. })
         {
             cx.count("leases.regranted", 1);
@@ -68,8 +68,8 @@ impl Plugin for Regrants {
             .into());
         }
         if cx.phase == Phase::Faults && now >= self.next_regrant_at {
-            send(cx, revocation(REGRANTED_LEASE));
-            self.call = send(cx, grant(REGRANTED_LEASE));
+            send_to_leader(cx, revocation(REGRANTED_LEASE));
+            self.call = send_to_leader(cx, grant(REGRANTED_LEASE));
             self.sent_at = now;
             self.next_regrant_at = now + TTL;
             self.granted_index = None;
@@ -81,37 +81,51 @@ impl Plugin for Regrants {
 /// Keeps revoking a lease in an unknown session. The store rejects that, and the lease must still expire.
 #[derive(Default)]
 pub struct RejectedRevocations {
-    /// Recent calls, with the times at which they were sent.
-    calls: VecDeque<(u64, u64)>,
-    /// The latest term in which a rejected revocation found the lease, and the time of the first
-    /// such revocation in that term.
-    first_seen: Option<(u64, u64)>,
+    recent_calls: VecDeque<SentCall>,
+    /// The first rejected revocation of the latest term that has had one.
+    first_rejection: Option<Rejection>,
     /// Revocations that were sent after the lease's deadline, and applied before its expiry.
     late_revocations: u64,
+}
+
+struct SentCall {
+    id: u64,
+    sent_at: u64,
+}
+
+/// A rejected revocation, which shows that the lease existed at that time.
+#[derive(Clone, Copy)]
+struct Rejection {
+    term: u64,
+    seen_at: u64,
 }
 
 impl Plugin for RejectedRevocations {
     fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let now = cx.cluster.now();
-        self.calls.retain(|(_, sent_at)| now < sent_at + TTL / 3);
-        for (call, sent_at) in &self.calls {
+        self.recent_calls
+            .retain(|call| now < call.sent_at + TTL / 3);
+        for call in &self.recent_calls {
             // Look for a revocation that was applied, and left the lease in place.
-            let Some((write, _)) =
-                applied(cx, *call).filter(|(_, store)| store.lease(CONTESTED_LEASE).is_some())
+            let Some((write, _)) = take_applied_write(cx, call.id)
+                .filter(|(_, store)| store.lease(CONTESTED_LEASE).is_some())
             else {
                 continue;
             };
             cx.count("leases.revocations_rejected", 1);
-            // The lease is due to expire within a TTL of when it was first seen. Count the revocations
-            // that were sent well after that and still found it. A new leader may restart the TTL, so
-            // the count starts over in each term.
-            match self.first_seen {
-                Some((term, first_seen_at)) if term == write.term => {
-                    let overdue_at = first_seen_at + TTL * 5 / 4;
-                    self.late_revocations += u64::from(*sent_at > overdue_at)
+            // The lease is due to expire within a TTL of the first rejection. Count the revocations
+            // that were sent well after that and still found it. A new leader may restart the TTL,
+            // so the count starts over in each term.
+            match self.first_rejection {
+                Some(first) if first.term == write.term => {
+                    let overdue_at = first.seen_at + TTL * 5 / 4;
+                    self.late_revocations += u64::from(call.sent_at > overdue_at)
                 }
                 _ => {
-                    self.first_seen = Some((write.term, now));
+                    self.first_rejection = Some(Rejection {
+                        term: write.term,
+                        seen_at: now,
+                    });
                     self.late_revocations = 0;
                 }
             }
@@ -133,10 +147,11 @@ impl Plugin for RejectedRevocations {
                 session: UNKNOWN_SESSION,
                 sequence: now,
             });
-            self.calls.extend(send(cx, request).map(|call| (call, now)));
+            let call = send_to_leader(cx, request).map(|id| SentCall { id, sent_at: now });
+            self.recent_calls.extend(call);
         } else {
             *self = RejectedRevocations::default();
-            send(cx, grant(CONTESTED_LEASE));
+            send_to_leader(cx, grant(CONTESTED_LEASE));
         }
         Ok(())
     }
@@ -163,12 +178,12 @@ fn leader_store(cx: &Context) -> Option<&Store> {
 }
 
 /// Sends a write to the leader of `main`, and returns its call ID.
-fn send(cx: &mut Context, request: raftwerk_kv::Request) -> Option<u64> {
+fn send_to_leader(cx: &mut Context, request: raftwerk_kv::Request) -> Option<u64> {
     cx.send_direct(cx.leader(MAIN)?, write(request))
 }
 
 /// Takes a call's response if it is an applied write.
-fn applied(cx: &mut Context, call: u64) -> Option<(AppliedWrite, Store)> {
+fn take_applied_write(cx: &mut Context, call: u64) -> Option<(AppliedWrite, Store)> {
     match cx.clients.response(call)? {
         Response::Written(write, store) => Some((write, store)),
         _ => None,

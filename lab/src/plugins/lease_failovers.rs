@@ -101,7 +101,7 @@ fn start_ttl(cx: &mut Context, lease: i64, request: &Request) -> Result<(), Chec
     })?;
     cx.expected
         .leases
-        .record_renewal(lease, sent_at, Incarnation::of(&cx.cluster, MAIN, None))
+        .record_renewal(lease, sent_at, Incarnation::local(&cx.cluster, MAIN))
 }
 
 /// Renews a lease while the leader is transferring its leadership. The leader has just logged the
@@ -217,7 +217,7 @@ fn transfer_leadership(cx: &mut Context, restarts: bool) -> Result<(), CheckErro
     }
     sleep(cx, PAUSE)?;
     // Wait until the next leader has caught up with the most advanced replica.
-    let applied = cx.clients.stores[&MAIN].applied();
+    let applied = cx.clients.newest_stores[&MAIN].applied();
     run_until(cx, |cx| {
         cx.cluster
             .group(MAIN)

@@ -434,7 +434,7 @@ impl Client {
         cx.count("leases.not_found", 1);
         match cx
             .clients
-            .stores
+            .newest_stores
             .get(&self.home_group)
             .and_then(|store| store.lease(self.lease))
         {

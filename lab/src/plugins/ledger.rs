@@ -8,7 +8,7 @@ mod leases;
 
 pub use leases::Incarnation;
 
-use crate::plugins::LATEST;
+use crate::plugins::LAST_MIGRATION_OR_IMPORT;
 use crate::runner::{CheckError, Context, Plugin};
 use leases::ExpectedLeases;
 use raftwerk_kv::{KeyValue, Keys, Payload, Range, Store, StoreError};
@@ -38,8 +38,8 @@ struct KeyHistory {
 #[derive(Default)]
 pub struct ExpectedState {
     keys: BTreeMap<Payload, KeyHistory>,
-    /// The number of changes that have been processed, by group.
-    processed: Vec<usize>,
+    /// For each group ID, how many of the group's committed key changes have been checked.
+    processed_changes: Vec<usize>,
     pub leases: ExpectedLeases,
     /// The map at the previous tick.
     previous_map: RangeMap,
@@ -79,22 +79,20 @@ impl ExpectedState {
     /// A key can be written in one group, migrate, and be written in another, all within one tick.
     /// So the changes of all groups are processed in the order of their revisions.
     pub fn update(&mut self, cluster: &Cluster) -> Result<(), CheckError> {
-        self.processed.resize(cluster.groups().len(), 0);
+        self.processed_changes.resize(cluster.groups().len(), 0);
         let views = Vec::from_iter(cluster.groups().map(|group| cluster.group(group)));
         // Repeatedly take the unprocessed change with the lowest revision in any group.
         while let Some((group, change)) = cluster
             .groups()
             .filter_map(|group| {
-                Some((
-                    group,
-                    views[group as usize].model_change(self.processed[group as usize])?,
-                ))
+                let next = self.processed_changes[group as usize];
+                Some((group, views[group as usize].model_change(next)?))
             })
             // A migration removes a key from one group and adds it to another, possibly at the same
             // revision. The addition has no `before`, and so sorts second.
             .min_by_key(|(_, change)| (change.revision, change.before.is_none()))
         {
-            self.processed[group as usize] += 1;
+            self.processed_changes[group as usize] += 1;
             self.add(cluster, group, change)?;
         }
         let map = cluster.map();
@@ -149,6 +147,7 @@ impl ExpectedState {
     /// them.
     pub fn recover(&mut self, cluster: &Cluster, group: u32, items: Vec<KeyValue>) {
         for (key, history) in &mut self.keys {
+            // A key in transit has no owner, so the range map decides.
             if history.owner.unwrap_or(cluster.map().group_of(key)) == group {
                 history.item = None;
                 history.owner = None;
@@ -158,8 +157,9 @@ impl ExpectedState {
             let history = self.keys.entry(item.key.clone()).or_default();
             history.item = Some(item);
         }
-        self.processed.resize(cluster.groups().len(), 0);
-        self.processed[group as usize] = 0;
+        // The new group's list of changes starts from the beginning.
+        self.processed_changes.resize(cluster.groups().len(), 0);
+        self.processed_changes[group as usize] = 0;
         self.leases.on_recovery();
         self.version += 1;
     }
@@ -193,29 +193,31 @@ impl ExpectedState {
         } else {
             history.revision + 1
         };
-        // Find the first violated rule. An empty string means that there is none.
+        // Find the first violated rule, if any.
         let problem = if history.owner.is_some_and(|owner| owner != group) {
-            "is in two groups"
+            Some("is in two groups")
         } else if history.item.as_ref() != expected_item {
-            "has lost its last write"
+            Some("has lost its last write")
         } else if revision < min_revision {
-            "has a revision that falls"
+            Some("has a revision that falls")
         } else if is_migrated {
             if !arrives && after.is_some() {
-                "is changed by a migration"
+                Some("is changed by a migration")
             } else if serves_old_revision(cluster, group, &change, &item.key) {
-                "can be read as it was before its migration"
+                Some("can be read as it was before its migration")
             } else {
-                ""
+                None
             }
         } else if !was_routed_here {
-            "is hidden by the group that has it"
+            // The key was written in a group to which the range map sends no reads for it.
+            Some("is hidden by the group that has it")
         } else if after.is_some() && !history.values.insert(item.value.clone()) {
-            "gets one write twice"
+            // Every write has a unique value, and this value was seen before.
+            Some("gets one write twice")
         } else {
-            ""
+            None
         };
-        if !problem.is_empty() {
+        if let Some(problem) = problem {
             let key = String::from_utf8_lossy(&item.key);
             let known = &history.item;
             let owner = history.owner;
@@ -255,7 +257,9 @@ impl ExpectedState {
         is_stray(key)
             || cluster.map().group_of(key) == group
             || (self.previous_map.group_of(key) == group
-                && cluster.store_at(group, LATEST).is_some_and(rejects_key))
+                && cluster
+                    .store_at(group, LAST_MIGRATION_OR_IMPORT)
+                    .is_some_and(rejects_key))
     }
 
     /// Between migrations, each key must be in the group that the map routes it to.
@@ -284,7 +288,7 @@ impl ExpectedState {
 /// Whether a range has got a new, empty Raft group after losing its quorum, and the recovery has
 /// not imported its keys yet.
 pub(super) fn awaits_keys(cluster: &Cluster, range: &KeyRange) -> bool {
-    let store = cluster.store_at(range.group, LATEST);
+    let store = cluster.store_at(range.group, LAST_MIGRATION_OR_IMPORT);
     // An empty store is at revision 1.
     range.recoveries > 0 && store.is_none_or(|store| store.revision() == 1)
 }

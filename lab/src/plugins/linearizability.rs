@@ -16,9 +16,16 @@ use std::rc::Rc;
 pub struct Linearizability {
     /// One recorder per group incarnation, which is a group ID and its number of recoveries.
     recorders: Rc<RefCell<BTreeMap<(u32, u64), Recorder>>>,
-    /// For each incarnation that a recovery created, the start of that tick and the range map.
-    recoveries: BTreeMap<(u32, u64), (u64, RangeMap)>,
+    /// The recovery that created each later incarnation.
+    recoveries: BTreeMap<(u32, u64), Recovery>,
     limit: Limit,
+}
+
+/// The replacement of a range's Raft group after it has lost its quorum.
+struct Recovery {
+    /// The start of the tick in which it happened.
+    time: u64,
+    map: RangeMap,
 }
 
 impl Plugin for Linearizability {
@@ -37,10 +44,14 @@ impl Plugin for Linearizability {
     fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         // An incarnation is a group ID and the number of times that a recovery has replaced the
         // group. Remember when each replacement happened, and the range map at that time.
-        let groups = cx.cluster.incarnations().map(|group| group.incarnation());
-        for group in groups.filter(|(_, recoveries)| *recoveries > 0) {
-            let recovery = || (cx.cluster.now() - TICK, cx.cluster.map().clone());
-            self.recoveries.entry(group).or_insert_with(recovery);
+        let incarnations = cx.cluster.incarnations().map(|group| group.incarnation());
+        for incarnation in incarnations.filter(|(_, recovery_count)| *recovery_count > 0) {
+            self.recoveries
+                .entry(incarnation)
+                .or_insert_with(|| Recovery {
+                    time: cx.cluster.now() - TICK,
+                    map: cx.cluster.map().clone(),
+                });
         }
         Ok(())
     }
@@ -54,7 +65,7 @@ impl Plugin for Linearizability {
         }
         // Recovering a range that has lost its quorum may discard acknowledged writes. So for the
         // keys of such a range, keep only the history before the recovery.
-        for ((group, _), (time, map)) in &self.recoveries {
+        for ((group, _), Recovery { time, map }) in &self.recoveries {
             history.retain_mut(|operation| {
                 map.group_of(&operation.key) != *group || keep_until(operation, *time)
             });

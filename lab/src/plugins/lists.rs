@@ -34,7 +34,7 @@ impl Lists {
         Some(List {
             group,
             keys: Keys::prefix(prefix),
-            min_revision: cx.clients.stores.get(&group)?.revision(),
+            min_revision: cx.clients.newest_stores.get(&group)?.revision(),
             call: cx.send(cx.any_replica(group, &mut self.rng)?, local_read())?,
         })
     }

@@ -18,13 +18,20 @@ pub struct Locks {
     /// The lock's name. Empty until the cluster has a key prefix to put it under.
     name: Vec<u8>,
     /// The groups that may have had the lock's keys in the previous tick.
-    groups: Vec<u32>,
+    previous_groups: Vec<u32>,
     clients: [Client; 3],
     /// The calls in progress, including those whose client has disconnected.
     handlers: Vec<Handler>,
-    /// The last holder's fencing token and lease.
-    last_grant: (u64, i64),
+    last_grant: Grant,
     rng: Stream,
+}
+
+/// One acquisition of the lock.
+#[derive(Clone, Copy, Default, PartialEq)]
+struct Grant {
+    /// The fencing token: the revision at which the holder's key was created.
+    token: u64,
+    lease: i64,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -41,11 +48,11 @@ struct Client {
 enum State {
     #[default]
     NoLease,
-    Granting {
+    AwaitingLease {
         call: u64,
         sent_at: u64,
     },
-    Locking,
+    WantsLock,
     Holding,
     Unlocking,
 }
@@ -83,10 +90,10 @@ impl Locks {
     pub fn new(streams: &mut Streams) -> Locks {
         Locks {
             name: Vec::new(),
-            groups: Vec::new(),
+            previous_groups: Vec::new(),
             clients: Default::default(),
             handlers: Vec::new(),
-            last_grant: (0, 0),
+            last_grant: Grant::default(),
             rng: streams.claim(Source::Locks),
         }
     }
@@ -98,17 +105,14 @@ impl Locks {
         let map = cx.cluster.map();
         let owner = map.group_of(&self.name);
         // During a migration, the lock's keys may be in the source or the target group.
-        let groups = match map
-            .migration
-            .as_ref()
-            .map(|migration| [migration.source, migration.target])
-        {
+        let migration = map.migration.as_ref();
+        let current = match migration.map(|migration| [migration.source, migration.target]) {
             Some(pair) if pair.contains(&owner) => pair.to_vec(),
             _ => vec![owner],
         };
-        let mut groups_to_check = self.groups.iter().chain(&groups);
+        let mut groups_to_check = self.previous_groups.iter().chain(&current);
         let is_recovered = groups_to_check.any(|group| cx.recovered.contains(group));
-        self.groups = groups;
+        self.previous_groups = current;
         for index in 0..self.clients.len() {
             if is_recovered || cx.recovered.contains(&self.clients[index].lease_group) {
                 self.clients[index] = Client::default();
@@ -148,8 +152,7 @@ impl Locks {
             lease_group,
             next_call_at,
         } = self.clients[index];
-        // A client without a lease first waits for its grant.
-        if let State::Granting { call, sent_at } = state {
+        if let State::AwaitingLease { call, sent_at } = state {
             self.clients[index].state = match cx.clients.response(call) {
                 Some(Response::Written(write, _))
                     if matches!(write.result, CommandResult::LeaseGranted { .. }) =>
@@ -157,9 +160,9 @@ impl Locks {
                     cx.expected.leases.record_renewal(
                         lease,
                         sent_at,
-                        Incarnation::of(&cx.cluster, lease_group, None),
+                        Incarnation::local(&cx.cluster, lease_group),
                     )?;
-                    State::Locking
+                    State::WantsLock
                 }
                 Some(_) => State::NoLease,
                 None => state,
@@ -177,8 +180,8 @@ impl Locks {
             self.disconnect(cx, index);
             let group = cx.cluster.map().group_of(&self.name);
             match cx.is_under_load() {
-                true if has_lease => self.call(cx, index, group),
-                true => self.clients[index] = self.grant(cx, group).unwrap_or_default(),
+                true if has_lease => self.start_call(cx, index, group),
+                true => self.clients[index] = self.request_lease(cx, group).unwrap_or_default(),
                 false => {}
             }
         }
@@ -186,7 +189,7 @@ impl Locks {
     }
 
     /// Requests a new lease, and returns the client that waits for it.
-    fn grant(&mut self, cx: &mut Context, lease_group: u32) -> Option<Client> {
+    fn request_lease(&mut self, cx: &mut Context, lease_group: u32) -> Option<Client> {
         let lease = cx.clients.next_id().cast_signed();
         let seconds = [1, 3, 6][self.rng.below(3) as usize];
         let call = cx.send(
@@ -196,7 +199,7 @@ impl Locks {
         cx.expected.leases.register(lease, seconds);
         let sent_at = cx.expected.leases.now;
         Some(Client {
-            state: State::Granting { call, sent_at },
+            state: State::AwaitingLease { call, sent_at },
             lease,
             lease_group,
             next_call_at: 0,
@@ -204,7 +207,7 @@ impl Locks {
     }
 
     /// Starts a lock or unlock call at a random replica.
-    fn call(&mut self, cx: &mut Context, index: usize, group: u32) {
+    fn start_call(&mut self, cx: &mut Context, index: usize, group: u32) {
         let client = &mut self.clients[index];
         let rng = &mut self.rng;
         let Some(target) = cx.any_replica(group, rng) else {
@@ -214,9 +217,10 @@ impl Locks {
         let value = b"";
         let owns_lease = false;
         let waiter = Waiter::new(&self.name, client.lease, value, owns_lease);
-        // A client that holds the lock, or whose unlock has not completed, sends an unlock two
-        // times out of three. Otherwise it calls lock again, which a holder may do too.
-        if client.state != State::Locking && rng.below(3) > 0 {
+        // A client that may hold the lock sends an unlock two times out of three. Otherwise it
+        // calls lock again, which a holder may do too.
+        let may_hold_lock = client.state != State::WantsLock;
+        if may_hold_lock && rng.below(3) > 0 {
             client.state = State::Unlocking;
             client.next_call_at = now + rng.within(50_000, 300_000);
             let job = Job::Unlock(KeyUpdate::unlock(waiter.key()));
@@ -225,7 +229,7 @@ impl Locks {
                 .push(Handler::new(cx, rng, index, target, job));
         }
         if client.state == State::Unlocking {
-            client.state = State::Locking;
+            client.state = State::WantsLock;
         }
         let mut handler = Handler::new(cx, rng, index, target, Job::Lock(Some(waiter)));
         if rng.below(3) == 0 {
@@ -269,8 +273,11 @@ impl Locks {
                 // At the revision of the grant, this client must have been first in the queue.
                 let queue = items_at(&cx.cluster, group, &queue_head(&self.name).keys, revision);
                 check_first(queue.iter(), client.lease)?;
-                let (last_token, _last_lease) = self.last_grant;
-                let grant = (token, client.lease);
+                let last_token = self.last_grant.token;
+                let grant = Grant {
+                    token,
+                    lease: client.lease,
+                };
                 // Fencing tokens must increase, with two exceptions. A holder that locks again gets
                 // the same grant. And the response to a holder whose lease has ended may arrive
                 // after the response to the next holder.
@@ -288,9 +295,11 @@ impl Locks {
                     (group != client.lease_group).into(),
                 );
                 client.state = State::Holding;
-                client.next_call_at += self.rng.below(400_000);
+                let hold_time = self.rng.below(400_000);
+                client.next_call_at += hold_time;
             }
-            Outcome::Unlocked => client.state = State::Locking,
+            Outcome::Unlocked => client.state = State::WantsLock,
+            // A holder stays in `Holding`, so that its lock is checked until its lease has ended.
             Outcome::NoLease if client.state != State::Holding => client.state = State::NoLease,
             Outcome::NoLease | Outcome::Failed => {}
         }

@@ -101,9 +101,9 @@ impl Picker<'_> {
             .position(|end| map.ranges.iter().any(|range| range.from == *end));
         let ends = next.map_or(later_boundaries, |next| &later_boundaries[..=next]);
         let to = self.one_of(ends)?.to_string();
-        // Split the range that contains `from`. If no range does, the key belongs to the `main`
-        // group. There are two commands that take keys from `main`, so choose between a split and
-        // an addition.
+        // Split the range that contains `from`. That needs no end key, because the new range takes
+        // the rest of the old one. If no range contains `from`, the key belongs to the `main`
+        // group. Both `Split` and `Add` can take keys from `main`, so choose one at random.
         let (name, to) = match map.range_of(from.as_bytes()) {
             Some(range) => (range.name.clone(), None),
             None if self.rng.below(2) == 0 => (MAIN.to_string(), Some(to)),

@@ -45,16 +45,23 @@ struct Read {
 
 /// The purpose of an outstanding call.
 enum Pending {
-    /// Reads this key.
-    Read(Read, String),
-    /// Confirms the settings after a read.
+    /// A read of `key`, whose permissions are checked when the response arrives.
+    Read { read: Read, key: String },
+    /// A read of the cluster settings, which brings the permissions for a served read up to date.
     Settings(Read),
-    /// Grants this lease, for this key.
-    Grant(i64, String),
-    /// Attaches a key to this lease, in this group.
-    Attach(u32, i64),
-    /// Bob renews this lease after it got a key, in this epoch.
-    Renewal(i64, usize),
+    /// The grant of a lease, to which `key` is attached next.
+    Grant { lease: i64, key: String },
+    /// The write that attaches a key to a lease.
+    Attach { group: u32, lease: i64 },
+    /// A renewal by Bob, a user without permissions, sent after `epoch` permission changes.
+    Renewal { lease: i64, epoch: usize },
+}
+
+/// A log entry that has told a range that authentication is enabled.
+struct AppliedNotice {
+    group: u32,
+    index: u64,
+    entry: Vec<u8>,
 }
 
 pub struct Permissions {
@@ -70,8 +77,7 @@ pub struct Permissions {
     unnotified: Vec<u32>,
     /// The encoded log entry of the current notice. `None` while authentication is disabled.
     notice: Option<Vec<u8>>,
-    /// The group, log index and encoded entry of each notice that a range has applied.
-    notices: Vec<(u32, u64, Vec<u8>)>,
+    applied_notices: Vec<AppliedNotice>,
     /// The last store of `main` with authentication disabled.
     last_main_without_auth: Option<Store>,
     shared_leases: SharedLeases,
@@ -93,19 +99,19 @@ impl Plugin for Permissions {
                 (None, pending) => {
                     self.pending.insert(call, pending);
                 }
-                (Some(Response::Read(store)), Pending::Read(read, key)) => {
+                (Some(Response::Read(store)), Pending::Read { read, key }) => {
                     self.authorize_read(cx, read, &key, &store)?;
                 }
                 (Some(Response::Read(main)), Pending::Settings(read)) => {
                     self.check_read(cx, read, &main)?;
                 }
-                (Some(Response::Written(..)), Pending::Grant(lease, key)) => {
+                (Some(Response::Written(..)), Pending::Grant { lease, key }) => {
                     self.attach(cx, lease, &key);
                 }
-                (Some(Response::Written(..)), Pending::Attach(group, lease)) => {
+                (Some(Response::Written(..)), Pending::Attach { group, lease }) => {
                     self.renew(cx, group, lease);
                 }
-                (Some(Response::Read(store)), Pending::Renewal(lease, epoch)) => {
+                (Some(Response::Read(store)), Pending::Renewal { lease, epoch }) => {
                     // Bob's renewal has succeeded. That is a violation if the lease has a key,
                     // unless the permissions have changed since he sent it.
                     if epoch == self.history.epoch() && store.keys_of_lease(lease).count() > 0 {
@@ -114,7 +120,7 @@ impl Plugin for Permissions {
                         );
                     }
                 }
-                (Some(Response::NotExecuted), Pending::Renewal(..)) => {
+                (Some(Response::NotExecuted), Pending::Renewal { .. }) => {
                     cx.count("permissions.renewals_rejected", 1);
                 }
                 (Some(_), _) => {}
@@ -136,7 +142,7 @@ impl Permissions {
             acknowledged_epoch: 0,
             unnotified: Vec::new(),
             notice: None,
-            notices: Vec::new(),
+            applied_notices: Vec::new(),
             last_main_without_auth: None,
             shared_leases: SharedLeases::default(),
             rng: streams.claim(Source::Permissions),
@@ -216,7 +222,7 @@ impl Permissions {
             let lease = cx.clients.next_id().cast_signed();
             let seconds = 1;
             let grant = write(Command::GrantLease { lease, seconds });
-            (cx.send(target, grant)?, Pending::Grant(lease, key))
+            (cx.send(target, grant)?, Pending::Grant { lease, key })
         } else {
             let (_, replica) = target;
             let range = cx.cluster.map().group(group);
@@ -229,7 +235,7 @@ impl Permissions {
             };
             (
                 cx.send(target, read_by(read.path))?,
-                Pending::Read(read, key),
+                Pending::Read { read, key },
             )
         };
         self.pending.insert(call, pending);
@@ -242,7 +248,7 @@ impl Permissions {
         let put = leased_put(key, format!("{} {lease}", self.acknowledged_epoch), lease);
         self.planned_revocations.push((group, lease));
         let call = cx.send(cx.any_replica(group, &mut self.rng)?, write(put))?;
-        self.pending.insert(call, Pending::Attach(group, lease));
+        self.pending.insert(call, Pending::Attach { group, lease });
         Some(())
     }
 
@@ -260,7 +266,10 @@ impl Permissions {
             subject: ReadSubject::Renewal(lease),
         };
         let call = self.send_as_bob(cx, group, lease, renewal)?;
-        let pending = Pending::Renewal(lease, self.history.epoch());
+        let pending = Pending::Renewal {
+            lease,
+            epoch: self.history.epoch(),
+        };
         self.pending.insert(call, pending);
         Some(())
     }
@@ -288,19 +297,21 @@ impl Permissions {
         cx.send_call(pick(&mut self.rng, &leaders)?.0, call, TIMEOUT)
     }
 
-    /// What a node knows about whether authentication is enabled. The node has two sources: the
-    /// settings in `main`, its replica of the group that stores them, and the notices that `range`,
-    /// its replica of `group`, has applied. A notice is a log entry that says "authentication is
-    /// enabled".
+    /// What a node knows about whether authentication is enabled.
+    ///
+    /// `main` is the node's store of the group that holds the settings, and `range` is its store of
+    /// `group`. The node learns from the settings, and from the notices in the range's log. A
+    /// notice is an entry that says "authentication is enabled".
     fn known_settings(&self, main: &Store, group: u32, range: &Store) -> KnownSettings {
         let settings = Settings::of(main);
-        let notices = self.notices.iter();
-        let applied_notices =
-            notices.filter(|(notified, index, _)| *notified == group && *index <= range.applied());
+        let applied_notices = self
+            .applied_notices
+            .iter()
+            .filter(|notice| notice.group == group && notice.index <= range.applied());
         // Both sources name settings revisions at which authentication was enabled.
         let enabled_in_main = settings.access.enabled.then_some(settings.revision);
         let enabled_revisions = applied_notices
-            .filter_map(|(.., entry)| enabling_revision(entry))
+            .filter_map(|notice| enabling_revision(&notice.entry))
             .chain(enabled_in_main);
         KnownSettings {
             applied: settings.revision,
@@ -409,9 +420,11 @@ impl Permissions {
                 if self.notice.as_deref() == Some(entry) {
                     self.unnotified.retain(|group| *group != observation.group);
                 }
-                let index = observation.store.applied();
-                self.notices
-                    .push((observation.group, index, entry.to_vec()));
+                self.applied_notices.push(AppliedNotice {
+                    group: observation.group,
+                    index: observation.store.applied(),
+                    entry: entry.to_vec(),
+                });
             }
             // Skip `main` while authentication is disabled, because any revocation is then allowed.
             if observation.group == MAIN && self.bob().is_none() {
@@ -422,7 +435,7 @@ impl Permissions {
             // they also name `MARKER_LEASE`, and must only succeed for a lease without keys.
             if let [lease, MARKER_LEASE] = raftwerk_kv::Request::revoked_leases(entry)[..]
                 && let (CommandResult::LeasesRevoked { count, .. }, Some(before)) =
-                    (result, &observation.previous)
+                    (result, &observation.store_before_first_apply)
             {
                 if let Some(key) = before.keys_of_lease(lease).next() {
                     let key = String::from_utf8_lossy(key);

@@ -31,12 +31,12 @@ pub struct Recoveries {
 #[derive(Default)]
 struct RangeState {
     /// The keys and leases that the last `range recover` command planned to import.
-    content: Option<PlannedStore>,
-    /// The backup file that this plan was made from.
+    planned: Option<PlannedStore>,
+    /// The backup, or the download of a surviving replica, that this plan was made from.
     file: Option<Backup>,
     /// The coverage counter to increment when the recovery completes. It names the source of the
     /// data.
-    counter: &'static str,
+    completion_counter: &'static str,
     /// The keys that the lost group rejected because they had migrated away.
     migrated_keys: Vec<&'static str>,
     /// How often the range's Raft group has been replaced.
@@ -83,8 +83,8 @@ impl Recoveries {
         }
     }
 
-    /// Starts a recovery if the range needs one. The data comes from survivors, a backup or
-    /// nowhere, but a rerun uses the same file.
+    /// Starts a recovery if the range needs one. The range is restored from a surviving replica or
+    /// a backup, or starts empty.
     fn maybe_start(&mut self, cx: &Context, range: &KeyRange) {
         let view = cx.cluster.view();
         let rng = &mut self.rng;
@@ -94,7 +94,7 @@ impl Recoveries {
         }
         // If the range already has a new, empty group, an earlier `range recover` command was
         // interrupted before it imported the keys. Run it again with the same data.
-        let data = if state.awaits_keys {
+        let source = if state.awaits_keys {
             state
                 .file
                 .clone()
@@ -111,7 +111,12 @@ impl Recoveries {
                 _ => RecoverySource::Empty,
             }
         };
-        *task = Some(driver::start(view.clone(), range.clone(), data, rng.bits()));
+        *task = Some(driver::start(
+            view.clone(),
+            range.clone(),
+            source,
+            rng.bits(),
+        ));
     }
 }
 
@@ -137,9 +142,9 @@ impl RangeState {
             self.awaits_keys = true;
             // Expect the planned keys, unless the range's bounds or its incoming migration have
             // changed since the planning.
-            let content = self.content.as_ref().filter(|content| content.fits(map));
-            let items = content
-                .map(|content| content.items.clone())
+            let planned = self.planned.as_ref().filter(|planned| planned.fits(map));
+            let items = planned
+                .map(|planned| planned.items.clone())
                 .unwrap_or_default();
             cx.expected.recover(cluster, group, items);
             cx.recovered.push(group);
@@ -153,11 +158,11 @@ impl RangeState {
             checks::check_revision(cluster, group)?;
             checks::check_rejects_migrated_keys(cluster, group, &self.migrated_keys)?;
             let keys = self
-                .content
+                .planned
                 .as_ref()
-                .map_or(0, |content| content.items.len());
+                .map_or(0, |planned| planned.items.len());
             cx.count("recoveries.keys_restored", keys as u64);
-            cx.count(self.counter, 1);
+            cx.count(self.completion_counter, 1);
         }
         Ok(())
     }

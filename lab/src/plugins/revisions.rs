@@ -1,7 +1,7 @@
 //! Checks the store revision that clients see for a key, whether or not the key exists.
 
 use super::ledger::awaits_keys;
-use crate::plugins::LATEST;
+use crate::plugins::LAST_MIGRATION_OR_IMPORT;
 use crate::runner::{CheckError, Context, Plugin};
 use raftwerk_kv::Store;
 use raftwerk_node::node::MAIN;
@@ -11,6 +11,8 @@ use std::collections::BTreeMap;
 const UNUSED_KEY: &str = "/";
 /// Lua clients lose precision for revisions at or above this.
 const REVISION_LIMIT: u64 = 10_u64.pow(14);
+/// The revision of an empty store.
+const EMPTY_REVISION: u64 = 1;
 
 /// For each key, its group and the highest revision that the group has served.
 #[derive(Default)]
@@ -26,30 +28,30 @@ impl Plugin for Revisions {
             return Ok(());
         }
         if self.0.is_empty() {
-            // Every key starts in `main`, whose empty store is at revision 1.
-            let initial = (MAIN, 1);
+            let initial = (MAIN, EMPTY_REVISION);
             let keys = cluster.workload_keys().iter();
             self.0.extend(keys.map(|key| (key.to_string(), initial)));
             self.0.insert(UNUSED_KEY.into(), initial);
         }
-        for (key, (owner, highest)) in &mut self.0 {
+        for (key, (owner, highest_served)) in &mut self.0 {
             let group = map.group_of(key.as_bytes());
             // When a key migrates, its new group must not start below a revision already served.
             if *owner != group {
                 *owner = group;
-                let start = cluster.store_at(group, LATEST).map_or(1, Store::revision);
-                if start < *highest {
+                let new_store = cluster.store_at(group, LAST_MIGRATION_OR_IMPORT);
+                let start = new_store.map_or(EMPTY_REVISION, Store::revision);
+                if start < *highest_served {
                     return Err(format!(
-                        "a new owner lowers the revision: {key} moves to group {group} at {start}, after {highest}"
+                        "a new owner lowers the revision: {key} moves to group {group} at {start}, after {highest_served}"
                     ).into());
                 }
             }
             let world = cluster.group(group);
             let store = world.newest_leader().and_then(|leader| world.store(leader));
-            *highest = store.map_or(0, Store::revision).max(*highest);
-            if *highest >= REVISION_LIMIT {
+            *highest_served = store.map_or(0, Store::revision).max(*highest_served);
+            if *highest_served >= REVISION_LIMIT {
                 return Err(format!(
-                    "a revision is too large for Lua clients: {highest} in group {group}"
+                    "a revision is too large for Lua clients: {highest_served} in group {group}"
                 )
                 .into());
             }

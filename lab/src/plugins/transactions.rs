@@ -71,16 +71,20 @@ impl Transactions {
                 lease: self.lease(),
                 seconds: 1,
             },
-            _ => Command::Transaction(Transaction {
-                compares: vec![Compare {
-                    // One seed in five may also compare a very long key, later in the run.
-                    keys: Keys::One(self.compared_key(seed % 5 == 2 && revision >= LONG_KEY_FROM)),
-                    relation: Relation::Equal,
-                    target: Target::Version(0),
-                }],
-                success: self.branch(value),
-                failure: self.branch(value),
-            }),
+            _ => {
+                // One seed in five may also compare a very long key, later in the run.
+                let may_be_long = seed % 5 == 2 && revision >= LONG_KEY_FROM;
+                Command::Transaction(Transaction {
+                    // Version 0 means that the key does not exist.
+                    compares: vec![Compare {
+                        keys: Keys::One(self.compared_key(may_be_long)),
+                        relation: Relation::Equal,
+                        target: Target::Version(0),
+                    }],
+                    success: self.branch(value),
+                    failure: self.branch(value),
+                })
+            }
         }
     }
 

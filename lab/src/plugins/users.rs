@@ -17,7 +17,7 @@ use raftwerk_wire::access::{AccessError, PermissionType};
 
 const USER: &str = "ada";
 const ROLE: &str = "shop";
-/// Stays in `main`. Its value is an index into [`Users::writes`].
+/// Stays in `main`. Its value is an index into [`Users::write_epochs`].
 const KEY: &str = "shared/guarded";
 
 /// The committed permission changes. An epoch is the number of changes so far: the user has
@@ -25,8 +25,13 @@ const KEY: &str = "shared/guarded";
 #[derive(Default)]
 pub struct AccessHistory {
     settings: Settings,
-    /// The settings revision and the store revision of each change.
-    changes: Vec<(u64, u64)>,
+    changes: Vec<ChangeRevisions>,
+}
+
+/// The revisions of the settings and of the key-value store just after a permission change.
+struct ChangeRevisions {
+    settings_revision: u64,
+    store_revision: u64,
 }
 
 impl AccessHistory {
@@ -37,8 +42,10 @@ impl AccessHistory {
         {
             let next = Settings::of(&observation.store);
             if next.access != self.settings.access {
-                self.changes
-                    .push((next.revision, observation.store.revision()));
+                self.changes.push(ChangeRevisions {
+                    settings_revision: next.revision,
+                    store_revision: observation.store.revision(),
+                });
             }
             self.settings = next;
         }
@@ -51,7 +58,7 @@ impl AccessHistory {
         // The epoch of the events: the number of permission changes before their revision.
         let event_epoch = self
             .changes
-            .partition_point(|(_, store_revision)| *store_revision < revision);
+            .partition_point(|change| change.store_revision < revision);
         // Before the first change, authentication is disabled and everything is allowed.
         event_epoch > 0 && !is_granted(event_epoch) && event_epoch == self.epoch_of(store)
     }
@@ -60,8 +67,9 @@ impl AccessHistory {
         &self.settings
     }
 
-    /// The command that starts the next epoch. It fails if the settings are outdated when it is
-    /// applied.
+    /// The command that starts the next epoch: it revokes the user's permission if the user has it,
+    /// and grants it otherwise. It also applies `extra`. The command fails if the settings have
+    /// changed in the meantime.
     pub(super) fn next_change(&self, rng: &mut Stream, extra: Option<Change>) -> Command {
         let mut settings = self.settings.clone();
         let changes = match is_granted(self.epoch()) {
@@ -82,29 +90,36 @@ impl AccessHistory {
     /// The epoch that a store's settings belong to.
     pub(super) fn epoch_of(&self, store: &Store) -> usize {
         self.changes
-            .partition_point(|(revision, _)| *revision <= Settings::revision_in(store))
+            .partition_point(|change| change.settings_revision <= Settings::revision_in(store))
     }
 }
 
 pub struct Users {
     history: AccessHistory,
-    /// For each write, the number of permission changes (the epoch) when it was sent. A write's
-    /// number is its index in this list.
-    writes: Vec<usize>,
-    /// The linearizable reads that bring a node's permissions up to date before it authorizes a
-    /// write, as (call ID, node, number of the write).
-    reads: Vec<(u64, u64, usize)>,
+    /// For each write, the number of permission changes (the epoch) when it was sent. A write's ID
+    /// is its index in this list.
+    write_epochs: Vec<usize>,
+    reads: Vec<SettingsRead>,
     rng: Stream,
+}
+
+/// A linearizable read that brings a node's permissions up to date before it authorizes a write.
+struct SettingsRead {
+    call: u64,
+    node: u64,
+    write_id: usize,
 }
 
 impl Plugin for Users {
     fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         self.check_applied(cx)?;
-        for (call, node, number) in std::mem::take(&mut self.reads) {
-            match cx.clients.response(call) {
-                Some(Response::Read(store)) => self.write_after_read(cx, node, number, &store)?,
+        for read in std::mem::take(&mut self.reads) {
+            match cx.clients.response(read.call) {
+                Some(Response::Read(store)) => {
+                    self.write_after_read(cx, read.node, read.write_id, &store)?
+                }
                 Some(_) => {}
-                None => self.reads.push((call, node, number)),
+                None => self.reads.push(read),
             }
         }
         let Some((_, node)) = cx
@@ -118,12 +133,17 @@ impl Plugin for Users {
             let change = self.history.next_change(&mut self.rng, None);
             cx.send((MAIN, node), write(change));
         } else if self.history.epoch() > 0 && self.rng.below(2) == 0 {
-            // Each write is numbered, and remembers how many permission changes preceded it.
-            let number = self.writes.len();
-            self.writes.push(self.history.epoch());
-            if self.rng.below(2) == 0 || self.write_without_read(cx, node, number).is_none() {
-                let call = cx.send((MAIN, node), local_read());
-                self.reads.extend(call.map(|call| (call, node, number)));
+            let write_id = self.write_epochs.len();
+            self.write_epochs.push(self.history.epoch());
+            // Half of the writes try to skip the read. They fall back to it if they cannot be sent.
+            let skips_read = self.rng.below(2) != 0;
+            let is_sent = skips_read && self.write_without_read(cx, node, write_id).is_some();
+            if !is_sent && let Some(call) = cx.send((MAIN, node), local_read()) {
+                self.reads.push(SettingsRead {
+                    call,
+                    node,
+                    write_id,
+                });
             }
         }
         Ok(())
@@ -134,17 +154,17 @@ impl Users {
     pub fn new(streams: &mut Streams) -> Users {
         Users {
             history: AccessHistory::default(),
-            writes: Vec::new(),
+            write_epochs: Vec::new(),
             reads: Vec::new(),
             rng: streams.claim(Source::Users),
         }
     }
 
-    /// Authorizes write `number` by the node's own settings, which may be stale, and sends it to
+    /// Authorizes a write by the node's own settings, which may be stale, and sends it to
     /// any leader. The call carries the revision of those settings, so that the leader can reject
     /// it if they are outdated.
-    fn write_without_read(&mut self, cx: &mut Context, node: u64, number: usize) -> Option<u64> {
-        let (put, revision) = authorize(cx, node, number)?;
+    fn write_without_read(&mut self, cx: &mut Context, node: u64, write_id: usize) -> Option<u64> {
+        let (put, revision) = authorize(cx, node, write_id)?;
         let leader = pick(
             &mut self.rng,
             &Vec::from_iter(cx.cluster.group(MAIN).leaders()),
@@ -161,17 +181,17 @@ impl Users {
         &self,
         cx: &mut Context,
         node: u64,
-        number: usize,
-        read: &Store,
+        write_id: usize,
+        store_at_read: &Store,
     ) -> Result<(), CheckError> {
         // A node that has restarted since the read has lost the request. Its store is then missing,
         // or behind the store that served the read.
-        if cx.cluster.group(MAIN).store(node).map(Store::applied) < Some(read.applied()) {
+        if cx.cluster.group(MAIN).store(node).map(Store::applied) < Some(store_at_read.applied()) {
             return Ok(());
         }
         // The epoch is the number of permission changes when the client sent this write.
-        let epoch = self.writes[number];
-        if let Some((put, _)) = authorize(cx, node, number) {
+        let epoch = self.write_epochs[write_id];
+        if let Some((put, _)) = authorize(cx, node, write_id) {
             cx.send((MAIN, node), write(put));
         } else if is_granted(epoch) && epoch == self.history.epoch() {
             return Err(
@@ -192,9 +212,9 @@ impl Users {
             if let Ok(Command::Put { key, value }) =
                 Request::decode(entry).map(|request| request.command)
                 && *key == *KEY.as_bytes()
-                && let Ok(number) = String::from_utf8_lossy(&value).parse::<usize>()
+                && let Ok(write_id) = String::from_utf8_lossy(&value).parse::<usize>()
             {
-                let epoch = self.writes[number];
+                let epoch = self.write_epochs[write_id];
                 if !is_granted(epoch) && epoch == self.history.epoch() {
                     return Err(format!("stale permissions allow a write: in epoch {epoch}").into());
                 }
@@ -206,10 +226,10 @@ impl Users {
     }
 }
 
-/// Authorizes write `number` by a node's local settings. If they allow it, returns the command and
-/// the revision of those settings.
-fn authorize(cx: &mut Context, node: u64, number: usize) -> Option<(Command, u64)> {
-    let put = Command::put(KEY, number.to_string());
+/// Authorizes a write by a node's local settings. If they allow it, returns the command and the
+/// revision of those settings. The written value is `write_id`.
+fn authorize(cx: &mut Context, node: u64, write_id: usize) -> Option<(Command, u64)> {
+    let put = Command::put(KEY, write_id.to_string());
     cx.cluster.with_group(MAIN, |world| {
         let revision = world.store(node).and(world.settings_of(node))?.revision;
         is_allowed(world, node, |permissions| permissions.command(&put)).then_some((put, revision))

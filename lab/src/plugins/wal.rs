@@ -34,26 +34,28 @@ pub fn faults(streams: &mut Streams) -> Schedule {
         let free = |(id, _)| Event::Host(id, HostAction::FreeDisk);
         pick.cluster.nodes().map(free).collect()
     });
-    // Each choice starts with its percent chance. A failure takes the number of file system calls
-    // that still succeed, and a full disk the number of bytes that remain.
+    // Each choice starts with its percent chance.
     let faults: [Choice; 3] = [
         (30, |pick| {
+            let machine = pick.node();
+            let calls_before_failure = pick.rng.below(12);
             vec![Event::Host(
-                pick.node(),
-                HostAction::FailWal(pick.rng.below(12)),
+                machine,
+                HostAction::FailWal(calls_before_failure),
             )]
         }),
         (10, |pick| {
+            let machine = pick.node();
+            let calls_before_failure = pick.rng.below(12);
             vec![Event::Host(
-                pick.node(),
-                HostAction::FailSnapshots(pick.rng.below(12)),
+                machine,
+                HostAction::FailSnapshots(calls_before_failure),
             )]
         }),
         (20, |pick| {
-            vec![Event::Host(
-                pick.node(),
-                HostAction::FillDisk(pick.rng.below(2_000)),
-            )]
+            let machine = pick.node();
+            let free_bytes = pick.rng.below(2_000);
+            vec![Event::Host(machine, HostAction::FillDisk(free_bytes))]
         }),
     ];
     Schedule::new(streams, Source::DiskFaults, &[repairs], &faults)

@@ -220,7 +220,7 @@ impl Context {
 }
 
 /// The counter name under which [`World::injected`] counts the same fault in a single group. These
-/// names are part of the released JSON output.
+/// names appear in the JSON output, and must not change.
 fn fault_class(action: &Event) -> Option<&'static str> {
     Some(match action {
         Event::Crash(_) => "crash",

@@ -8,7 +8,7 @@ use raftwerk_sim::{Claim, History, PANIC, Run, Violation, describe_check};
 /// The check name for violations outside a single group.
 pub(super) const CLUSTER_CHECK: &str = "Ranges";
 
-/// The title of a check, as the web UI shows it. Links and JSON output keep the released name.
+/// The title of a check, as the web UI shows it. Links and JSON output use `name` itself.
 #[must_use]
 pub fn check_title(name: &str) -> &str {
     match describe_check(name) {

@@ -73,12 +73,14 @@ pub struct Script {
     pub actions: Vec<(u64, Event)>,
     /// The end of the fault phase.
     pub heal_at: u64,
-    /// Counters that the run must reach, so that a regression test cannot silently lose its purpose.
+    /// The names of coverage counters that must be above zero when the run ends. They keep a
+    /// regression test from silently losing its purpose.
     pub expected: Vec<String>,
-    /// Whether healing follows the fault phase. A playground run may end without it.
+    /// Whether the cluster is healed after the fault phase. A run of a [`Driver::Scenario`] is not,
+    /// and a run from the web UI's playground may end without healing.
     pub(super) heals: bool,
-    /// The checkers that [`without`](Self::without) has disabled.
-    pub(super) skipped: Vec<&'static str>,
+    /// See [`without`](Self::without).
+    pub(super) disabled_checkers: Vec<&'static str>,
 }
 
 impl Script {
@@ -93,7 +95,7 @@ impl Script {
             heal_at: 0,
             expected: Vec::new(),
             heals: !matches!(profile.driver, Driver::Scenario(_)),
-            skipped: Vec::new(),
+            disabled_checkers: Vec::new(),
         }
     }
 
@@ -103,16 +105,17 @@ impl Script {
         Script::new(&GROUP_PROFILES[0], setup)
     }
 
-    /// Disables a checker plug-in, or the `invariants` of `main`. Script files do not record this.
+    /// Disables a checker plug-in by name. The name `invariants` disables the simulator's built-in
+    /// checks for the `main` group. Script files do not record this.
     #[must_use]
     pub fn without(mut self, checker: &'static str) -> Script {
-        self.skipped.push(checker);
+        self.disabled_checkers.push(checker);
         self
     }
 
     pub(super) fn enables(&self, plugin: &PluginEntry) -> bool {
         (plugin.is_required || self.plugins.contains(&plugin.name))
-            && !self.skipped.contains(&plugin.name)
+            && !self.disabled_checkers.contains(&plugin.name)
     }
 
     /// The script of a playground link or saved run.
@@ -172,11 +175,12 @@ impl Script {
             }
             ("at", rest) => {
                 let (time, action) = first_word(rest);
-                self.advance(time)?;
-                // `advance` has just set `heal_at` to the time of this action.
-                self.actions.push((self.heal_at, parse_action(action)?));
+                let at = self.extend_fault_phase(time)?;
+                self.actions.push((at, parse_action(action)?));
             }
-            ("heal", time) => self.advance(time)?,
+            ("heal", time) => {
+                self.extend_fault_phase(time)?;
+            }
             ("expect", names) => self
                 .expected
                 .extend(names.split_whitespace().map(String::from)),
@@ -185,8 +189,9 @@ impl Script {
         Ok(())
     }
 
-    /// Parses a time such as `750ms`, and extends the fault phase to it. Times must not decrease.
-    fn advance(&mut self, time: &str) -> Result<(), LineError> {
+    /// Parses a time such as `750ms`, extends the fault phase to it, and returns it in microseconds.
+    /// Times must not decrease.
+    fn extend_fault_phase(&mut self, time: &str) -> Result<u64, LineError> {
         let earliest = (self.heal_at / 1_000).max(1);
         let millis = time
             .strip_suffix("ms")
@@ -197,7 +202,7 @@ impl Script {
             found: time.into(),
         };
         self.heal_at = millis.ok_or_else(invalid)? * 1_000;
-        Ok(())
+        Ok(self.heal_at)
     }
 }
 

@@ -151,12 +151,12 @@ impl Search<'_> {
     fn remove_pairs(&mut self) {
         for index in (0..self.best.actions.len()).rev() {
             if let Some([(_, fault), later @ ..]) = self.best.actions.get(index..)
-                && let Some(distance) = later.iter().position(|(_, action)| repairs(action, fault))
+                && let Some(offset) = later.iter().position(|(_, action)| repairs(action, fault))
             {
+                let repair_index = index + 1 + offset;
                 self.attempt(|script| {
+                    script.actions.remove(repair_index);
                     script.actions.remove(index);
-                    // The first removal has shifted the repair down by one position.
-                    script.actions.remove(index + distance);
                 });
             }
         }
@@ -166,8 +166,9 @@ impl Search<'_> {
     fn shorten_pauses(&mut self) {
         for next in (0..self.best.actions.len()).rev() {
             // If the pause before this action is at least 40 ticks, remove half of it.
-            if let Some([earlier @ .., (to, _)]) = self.best.actions.get(..=next)
-                && let pause = to - earlier.last().map_or(0, |(from, _)| *from)
+            if let Some([earlier @ .., (action_at, _)]) = self.best.actions.get(..=next)
+                && let previous_at = earlier.last().map_or(0, |(at, _)| *at)
+                && let pause = action_at - previous_at
                 && pause / TICK >= 40
             {
                 let ticks = pause / TICK / 2;

@@ -80,7 +80,7 @@ pub fn compare(options: &Options) -> Value {
             results.collect::<Vec<_>>().join(", ")
         );
     }
-    // Summarize each checker. The JSON names are released: `judge` is the checker, `notices` the
+    // Summarize each checker. The JSON names are fixed: `judge` is the checker, `notices` the
     // number of mutants that it catches, and `alone` those that no other checker catches.
     let checkers = CHECKERS.iter().enumerate().map(|(index, (_, name))| {
         let catches = |detections: &[Detection; 3]| detections[index].caught.is_some();

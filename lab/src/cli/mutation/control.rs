@@ -28,7 +28,7 @@ pub fn control(
         (0..seeds).filter_map(run_seed).collect::<Vec<_>>()
     });
     let failures = failures.concat();
-    // `courses` is the released JSON name for profiles.
+    // The JSON names must not change: `courses` is the number of profiles.
     let summary = json!({
         "courses": profiles.len(),
         "seeds": seeds,
@@ -64,7 +64,9 @@ mod tests {
         }
         static PROFILES: [Profile; 2] = [profile("honest", Setup::random), profile("lying", lying)];
         let options = Options::parse_from(["mutation", "--steps", "4000", "--threads", "1"]);
-        let (failures, summary) = control(&options, 6, &PROFILES);
+        let seeds = 6;
+        let (failures, summary) = control(&options, seeds, &PROFILES);
+        // Each failure has two lines: its description, and the command that reproduces it.
         assert_eq!(
             summary["violations"].as_u64(),
             Some(failures.len() as u64 / 2)

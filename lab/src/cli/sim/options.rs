@@ -113,16 +113,20 @@ pub struct Batch {
 impl Options {
     /// The profiles to run, each with its seeds and its share of `--duration`.
     pub fn batches(&self) -> Vec<Batch> {
-        let mut names = match self.profile.as_deref() {
-            Some("all") => Profile::all().map(|profile| (profile.name, 1)).collect(),
-            Some(name) => vec![(name, 1)],
+        // Each profile comes with a number N, and runs for one seed in N. Zero disables it.
+        let every_seed = 1;
+        let mut profiles = match self.profile.as_deref() {
+            Some("all") => Profile::all()
+                .map(|profile| (profile.name, every_seed))
+                .collect(),
+            Some(name) => vec![(name, every_seed)],
             None => vec![
                 ("ranges", self.ranges),
                 ("migrations", self.migrations),
-                ("classic", 1),
+                ("classic", every_seed),
             ],
         };
-        names.retain(|(_, one_in)| *one_in > 0);
+        profiles.retain(|(_, one_in)| *one_in > 0);
         // The defaults for the first seed and the number of seeds. A timed search starts at the
         // current time, so that each search tries new seeds.
         let (first, seeds) = match (self.duration, self.seed) {
@@ -138,9 +142,9 @@ impl Options {
             first: self.seed.or(self.first).unwrap_or(first),
             seeds: self.seeds.unwrap_or(seeds),
             one_in,
-            duration: self.duration.map(|total| total / names.len() as u32),
+            duration: self.duration.map(|total| total / profiles.len() as u32),
         };
-        names.iter().map(batch).collect()
+        profiles.iter().map(batch).collect()
     }
 
     /// Without `--profile`, `--steps` applies only to `classic`.

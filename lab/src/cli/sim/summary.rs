@@ -107,7 +107,7 @@ impl Totals {
         (self.counters.get("run.events") as f64 / self.seconds.max(1e-9)) as u64
     }
 
-    /// The summary as JSON. The field names are a released format.
+    /// The summary as JSON. The field names must not change.
     pub fn json(&self) -> Value {
         let failures = self.failures.iter().filter_map(|outcome| {
             let seed = outcome.script.setup.seed;

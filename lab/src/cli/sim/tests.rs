@@ -30,7 +30,7 @@ static PANICKING: Profile = Profile {
     ..LYING
 };
 
-fn run(profile: &'static Profile, seeds: &str) -> (Totals, Vec<String>) {
+fn run_seeds(profile: &'static Profile, seeds: &str) -> (Totals, Vec<String>) {
     let options = Options::parse_from(["sim", "--steps", "6000", "--seeds", seeds]);
     let total = run_batch(
         &options,
@@ -53,7 +53,7 @@ fn links(lines: &[String]) -> Vec<Run> {
 /// Each failing seed gets a replay command, and a link that replays to the same violation.
 #[test]
 fn every_failure_has_a_link_and_the_first_is_shrunk() {
-    let (total, lines) = run(&LYING, "8");
+    let (total, lines) = run_seeds(&LYING, "8");
     assert!(total.violations > 1 && links(&lines).len() == total.violations);
     // Only the first failure is shrunk. That result follows its description and replay command.
     assert_eq!(
@@ -81,7 +81,7 @@ fn every_failure_has_a_link_and_the_first_is_shrunk() {
 /// profile's panic, so their links carry no expected failure (`claim`).
 #[test]
 fn unreproducible_failures_are_linked_up_to_the_limit() {
-    let (total, lines) = run(&PANICKING, "13");
+    let (total, lines) = run_seeds(&PANICKING, "13");
     assert_eq!(lines[0], "seed 0, event 400: Panic: the bug");
     assert!(lines[2].contains("do not reproduce"), "{lines:?}");
     assert_eq!(lines.last().unwrap(), "and 3 more");

@@ -212,15 +212,17 @@ impl Hosts {
         // The incarnation identifies the running node process. It is `None` if the host runs no node.
         let running_incarnation = host.node().map(|node| node.incarnation);
         let response = match (message.clone(), running_incarnation) {
-            (Message::GetStatus(round), Some(_)) => {
-                Message::Member(round, self.status(world, machine)?.into())
+            (Message::GetStatus(request_id), Some(_)) => {
+                Message::Member(request_id, self.status(world, machine)?.into())
             }
-            (Message::GetStatus(round), None) => {
+            (Message::GetStatus(request_id), None) => {
                 // A host whose process is down does not respond.
                 self.round(to)?;
-                Message::Unassigned(round, self.discovery(to)?.published_state())
+                Message::Unassigned(request_id, self.discovery(to)?.published_state())
             }
-            (Message::ReserveId(round), Some(_)) => self.reserve_id(world, machine, round)?,
+            (Message::ReserveId(request_id), Some(_)) => {
+                self.reserve_id(world, machine, request_id)?
+            }
             (Message::Add(id), Some(_)) => {
                 change_members(
                     world,
@@ -242,7 +244,10 @@ impl Hosts {
                 let is_removed = request_id == incarnation
                     && has_removed(&status, machine)
                     && has_committed_whole_log;
-                return is_removed.then(|| self.start_over(machine))?;
+                if is_removed {
+                    return self.start_over(machine);
+                }
+                return None;
             }
             (response, _) => return self.on_response(from, to, response),
         };
@@ -299,21 +304,23 @@ impl Hosts {
     }
 
     /// Simulates `POST /v1/cluster/ids`, which reserves a node ID with a linearizable read and then
-    /// a compare-and-swap of the settings. The requester repeats its request with the same `round`,
+    /// a compare-and-swap of the settings. The requester keeps sending the same `request_id`,
     /// and gets no response until both have completed.
-    fn reserve_id(&mut self, world: &mut World, machine: u64, round: u64) -> Option<Message> {
-        let reservation = self.reservations.entry(round).or_insert_with(|| {
+    fn reserve_id(&mut self, world: &mut World, machine: u64, request_id: u64) -> Option<Message> {
+        let reservation = self.reservations.entry(request_id).or_insert_with(|| {
             let path = Some(ReadPath::Follower);
             let subject = ReadSubject::Store;
             world.platform_call(
                 machine,
-                round,
+                request_id,
                 Call::new(MAIN, Request::Read { path, subject }, RetryWindow::Short),
             );
             Reservation::Reading
         });
         match reservation {
-            Reservation::Done(assignment) => Some(Message::Reserved(round, assignment.clone())),
+            Reservation::Done(assignment) => {
+                Some(Message::Reserved(request_id, assignment.clone()))
+            }
             _ => None,
         }
     }
@@ -323,13 +330,13 @@ impl Hosts {
         &mut self,
         world: &mut World,
         machine: u64,
-        round: u64,
+        request_id: u64,
         reply: &Reply,
     ) -> Option<()> {
         if let Reply::Admin(AdminOutcome::Invalid(MembershipError::UsedId(_))) = reply {
             self.counters.add("bootstrap.used_ids_rejected", 1);
         }
-        let next = match (self.reservations.remove(&round)?, reply) {
+        let next = match (self.reservations.remove(&request_id)?, reply) {
             // The linearizable read has completed, so this node's copy of the cluster settings is
             // current. Pick an unused node ID, and propose new settings that reserve it.
             (Reservation::Reading, Reply::Read(Ok(_))) => {
@@ -340,7 +347,11 @@ impl Hosts {
                     settings.reserve_id(world.member_registry(machine).used_ids.clone(), members);
                 let command = settings.to_command();
                 let write = Request::Write(raftwerk_kv::Request::from(command).encode().into());
-                world.platform_call(machine, round, Call::new(MAIN, write, RetryWindow::Short));
+                world.platform_call(
+                    machine,
+                    request_id,
+                    Call::new(MAIN, write, RetryWindow::Short),
+                );
                 Reservation::Writing(Assignment::new(id, &status))
             }
             // The write is a compare-and-swap. It succeeds only if no other request has changed the
@@ -359,7 +370,7 @@ impl Hosts {
             }
             _ => Reservation::Done(None),
         };
-        self.reservations.insert(round, next);
+        self.reservations.insert(request_id, next);
         Some(())
     }
 }

@@ -118,7 +118,8 @@ impl Hosts {
                 world.handshake(id, Handshake::Accepted(peer));
             }
             Ok(()) => self.send_phase(world, id, peer, Phase::Accept)?,
-            // The peer has come back with another disk. Tell it that it has lost its data.
+            // The peer has come back with another disk. Tell it that it has lost its data. The peer
+            // always trusts the leader's report, and others only right after it has started empty.
             Err(HandshakeError::DiskChanged(_)) => {
                 let is_leader = is_our_dial && world.leaders().any(|leader| leader.0 == id);
                 self.send_phase(world, id, peer, Phase::Reject { is_leader })?;
@@ -158,16 +159,11 @@ impl Hosts {
         }
         // Finally, reject a peer whose feature level (protocol version) is too low to read this
         // node's log. `levels` is `None` in runs that do not simulate versions.
-        Some(
-            world
-                .member_registry(id)
-                .levels
-                .as_mut()
-                .map_or(Ok(()), |levels| {
-                    levels.record_peer(peer, theirs.level);
-                    levels.check(peer)
-                }),
-        )
+        let Some(levels) = &mut world.member_registry(id).levels else {
+            return Some(Ok(()));
+        };
+        levels.record_peer(peer, theirs.level);
+        Some(levels.check(peer))
     }
 
     /// Passes a message over an open connection. Returns `None` if it is dropped.

@@ -46,13 +46,13 @@ pub struct DataDir {
     pub identity: Option<Identity>,
     /// The disk ID of each peer that this node has seen.
     pub known_disks: PeerDiskIds,
-    /// The highest feature level in the log.
-    log_level: u8,
+    /// The feature level (protocol version) that a binary needs to read this node's log.
+    required_feature_level: u8,
     // The rest is written in the background, so a crash loses the latest changes.
     is_removed: bool,
     /// The peers that know this node's ID with another disk, which shows that it lost its data.
     rejected_by: Vec<u64>,
-    peer_levels: BTreeMap<u64, u8>,
+    peer_feature_levels: BTreeMap<u64, u8>,
 }
 
 /// The node's identity file.
@@ -96,7 +96,7 @@ impl Host {
             .data
             .join_state
             .as_ref()
-            .is_some_and(|record| record.assignment.is_some());
+            .is_some_and(|join_state| join_state.assignment.is_some());
         (is_assigned || self.flags != Flags::WithoutId).then_some(self.machine)
     }
 
@@ -107,22 +107,23 @@ impl Host {
         }
     }
 
-    /// Records the highest feature level (protocol version) that is needed to read the node's log.
-    /// From then on, the node rejects peers with a lower level. An entry counts as soon as its
-    /// write to disk has started, because it may survive a crash.
-    pub fn record_log_level(&mut self, world: &mut World) -> Option<()> {
+    /// Raises `required_feature_level` to the highest feature level (protocol version) in the
+    /// node's log. From then on, the node rejects peers with a lower level. An entry counts as soon
+    /// as its write to disk has started, because it may survive a crash.
+    pub fn update_required_feature_level(&mut self, world: &mut World) -> Option<()> {
         // A host without an identity has no log yet.
         self.data.identity.as_ref()?;
-        let stored = world.store(self.machine)?.request_version();
-        let pending = world
+        let applied_level = world.store(self.machine)?.request_version();
+        let unsynced_levels = world
             .unsynced(self.machine)
             .map(|write| level_of(&write.append));
-        self.data.log_level = pending.fold(self.data.log_level.max(stored), u8::max);
+        let known_level = self.data.required_feature_level.max(applied_level);
+        self.data.required_feature_level = unsynced_levels.fold(known_level, u8::max);
         world
             .member_registry(self.machine)
             .levels
             .as_mut()?
-            .require(self.data.log_level);
+            .require(self.data.required_feature_level);
         Some(())
     }
 }
@@ -148,7 +149,7 @@ impl Hosts {
             self.initialize(world, id)?;
         }
         let incarnation = self.rng.bits();
-        // Only an operator runs hosts of different versions. Other runs skip the version checks.
+        // Hosts have different versions only in runs with a simulated operator.
         let checks_versions = self.has_operator;
         let Host {
             data,
@@ -167,8 +168,14 @@ impl Hosts {
         options
             .admission
             .start(world.local_time(id, Time(world.now())), &start);
-        world.member_registry(id).levels = checks_versions
-            .then(|| Levels::new(id, *level, data.peer_levels.clone(), data.log_level));
+        world.member_registry(id).levels = checks_versions.then(|| {
+            Levels::new(
+                id,
+                *level,
+                data.peer_feature_levels.clone(),
+                data.required_feature_level,
+            )
+        });
         // An initial member never asks to be added to the cluster. For any other node this stays
         // `None`, until `run_node` decides it from the node's log.
         let is_joining = initial_members.contains(&id).then_some(false);
@@ -182,18 +189,19 @@ impl Hosts {
 
     /// Writes the identity and the initial log. Starts discovery instead if the cluster is unknown.
     fn initialize(&mut self, world: &mut World, id: u64) -> Option<()> {
+        // The token identifies the host during discovery, until it has a node ID.
         let token = self.rng.bits();
         let disk = self.rng.bits();
         let configured_members = self.initial_members.clone();
         let round_id = self.rng.bits();
         let host = self.host_at(id)?;
-        let record = host.data.join_state.get_or_insert(JoinState {
+        let join_state = host.data.join_state.get_or_insert(JoinState {
             token,
             ..JoinState::default()
         });
         // The cluster identity comes from the flags, or from an assignment that discovery has
         // stored.
-        let (cluster, initial_members) = match &record.assignment {
+        let (cluster, initial_members) = match &join_state.assignment {
             _ if host.flags == Flags::InitialMember => (NAMED_CLUSTER, configured_members),
             Some(assignment) => {
                 let cluster = u128::from_str_radix(&assignment.cluster, 16)
@@ -218,13 +226,13 @@ impl Hosts {
 
     /// Restarts a removed node without `--id` with an empty data directory, so that it joins again.
     pub(super) fn start_over(&mut self, id: u64) -> Option<()> {
-        let record = Some(JoinState {
+        let join_state = Some(JoinState {
             token: self.rng.bits(),
             was_member: true,
             ..JoinState::default()
         });
         self.kill(id)?.data = DataDir {
-            join_state: record,
+            join_state,
             ..DataDir::default()
         };
         self.counters.add("bootstrap.rejoins", 1);
@@ -278,42 +286,47 @@ impl Hosts {
         }
         // A node ID must never be assigned twice. The simulator does not track the used IDs itself,
         // so give the node the IDs of all past and present members up to its commit index.
-        world
-            .member_registry(id)
-            .used_ids
-            .0
-            .clone_from(&self.checker.used_ids_at(commit).0);
+        let used_ids = self.checker.used_ids_at(commit);
+        world.member_registry(id).used_ids.0.clone_from(&used_ids.0);
         Some(())
     }
 
-    /// Does the periodic work of a node's process: it saves the node's state to the data directory,
-    /// dials peers, and sends join and status requests. Each task runs only in some ticks, so that
-    /// a crash can come before it.
+    /// Does the periodic work of a node's process. It saves the node's state to the data directory,
+    /// including the protocol versions (feature levels) of its log and its peers. It also dials
+    /// peers, and sends requests to the leader. Most tasks run only in some ticks, so that a crash
+    /// can come first.
     fn run_background_tasks(&mut self, world: &mut World, id: u64, is_joining: bool) -> Option<()> {
-        self.host_at(id)?.record_log_level(world);
+        self.host_at(id)?.update_required_feature_level(world);
         if self.chance_percent(40) {
             let data = &mut self.host_at(id)?.data;
             let admission = world.admission(id)?;
             data.is_removed = admission.is_removed();
             data.rejected_by = admission.data_loss_reporters();
             if let Some(levels) = &world.member_registry(id).levels {
-                data.peer_levels.clone_from(levels.peers());
+                data.peer_feature_levels.clone_from(levels.peers());
             }
         }
         self.dial_peers(world, id);
+        // The remaining tasks are requests to the leader, so stop here if there is none.
         let leader = self.any_leader(world)?;
-        let host_id = self.host_id_at(id)?;
-        let leader = self.host_id_at(leader)?;
+        let this_host = self.host_id_at(id)?;
+        let leader_host = self.host_id_at(leader)?;
         if is_joining && self.chance_percent(15) {
-            self.send(world, host_id, leader, Message::Add(id));
+            self.send(world, this_host, leader_host, Message::Add(id));
         }
-        // A node that was removed while it was down can only find out by polling.
-        if self.has_operator
-            && self.host_at(id)?.flags == Flags::WithoutId
-            && self.chance_percent(5)
-        {
+        // A node that was started without `--id` got its ID from the cluster. If it is removed, it
+        // can join again under a new ID, so it polls to learn of its removal. In runs without a
+        // simulated operator, removed hosts simply disappear.
+        let rejoins_after_removal =
+            self.has_operator && self.host_at(id)?.flags == Flags::WithoutId;
+        if rejoins_after_removal && self.chance_percent(5) {
             let incarnation = self.host_at(id)?.node()?.incarnation;
-            self.send(world, host_id, leader, Message::GetStatus(incarnation));
+            self.send(
+                world,
+                this_host,
+                leader_host,
+                Message::GetStatus(incarnation),
+            );
         }
         Some(())
     }

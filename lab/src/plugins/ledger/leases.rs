@@ -35,16 +35,22 @@ impl Incarnation {
             Incarnation::Shared,
         )
     }
+
+    /// The incarnation of a lease that exists only in `group`.
+    pub fn local(cluster: &Cluster, group: u32) -> Incarnation {
+        Incarnation::of(cluster, group, None)
+    }
 }
 
 /// The history of one lease ID.
 #[derive(Default)]
 struct Record {
     ttl: u64,
-    /// When the last acknowledged grant or renewal was sent.
-    renewed: Option<(u64, Incarnation)>,
-    /// When the lease was removed from a store. It can have copies in several Raft groups, so there
-    /// may be several ends.
+    /// The time at which the last acknowledged grant or renewal was sent, and the instance of the
+    /// lease that it reached. `None` if nothing guarantees that the lease still exists.
+    last_renewal: Option<(u64, Incarnation)>,
+    /// The time and the instance of each removal from a store. A lease can have copies in several
+    /// Raft groups, so it can end several times.
     ends: Vec<(u64, Incarnation)>,
     /// Whether a range was recovered after the lease was granted, which may have lost or restored
     /// it.
@@ -65,7 +71,8 @@ struct StaleCopy {
 /// The expected lifetime of every lease.
 #[derive(Default)]
 pub struct ExpectedLeases {
-    /// The time by the fastest clocks, microseconds.
+    /// The time for TTL checks, in microseconds. In each tick, it advances as far as the fastest
+    /// machine's clock.
     pub now: u64,
     /// The last reading of each machine's clock.
     clocks: BTreeMap<u64, u64>,
@@ -88,7 +95,7 @@ impl ExpectedLeases {
         sent_at: u64,
         incarnation: Incarnation,
     ) -> Result<(), CheckError> {
-        self.record(lease).renewed = Some((sent_at, incarnation));
+        self.record(lease).last_renewal = Some((sent_at, incarnation));
         self.check(lease)
     }
 
@@ -101,13 +108,13 @@ impl ExpectedLeases {
 
     /// Allows a lease to end early, before its revocation is sent.
     pub fn allow_early_end(&mut self, lease: i64) {
-        self.record(lease).renewed = None;
+        self.record(lease).last_renewal = None;
     }
 
     /// How long a lease is still guaranteed to last.
     pub fn time_left(&self, lease: i64) -> u64 {
         let record = &self.records[&lease];
-        record.renewed.map_or(0, |(sent_at, _)| {
+        record.last_renewal.map_or(0, |(sent_at, _)| {
             (sent_at + record.ttl).saturating_sub(self.now)
         })
     }
@@ -162,7 +169,11 @@ impl ExpectedLeases {
             ) {
                 continue;
             }
-            for lease in observation.previous.iter().flat_map(|store| store.leases()) {
+            for lease in observation
+                .store_before_first_apply
+                .iter()
+                .flat_map(|store| store.leases())
+            {
                 if observation.store.lease(lease.id).is_none()
                     && self.records.contains_key(&lease.id)
                 {
@@ -190,7 +201,7 @@ impl ExpectedLeases {
     /// Checks that a lease did not end within the TTL of its last acknowledged renewal.
     fn check(&self, lease: i64) -> Result<(), CheckError> {
         let record = &self.records[&lease];
-        let Some((sent_at, incarnation)) = record.renewed else {
+        let Some((sent_at, incarnation)) = record.last_renewal else {
             return Ok(());
         };
         // A lease can have copies in several Raft groups, and counts as ended when the first copy
@@ -220,7 +231,7 @@ impl ExpectedLeases {
     fn check_copies(&self, map: &RangeMap, clients: &Clients) -> Result<(), CheckError> {
         let is_guaranteed = |id: &i64| self.time_left(*id) > 0 && !self.predates_recovery(*id);
         for id in self.records.keys().copied().filter(is_guaranteed) {
-            let copy_in = |group: u32| clients.stores.get(&group)?.lease(id);
+            let copy_in = |group: u32| clients.newest_stores.get(&group)?.lease(id);
             let groups = map.ranges.iter().map(|range| range.group).chain([MAIN]);
             let copies = Vec::from_iter(groups.filter_map(copy_in));
             let mut anchors = copies.iter().flat_map(|copy| copy.anchors());
@@ -285,8 +296,12 @@ fn stale_copy(cluster: &Cluster, range: &KeyRange) -> Option<(StaleCopy, u64)> {
     }
     // A migration can leave copies of one lease in several Raft groups. The `main` group records
     // which of these shared leases have ended. Look for one that this range still has.
-    let log = main.store(node)?.lease_log()?;
-    let has_ended = |lease: &Lease| lease.shared().is_some_and(|shared| log.has_ended(shared));
+    let lease_log = main.store(node)?.lease_log()?;
+    let has_ended = |lease: &Lease| {
+        lease
+            .shared()
+            .is_some_and(|shared| lease_log.has_ended(shared))
+    };
     let copy = StaleCopy {
         term: raft.view().term().0,
         lease: store

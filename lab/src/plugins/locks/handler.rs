@@ -37,16 +37,23 @@ pub struct Handler {
     target: Target,
     job: Job,
     next_step: Option<LockStep>,
-    /// The request in progress, with its range if it is a read.
-    call: Option<(u64, Option<Range>)>,
+    request: Option<PendingRequest>,
     response: Option<Response>,
-    /// The handler takes steps between these times.
+    /// The handler takes steps between these times. `stops_at` is `u64::MAX` until the call ends or
+    /// the client disconnects.
     pub starts_at: u64,
     stops_at: u64,
     /// How long after `stops_at` the handler tells the node that the call was abandoned, so that
     /// the node deletes the call's lock key. With this delay, a later call may acquire the lock
     /// first, and the cleanup must then leave the key alone.
     cleanup_delay: u64,
+}
+
+/// A read or write that a handler has sent.
+struct PendingRequest {
+    call: u64,
+    /// The keys to read, or `None` for a write.
+    read_range: Option<Range>,
 }
 
 impl Handler {
@@ -64,7 +71,7 @@ impl Handler {
             target,
             job,
             next_step: None,
-            call: None,
+            request: None,
             response: None,
             starts_at: cx.cluster.now(),
             stops_at: u64::MAX,
@@ -92,8 +99,8 @@ impl Handler {
             self.next_step = Some(step);
         }
         // Do nothing until the request in progress has a response.
-        if let (Some((call, _)), None) = (&self.call, &self.response) {
-            self.response = Some(cx.clients.response(*call)?);
+        if let (Some(request), None) = (&self.request, &self.response) {
+            self.response = Some(cx.clients.response(request.call)?);
         }
         if now < self.starts_at
             || matches!(
@@ -146,13 +153,12 @@ impl Handler {
                 } else {
                     8
                 };
-                match rng.below(delay_one_in) {
-                    0 => (
-                        Some(cx.send_after(rng.below(2 * TIMEOUT), self.target, request)),
-                        None,
-                    ),
-                    _ => (cx.send(self.target, request), None),
-                }
+                let call = if rng.below(delay_one_in) == 0 {
+                    Some(cx.send_after(rng.below(2 * TIMEOUT), self.target, request))
+                } else {
+                    cx.send(self.target, request)
+                };
+                (call, None)
             }
             LockStep::Waiting { .. } => return None,
             LockStep::Granted {
@@ -167,7 +173,8 @@ impl Handler {
             }
             LockStep::Expired => return Some(Outcome::Failed),
         };
-        self.call = call.map(|call| (call, read_range));
+        self.request = call.map(|call| PendingRequest { call, read_range });
+        // The lock or unlock call fails if the request could not be sent.
         call.is_none().then_some(Outcome::Failed)
     }
 
@@ -175,7 +182,7 @@ impl Handler {
     /// this ends the lock or unlock call, and `None` if the call continues.
     fn complete_request(&mut self, cx: &mut Context) -> Option<Outcome> {
         // A read has a key range, and a write has none.
-        let (_, read_range) = self.call.take()?;
+        let read_range = self.request.take()?.read_range;
         match (read_range, self.response.take()?) {
             (Some(range), Response::Read(store)) if store.check_keys(&range.keys).is_ok() => {
                 let items = store

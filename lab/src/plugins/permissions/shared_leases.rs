@@ -124,7 +124,10 @@ impl SharedLeases {
         let map = cx.cluster.map().clone();
         // The lease's copy in the group that owns `key`, if a migration has shared the lease.
         let copy_in_owner_of = |key: &str, id| {
-            let store = cx.clients.stores.get(&map.group_of(key.as_bytes()))?;
+            let store = cx
+                .clients
+                .newest_stores
+                .get(&map.group_of(key.as_bytes()))?;
             store.shared_lease(id)
         };
         let is_granting = |id: i64| self.grants.iter().any(|(_, lease)| *lease == id);
@@ -138,7 +141,10 @@ impl SharedLeases {
         prefixes.retain(|prefix| copy_in_owner_of(prefix, lease.id).is_some());
         let key = format!("{}/late{}", pick(rng, &prefixes)?, lease.id);
         let first_key = &self.waiting_leases[&lease.id];
-        let store = cx.clients.stores.get(&map.group_of(first_key.as_bytes()))?;
+        let store = cx
+            .clients
+            .newest_stores
+            .get(&map.group_of(first_key.as_bytes()))?;
         if store.get(first_key.as_bytes()).is_some() {
             // The lease's first key was only needed so that a migration would copy the lease. While
             // that key exists, Bob's revocation is always denied, and there is no race. So delete
@@ -182,7 +188,7 @@ impl SharedLeases {
     /// so at most one of the two requests may succeed.
     fn check(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         for mut race in std::mem::take(&mut self.races) {
-            let stores = &cx.clients.stores;
+            let stores = &cx.clients.newest_stores;
             // A shared lease has copies in several groups. The store of `main` has a table,
             // `lease_log`, that records which of these leases have ended.
             let log = stores.get(&MAIN).and_then(|main| main.lease_log());
@@ -202,7 +208,7 @@ impl SharedLeases {
                 .into());
             }
             // A race is over once no copy is left to attach the key to.
-            let mut stores = cx.clients.stores.values();
+            let mut stores = cx.clients.newest_stores.values();
             if has_ended && stores.all(|store| store.lease(race.lease.id).is_none()) {
                 cx.count("permissions.shared_leases_revoked", 1);
             } else {

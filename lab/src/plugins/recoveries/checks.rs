@@ -5,7 +5,7 @@
 //! rejecting migrated keys, and continue above every revision of its lost groups.
 
 use super::driver::{PlannedStore, replica_on};
-use crate::plugins::LATEST;
+use crate::plugins::LAST_MIGRATION_OR_IMPORT;
 use crate::plugins::backups::Backup;
 use crate::plugins::ledger::ExpectedState;
 use crate::runner::CheckError;
@@ -46,7 +46,9 @@ impl PlannedStore {
         // Check the writes up to the last committed entry that a live replica has. Start after the
         // last migration step, because a key that was written earlier may have left the range and
         // returned since.
-        let last_migration_index = cluster.store_at(group, LATEST).map_or(0, Store::applied);
+        let last_migration_index = cluster
+            .store_at(group, LAST_MIGRATION_OR_IMPORT)
+            .map_or(0, Store::applied);
         let indexes = last_migration_index + 1..=committed.max().unwrap_or(0);
         let changes = (0..).map_while(|index| world.model_change(index));
         let mut items =
@@ -159,7 +161,7 @@ fn committed_in(world: GroupView, raft: &Raft) -> u64 {
 
 /// The error with which the group rejects a key after its last migration step, if any.
 pub fn rejection(cluster: &Cluster, group: u32, key: &str) -> Option<StoreError> {
-    let store = cluster.store_at(group, LATEST)?;
+    let store = cluster.store_at(group, LAST_MIGRATION_OR_IMPORT)?;
     store.check_keys(&Keys::One(key.as_bytes().into())).err()
 }
 
@@ -189,7 +191,10 @@ pub fn check_revision(cluster: &Cluster, group: u32) -> Result<(), CheckError> {
     };
     let lost = cluster.replaced_groups(group).flat_map(highest_revision);
     let highest_seen = lost.max().unwrap_or(0);
-    match cluster.store_at(group, LATEST).map_or(0, Store::revision) {
+    match cluster
+        .store_at(group, LAST_MIGRATION_OR_IMPORT)
+        .map_or(0, Store::revision)
+    {
         new if new <= highest_seen => Err(format!(
             "group {group} continues at revision {new}, but clients have seen {highest_seen}"
         )

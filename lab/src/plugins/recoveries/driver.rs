@@ -44,7 +44,7 @@ pub struct PlannedStore {
 }
 
 impl PlannedStore {
-    /// Whether this content was planned for the keys that the range owns in `map`.
+    /// Whether this store was planned for the keys that the range owns in `map`.
     pub fn fits(&self, map: &RangeMap) -> bool {
         let group = self.range.group;
         map.group(group).map(KeyRange::keys) == Some(self.range.keys())
@@ -69,23 +69,24 @@ enum RecoveryAbort {
 pub(super) fn start(
     view: RangesView,
     range: KeyRange,
-    data: RecoverySource<Backup>,
+    source: RecoverySource<Backup>,
     seed: u64,
 ) -> Task {
     let handle = Handle::default();
     let view = Rc::new(view);
-    let data = Rc::new(data);
+    let source = Rc::new(source);
     let mut recovery = Recovery {
         sim: handle.clone(),
         view: Rc::clone(&view),
         range: range.clone(),
-        data: Rc::clone(&data),
+        source: Rc::clone(&source),
         file: None,
         lacks_migrating_keys: false,
+        // The stream number is arbitrary, because each command has its own seed.
         rng: Stream::new(seed, Purpose::Ranges, 8),
     };
     let future = Box::pin(async move {
-        match recover(&mut recovery, &view, &range, &data).await {
+        match recover(&mut recovery, &view, &range, &source).await {
             Err(RangeRecoveryError::Driver(RecoveryAbort::Violation(violation))) => Err(violation),
             _ => Ok(()),
         }
@@ -96,11 +97,13 @@ pub(super) fn start(
 /// The simulated environment of one `range recover` command.
 struct Recovery {
     sim: Handle,
+    /// The range map and the health of the nodes, as the command saw them when it started.
     view: Rc<RangesView>,
     range: KeyRange,
-    data: Rc<RecoverySource<Backup>>,
+    source: Rc<RecoverySource<Backup>>,
+    /// The data to restore: a backup, or the download of a surviving replica.
     file: Option<Backup>,
-    /// Whether the file lacks the keys of a migration in progress.
+    /// Whether `file` lacks the keys of a migration in progress.
     lacks_migrating_keys: bool,
     rng: Stream,
 }
@@ -136,7 +139,8 @@ impl Driver for Recovery {
             let alive = nodes.filter(|node| cluster.view().health(*node).is_alive());
             let replicas =
                 Vec::from_iter(alive.filter_map(|node| replica_on(cluster, group, node)));
-            let (_, store) = replicas[choice.checked_rem(replicas.len())?];
+            let index = choice.checked_rem(replicas.len())?;
+            let (_, store) = replicas[index];
             // Return the store as a backup of this replica would contain it.
             let source = BackupSource::new(store.clone(), Unapplied::default());
             let (_, saved_store) = source.finish(cluster.map(), group, BackupHeader::default());
@@ -162,15 +166,15 @@ impl Driver for Recovery {
         Ok(())
     }
 
-    /// Downloads a node's replica of the range. If `source_of` names a key migration into the
-    /// range, downloads the node's replica of the group that the keys come from instead.
+    /// Downloads a node's replica of the range. If `incoming_migration` is set, downloads the node's
+    /// replica of the group that the migrating keys come from instead.
     async fn save(
         &mut self,
         node: u64,
-        source_of: Option<&KeyMigration>,
+        incoming_migration: Option<&KeyMigration>,
     ) -> Result<Saved<Backup>, RecoveryAbort> {
-        let group = source_of.map_or(self.range.group, |migration| migration.source);
-        let migration = source_of.map(|migration| migration.id);
+        let group = incoming_migration.map_or(self.range.group, |migration| migration.source);
+        let migration = incoming_migration.map(|migration| migration.id);
         self.sim
             .with(move |cx, _| save(&cx.cluster, group, node, migration))
             .await
@@ -180,6 +184,7 @@ impl Driver for Recovery {
         Ok(file.clone())
     }
 
+    /// Passes the data to restore to the planner, and keeps a copy for the checks in `stage`.
     fn add_stores<'a>(
         &mut self,
         planner: &mut Planner<'a, Backup>,
@@ -204,7 +209,7 @@ impl Driver for Recovery {
             Ok(())
         });
         let leases = scanned.and_then(|()| plan.leases(copies));
-        let content = PlannedStore {
+        let planned = PlannedStore {
             range: self.range.clone(),
             migration: self
                 .view
@@ -216,30 +221,29 @@ impl Driver for Recovery {
             revision: plan.revision(),
             reported_as_lost: plan.missing.clone(),
         };
-        content
+        planned
             .check_leases(&self.view, self.file.as_ref(), &copies.leases)
             .map_err(RecoveryAbort::Violation)?;
         // Check that the plan contains every key that the recovery must preserve. Skip this if the
-        // data comes from a backup, which may be arbitrarily old, or if the range has changed since
+        // keys come from a backup, which may be arbitrarily old, or if the range has changed since
         // the planning.
         let view = Rc::clone(&self.view);
-        let data = Rc::clone(&self.data);
+        let source = Rc::clone(&self.source);
         let file = self.file.take();
         let lacks_migrating_keys = self.lacks_migrating_keys;
         let checked = self.sim.with(move |cx, state| {
             let cluster = &cx.cluster;
             // Without a backup, `file` is the downloaded store of a replica that has survived.
             let survivor = file.as_ref().map(|file| &file.store);
-            if content.fits(cluster.map()) && !matches!(*data, RecoverySource::Backup(_)) {
+            if planned.fits(cluster.map()) && !matches!(*source, RecoverySource::Backup(_)) {
                 if survivor.is_some() {
-                    content.check_survived(cluster, &view, survivor)?;
+                    planned.check_survived(cluster, &view, survivor)?;
                 }
-                // A key that is migrating into this range may be absent from the plan if the
-                // survivor has deleted it. If the survivor never received the migrating keys, their
-                // absence from its store is no deletion, so the survivor is not passed to the
-                // check.
+                // The check excuses a migrating key that the survivor has deleted. A survivor that
+                // never received the migrating keys would seem to have deleted them all, so it is
+                // not passed to the check.
                 let survivor_with_keys = survivor.filter(|_| !lacks_migrating_keys);
-                content.check_arriving(cluster, &cx.expected, survivor_with_keys)?;
+                planned.check_arriving(cluster, &cx.expected, survivor_with_keys)?;
             }
             // Remember which keys the lost Raft group rejects because they have migrated away,
             // since its replacement must reject them too. `awaits_keys` means that an earlier,
@@ -249,16 +253,16 @@ impl Driver for Recovery {
                     |key: &&str| rejection(cluster, group, key) == Some(StoreError::Moved);
                 state.migrated_keys = cluster.workload_keys().to_vec();
                 state.migrated_keys.retain(has_migrated_away);
-                state.counter = match *data {
+                state.completion_counter = match *source {
                     RecoverySource::Survivors => "recoveries.from_survivors",
                     RecoverySource::Backup(_) => "recoveries.from_backup",
                     RecoverySource::Empty => "recoveries.empty",
                 };
             }
             cx.count("recoveries.reruns", state.awaits_keys.into());
-            state.content = Some(content.clone());
+            state.planned = Some(planned.clone());
             state.file = file.clone();
-            Ok(content.clone())
+            Ok(planned.clone())
         });
         checked.await.map_err(RecoveryAbort::Violation)
     }
@@ -292,14 +296,14 @@ impl Driver for Recovery {
         committed.await
     }
 
-    /// Imports the staged content into the new group, in chunks.
+    /// Imports the planned keys and leases into the new group, in chunks.
     async fn import(
         &mut self,
         store: PlannedStore,
         migration: Option<u64>,
     ) -> Result<(), RecoveryAbort> {
         let group = self.range.group;
-        let id = self.rng.within(1, 1 << 62);
+        let import_id = self.rng.within(1, 1 << 62);
         let map = self.sim.with(|cx, _| cx.cluster.map().clone()).await;
         let range = map
             .group(group)
@@ -309,7 +313,15 @@ impl Driver for Recovery {
         if let Some(reject_moved_keys) = map.after_recovery(range) {
             self.execute(range, reject_moved_keys).await?;
         }
-        let import = |step| self.execute(range, Command::Import { id, step });
+        let import = |step| {
+            self.execute(
+                range,
+                Command::Import {
+                    id: import_id,
+                    step,
+                },
+            )
+        };
         import(ImportStep::Begin).await?;
         // `Begin` cancels any unfinished import of an earlier, interrupted command. So the range
         // will get this command's keys, and the checker must expect those.

@@ -23,6 +23,16 @@ const CLUSTER: ClusterId = ClusterId(1);
 /// More file system calls than any run makes.
 const UNREACHABLE_CALL_COUNT: u64 = u64::MAX / 2;
 
+/// What a crash does to the data that has not been synced.
+#[derive(Clone, Copy, PartialEq)]
+enum CrashKind {
+    /// Only the process exits, so the data survives.
+    ProcessExit,
+    PowerCutLoses,
+    PowerCutGarbles,
+    PowerCutTears,
+}
+
 /// Why a process exits.
 #[derive(Debug)]
 pub enum Failure {
@@ -49,7 +59,7 @@ pub struct Disk {
     groups: BTreeMap<u32, GroupState>,
     process: Option<Process>,
     /// Whether a file system call is set to fail.
-    will_fail: bool,
+    has_scheduled_error: bool,
     /// Whether the WAL may have written several batches into one disk block, as it does while space is
     /// low. Otherwise each batch starts a new block.
     has_shared_blocks: bool,
@@ -106,7 +116,7 @@ impl Disk {
             data_dir: MemFiles::default(),
             groups: BTreeMap::new(),
             process: None,
-            will_fail: false,
+            has_scheduled_error: false,
             has_shared_blocks: false,
             rng,
         };
@@ -286,7 +296,7 @@ impl Disk {
         let needed = max_batch_bytes(&batch, process.wal.groups().count(), self.sizes);
         // Running out of space is a violation if the batch would have fit.
         match process.wal.append(&batch) {
-            Err(error) if error.is_full() && !self.will_fail && free_bytes >= needed => {
+            Err(error) if error.is_full() && !self.has_scheduled_error && free_bytes >= needed => {
                 return Err(Failure::Violation(format!(
                     "runs out of space, but had {free_bytes} bytes for a batch of at most {needed}"
                 )));
@@ -372,7 +382,7 @@ impl Disk {
         match action {
             HostAction::FailWal(calls) => {
                 self.wal_dir.fail_after(calls.min(UNREACHABLE_CALL_COUNT));
-                self.will_fail = true;
+                self.has_scheduled_error = true;
             }
             HostAction::FailSnapshots(calls) => {
                 self.groups.values().for_each(|state| {
@@ -380,7 +390,7 @@ impl Disk {
                         .snapshot_dir
                         .fail_after(calls.min(UNREACHABLE_CALL_COUNT))
                 });
-                self.will_fail = true;
+                self.has_scheduled_error = true;
             }
             HostAction::FillDisk(free) => self
                 .wal_dir
@@ -412,11 +422,11 @@ impl Disk {
         self.inject(HostAction::FailWal(UNREACHABLE_CALL_COUNT));
         self.inject(HostAction::FailSnapshots(UNREACHABLE_CALL_COUNT));
         self.inject(HostAction::FreeDisk);
-        self.will_fail = false;
+        self.has_scheduled_error = false;
     }
 
     pub fn has_fault(&self) -> bool {
-        self.will_fail || self.wal_dir.free_space().is_some()
+        self.has_scheduled_error || self.wal_dir.free_space().is_some()
     }
 
     /// Simulates a process exit or a power cut, and records what the next start must find.
@@ -434,10 +444,12 @@ impl Disk {
                 self.groups.entry(group).or_default().state_at_crash = Some(expected);
             }
         }
-        // Of five equally likely kinds, 0 and 1 only exit the process. The others are power cuts,
-        // in which unsynced data is lost (2), garbled (3) or partly written (4).
-        let kind = self.rng.below(5);
-        let is_power_cut = kind > 1;
+        let kind = match self.rng.below(5) {
+            0 | 1 => CrashKind::ProcessExit,
+            2 => CrashKind::PowerCutLoses,
+            3 if may_garble => CrashKind::PowerCutGarbles,
+            _ => CrashKind::PowerCutTears,
+        };
         let block = self.sizes.block as usize;
         let snapshot_dirs = self
             .groups
@@ -446,14 +458,14 @@ impl Disk {
         for dir in snapshot_dirs.chain([&mut self.wal_dir, &mut self.data_dir]) {
             let seed = self.rng.bits();
             *dir = dir.crash(match kind {
-                0 | 1 => Crash::Process,
-                2 => Crash::Lose,
-                3 if may_garble => Crash::Garble { seed, block },
-                _ => Crash::Tear(seed),
+                CrashKind::ProcessExit => Crash::Process,
+                CrashKind::PowerCutLoses => Crash::Lose,
+                CrashKind::PowerCutGarbles => Crash::Garble { seed, block },
+                CrashKind::PowerCutTears => Crash::Tear(seed),
             });
         }
-        self.will_fail = false;
-        if is_power_cut {
+        self.has_scheduled_error = false;
+        if kind != CrashKind::ProcessExit {
             let is_migrating = world
                 .settings_of(self.machine)
                 .is_some_and(|settings| settings.ranges.migration.is_some());
@@ -478,7 +490,7 @@ impl Process {
         for (&group, replica) in &mut self.replicas {
             world.in_replica(group, replica.id, |world| {
                 for write in world.unsynced(replica.id) {
-                    if Some(write.seq) > replica.last_written {
+                    if replica.last_written.is_none_or(|last| write.seq > last) {
                         replica.last_written = Some(write.seq);
                         batch.push((group, write.clone()));
                     }

@@ -40,11 +40,14 @@ impl SnapshotWriter {
         // call: it is then the new active snapshot, and is not among those received from a leader.
         let completed = newly_active.filter(|(meta, _)| !self.staged.contains(&meta.last));
         for (meta, state) in completed.into_iter().chain(wanted.local) {
-            if self.local.replace(meta.last) != Some(meta.last) {
+            let is_written = self.local == Some(meta.last);
+            self.local = Some(meta.last);
+            if !is_written {
                 self.dir.write(&with_checksum(meta, state), state)?;
             }
         }
-        // Stage newly received snapshots, and then remove those that the replica has discarded.
+        // A snapshot from the leader waits under a temporary name (is staged) until it is installed.
+        // Stage the new ones, and then remove those that the replica has discarded.
         for (meta, state) in &wanted.received {
             if !self.staged.contains(&meta.last) {
                 self.staged.push(meta.last);

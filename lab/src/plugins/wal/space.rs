@@ -24,9 +24,9 @@ pub fn max_batch_bytes(batch: &[(u32, Write)], groups: usize, sizes: Sizes) -> u
 #[derive(Default)]
 pub struct TrimChecker {
     /// While the WAL is too large, the number of its oldest segment.
-    oldest: Option<u64>,
+    oldest_segment: Option<u64>,
     /// How many batches have been written without that segment being removed.
-    batches: usize,
+    batches_without_trim: usize,
 }
 
 impl TrimChecker {
@@ -48,18 +48,19 @@ impl TrimChecker {
         // postpones that on a full disk. So skip the check while a full disk is simulated, which is
         // when `free_space` is `Some`.
         if used <= limit || files.free_space().is_some() {
-            self.oldest = None;
+            self.oldest_segment = None;
             return Ok(());
         }
         let names = files.names().unwrap_or_default();
-        let oldest = names.iter().filter_map(|name| segment_number(name)).min();
-        self.batches = if oldest == self.oldest {
-            self.batches + 1
+        let oldest_segment = names.iter().filter_map(|name| segment_number(name)).min();
+        self.batches_without_trim = if oldest_segment == self.oldest_segment {
+            self.batches_without_trim + 1
         } else {
             0
         };
-        self.oldest = oldest;
-        if self.batches > BATCHES_PER_GROUP * wal.groups().count() {
+        self.oldest_segment = oldest_segment;
+        // An oversized WAL must drop its oldest segment within a few batches per group.
+        if self.batches_without_trim > BATCHES_PER_GROUP * wal.groups().count() {
             return Err(
                 format!("keeps a WAL of {used} bytes for {needed} bytes of entries").into(),
             );

@@ -38,10 +38,10 @@ pub(super) struct Watchers {
     /// The number of compactions at each replica that has started. Installing a snapshot counts as
     /// [`TOLERATED_COMPACTIONS`].
     compaction_counts: BTreeMap<u64, u64>,
-    /// The keys of each migration that this group takes part in.
+    /// The key intervals of each migration that this group takes part in, by migration ID.
     migrations: BTreeMap<u64, Vec<Keys>>,
     rng: Stream,
-    next_step: u64,
+    next_step_at_event: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -76,7 +76,7 @@ impl Watchers {
             compaction_counts: BTreeMap::new(),
             migrations: BTreeMap::new(),
             rng,
-            next_step: 0,
+            next_step_at_event: 0,
         }
     }
 
@@ -171,8 +171,8 @@ impl Watchers {
     /// Runs the client steps that are due for the simulation events since the last call.
     pub fn tick(&mut self, world: &mut World, access: &AccessHistory) -> Result<(), CheckError> {
         self.model.follow(world);
-        while self.next_step <= world.events() {
-            self.next_step += EVENTS_PER_STEP;
+        while self.next_step_at_event <= world.events() {
+            self.next_step_at_event += EVENTS_PER_STEP;
             self.step(world, access)?;
         }
         Ok(())
@@ -292,7 +292,7 @@ impl Watchers {
         }
     }
 
-    /// Reads a few updates, or a progress notification. Returns the compaction that ends the watch.
+    /// Reads a few updates, and checks them. Returns the compaction, if one has ended the watch.
     fn read(
         &mut self,
         index: usize,
@@ -302,7 +302,7 @@ impl Watchers {
         let client = &mut self.clients[index];
         let rng = &mut self.rng;
         let connection = client.connection.as_mut().expect("the client is connected");
-        let newest = world
+        let current_store = world
             .store(connection.node)
             .expect("the client's node is running")
             .clone();
@@ -311,11 +311,14 @@ impl Watchers {
         connection.is_idle = false;
         // Each read has a small random size limit, so that some revisions arrive in fragments.
         for _ in 0..rng.within(1, 8) {
+            // A watch that has fallen behind may read an older store, from before a compaction.
             let store = host.watches.source(connection.id, &mut connection.watch);
             match connection.watch.read(&store, rng.below(400) as usize) {
                 Ok(Some(update)) => {
                     position.update(&self.model, &update, &store)?;
-                    if index == USER_CLIENT && access.forbids_events(update.revision, &newest) {
+                    if index == USER_CLIENT
+                        && access.forbids_events(update.revision, &current_store)
+                    {
                         return Err(format!(
                             "returns revision {} by stale permissions",
                             update.revision
@@ -330,7 +333,7 @@ impl Watchers {
                 // No more events. `wait` returns true if the watch has caught up with the node.
                 Ok(None) if host.watches.wait(connection.id, &connection.watch) => {
                     connection.is_idle = true;
-                    position.caught_up(&self.model, connection.watch.progress(), &newest)?;
+                    position.caught_up(&self.model, connection.watch.progress(), &current_store)?;
                     break;
                 }
                 Ok(None) => {}

@@ -25,11 +25,11 @@ pub(super) fn late_response(world: &mut World) {
     let Some((leader, node)) = await_first_write(world) else {
         return;
     };
-    let before = world.committed();
+    let committed_before = world.committed();
     put(world, leader, "late");
-    let is_response = |message: &Message| match &message.body {
+    let acknowledges_write = |message: &Message| match &message.body {
         Body::AppendReply { result, .. } => {
-            matches!(result, AppendResult::Accepted { durable, .. } if durable.0 > before)
+            matches!(result, AppendResult::Accepted { durable, .. } if durable.0 > committed_before)
         }
         _ => false,
     };
@@ -38,10 +38,11 @@ pub(super) fn late_response(world: &mut World) {
         from: node,
         to: leader,
     };
-    hold_messages(world, link, is_response);
-    run_until(world, 500_000, |world| world.committed() > before);
-    hold_messages(world, link, is_response);
-    // Corrupt the follower's last record, which it detects when it restarts.
+    hold_messages(world, link, acknowledges_write);
+    run_until(world, 500_000, |world| world.committed() > committed_before);
+    // Also hold any acknowledgment that the follower has sent since.
+    hold_messages(world, link, acknowledges_write);
+    // Corrupt the follower's last record (0 before the end), which it detects when it restarts.
     act(world, Action::CorruptRecord { node, before: 0 });
     act(world, Action::Crash(node));
     act(world, Action::Restart(node));
