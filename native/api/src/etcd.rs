@@ -346,14 +346,16 @@ impl EtcdCall {
         }
     }
 
-    /// Opens a watch. Returns the revision of the store, and either the subscription or the
-    /// compaction that has discarded its start revision.
+    /// Opens a watch. If `from_now` is set, it gets only the events after the store's current
+    /// revision. Returns that revision, and either the subscription or the compaction that has
+    /// discarded the watch's start revision.
     async fn watch(
         &self,
         watch: Watch,
         from_now: bool,
     ) -> Result<(u64, Result<Subscription, Compacted>), Status> {
         watch.keys.validate().map_err(errors::invalid)?;
+        // The watch opens on the local replica as it is, but permissions must be up to date.
         let path = self.group.local_path(/* linearizable */ false).await;
         let range_check = self.range_check();
         let found = self

@@ -95,12 +95,14 @@ impl Forwarder {
         };
         let mut traffic_class = envelope.next_traffic_class();
         let mut message = envelope.message_for(group);
-        // A feature level is the newest request format that a node's version can read.
+        // Whether the peer's version can read the request format `level`. Every version reads the
+        // formats up to `MIN_PEER_LEVEL`, so those work even while the peer's version is unknown.
         let supports = |level| level <= MIN_PEER_LEVEL || self.peers.levels.of(node) >= Some(level);
         // The request asks the leader to verify that this node's users and roles are current, which
-        // an older leader cannot do. This error makes the service update them first. The retry then
-        // needs no such check.
-        if message.settings.is_some() && !supports(SETTINGS_CHECK_LEVEL) {
+        // an older leader cannot do. The error makes the service update the users and roles, after
+        // which the retry needs no such check.
+        let asks_for_settings_check = message.settings.is_some();
+        if asks_for_settings_check && !supports(SETTINGS_CHECK_LEVEL) {
             return waiter.fail(AttemptOutcome::Rejected, &stale_settings());
         }
         if let Request::Write(command) = request {

@@ -73,10 +73,12 @@ impl GroupRouter {
                 Scope::ByKeys => self.owner(origin.forwarded, &|| operation.keys())?,
             };
             let is_main = group.range.is_none();
-            // The caller may have been identified by an outdated copy of the users and roles. That
-            // needs no confirmation if an earlier attempt has identified the caller again, or if
-            // this is a stale read of `main`, which must work without a leader.
-            if new_caller.is_some() || (confirmation == Confirmation::Never && is_main) {
+            // `unconfirmed_settings` is set if the caller was identified by a copy of the users and
+            // roles that may be outdated. Trust that copy if an earlier attempt has identified the
+            // caller again. A stale read of `main` trusts it too, because it must work without a
+            // leader.
+            let is_stale_read = confirmation == Confirmation::Never;
+            if new_caller.is_some() || (is_stale_read && is_main) {
                 origin.unconfirmed_settings = None;
             }
             // Whether executing the operation also proves that the local users and roles are
@@ -118,10 +120,10 @@ impl GroupRouter {
                     Box::pin(self.main.sync_settings(origin)).await?;
                     self.node.check_authenticated(origin.caller)?;
                 }
-                // Only a stale read of `main` gets here. The local settings may have changed since
-                // the caller was identified, for example during the first page of a stream.
-                // Identify the caller again from the local settings as they are, because a stale
-                // read must not wait for a leader.
+                // This is a stale read of `main`, for which `origin.unconfirmed_settings` was
+                // cleared above. The local settings may have changed since the caller was
+                // identified, for example between the pages of a stream. Identify the caller again
+                // without updating the settings, because a stale read must not wait for a leader.
                 Unauthenticated
                     if new_caller.is_none() && client.origin().unconfirmed_settings.is_some() =>
                 {
@@ -168,6 +170,7 @@ async fn reroute(
     if error.kind() == NotLeader {
         state = state.after_unreachable();
     }
+    // The event loop replies when it is time for the next attempt, or with `None` to give up.
     let wait = |reply| NodeInput::Reroute(state, node::ReplyChannel::Rerouting(reply));
     group
         .node

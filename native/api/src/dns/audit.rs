@@ -25,11 +25,11 @@ const PAGE_KEYS: usize = 1_024;
 
 /// Scans the records whenever the store has changed. Never returns.
 pub async fn run(main: &GroupHandle) {
-    let mut scanned = 0;
+    let mut scanned_revision = 0;
     let mut pause = MIN_PAUSE;
     loop {
         sleep(pause).await;
-        if main.local().inbox.progress().revision() == scanned {
+        if main.local().inbox.progress().revision() == scanned_revision {
             continue;
         }
         let Some(store) = main.try_stale_store().await else {
@@ -40,7 +40,7 @@ pub async fn run(main: &GroupHandle) {
         let started = Instant::now();
         if let Ok(problem) = background::run(move || scan(&store)).await {
             main.node.set_findings("dns", Vec::from_iter(problem));
-            scanned = revision;
+            scanned_revision = revision;
         }
         pause = (started.elapsed() * PAUSE_FACTOR).clamp(MIN_PAUSE, MAX_PAUSE);
     }
@@ -74,6 +74,7 @@ fn scan(store: &Store) -> Option<HealthProblem> {
     if count > LISTED_KEYS {
         listed.push(format!("and {} more", count - LISTED_KEYS));
     }
+    // The message is shown for a node, to which "its" refers.
     let message = format!(
         "its DNS server skips invalid records: {}",
         listed.join(", ")
@@ -119,6 +120,7 @@ mod tests {
             if let Some((message, reason)) = message.zip(reason) {
                 assert!(message.contains("/skydns/test/a\\n ("), "{message}");
                 assert!(message.contains(reason), "{message}");
+                // The stored value, with its address, must not leak into the message.
                 assert!(!message.contains("10.0"), "{message}");
             }
         }

@@ -160,9 +160,12 @@ impl Lookup {
             };
             for host in &hosts {
                 if let Some(data) = address(host) {
-                    self.depend_on(host);
-                    self.additionals
-                        .push(Record::from_rdata(target.clone(), 0, data));
+                    self.limit_ttl_by(host);
+                    self.additionals.push(Record::from_rdata(
+                        target.clone(),
+                        /* ttl */ 0,
+                        data,
+                    ));
                 }
             }
             // Like CoreDNS, report the weight as a percentage of its priority's total.
@@ -173,13 +176,14 @@ impl Lookup {
     }
 
     fn answer(&mut self, name: &Name, service: &ServiceRecord, data: RData) {
-        self.depend_on(service);
-        self.answers.push(Record::from_rdata(name.clone(), 0, data));
+        self.limit_ttl_by(service);
+        self.answers
+            .push(Record::from_rdata(name.clone(), /* ttl */ 0, data));
     }
 
     /// Limits the response's TTL by the service's TTL and lease. Records are created with a TTL of
     /// 0, and get the final TTL once the whole response is known.
-    fn depend_on(&mut self, service: &ServiceRecord) {
+    fn limit_ttl_by(&mut self, service: &ServiceRecord) {
         self.ttl = self.ttl.min(or_default(service.ttl, TTL));
         if service.lease != 0 {
             self.leases.insert(service.lease);
@@ -220,9 +224,11 @@ fn alias<'a>(name: &Name, services: &'a [ServiceRecord]) -> Option<(&'a ServiceR
 /// The SOA record of a name's domain. There are no zone transfers, so only the negative TTL
 /// matters.
 fn soa(name: &Name) -> Record {
+    // A domain is the last two labels of a name.
     let domain = name.trim_to(2);
     let soa = SOA::new(
         domain.clone(),
+        // The administrator's mailbox: none.
         Name::root(),
         // The serial, refresh, retry and expire fields, which only secondary servers use.
         1,
@@ -246,8 +252,10 @@ pub fn check_target(service: &ServiceRecord) -> Result<(), RecordError> {
 
 /// The MX record of a mail server. An MX record needs a host name, so an IP address yields none.
 fn mail(service: &ServiceRecord) -> Option<RData> {
-    let is_named = service.mail && address(service).is_none();
-    let host = is_named.then(|| host_name(service))??;
+    if !service.mail || address(service).is_some() {
+        return None;
+    }
+    let host = host_name(service)?;
     Some(RData::MX(MX::new(
         or_default(service.priority, PRIORITY),
         host,
@@ -283,7 +291,11 @@ mod tests {
     /// Resolves an A query. Returns the number of answers, and whether they are truncated.
     fn resolve(store: &Store, name: &str) -> Result<(usize, bool), ResponseCode> {
         let query = Query::query(Name::from_ascii(name).unwrap(), RecordType::A);
-        let lookup = Lookup::run(Directory::new(store.clone(), Vec::new()), &query, 0)?;
+        let lookup = Lookup::run(
+            Directory::new(store.clone(), Vec::new()),
+            &query,
+            /* rotation */ 0,
+        )?;
         Ok((lookup.answers.len(), lookup.is_truncated))
     }
 
@@ -292,6 +304,7 @@ mod tests {
     #[test]
     fn search_limit_is_reported_as_truncation() {
         let mut store = Store::new();
+        // Adds the canary and one service per number, and returns a copy of the store.
         let mut fill = |numbers: std::ops::Range<u32>| {
             put(&mut store, "z/canary", "192.0.2.1");
             for n in numbers {
@@ -303,9 +316,12 @@ mod tests {
             }
             store.clone()
         };
+        // There are too many records to parse, but few enough keys to scan. The label `any` is a
+        // wildcard, and only the keys that match it are parsed.
         let store = fill(0..5_000);
         assert_eq!(resolve(&store, "shop.test."), Ok((4_096, true)));
         assert_eq!(resolve(&store, "canary.any.shop.test."), Ok((1, false)));
+        // Now the scan ends just before the canary. A query without a wildcard still finds it.
         let store = fill(5_000..16_384);
         assert_eq!(
             resolve(&store, "canary.any.shop.test."),

@@ -132,7 +132,9 @@ impl Directory {
         }
         let key = key_of(&name.to_ascii());
         let is_wild = |label: &str| matches!(label, "*" | "any");
-        // Scan below the labels that precede the first wildcard, and filter by the rest.
+        // Scan below the labels that precede the first wildcard, and filter by the rest. For the
+        // name `db.*.shop.test`, that scans `/skydns/test/shop/`, and keeps
+        // `/skydns/test/shop/a/db`.
         let fixed: Vec<&str> = key.split('/').take_while(|label| !is_wild(label)).collect();
         let prefix = fixed.join("/") + "/";
         let page = self.store.range(prefix.as_bytes(), None, self.keys_left);
@@ -178,11 +180,17 @@ impl Directory {
         if key == key_of("in-addr.arpa") || key == key_of("ip6.arpa") {
             return false;
         }
+        // The domain of the cluster's own nodes always exists. Any other needs a key at or below
+        // it.
         key == key_of(super::DOMAIN)
             || self.store.get(key.as_bytes()).is_some()
             || !self
                 .store
-                .range((key + "/").as_bytes(), None, 1)
+                .range(
+                    (key + "/").as_bytes(),
+                    /* after */ None,
+                    /* limit */ 1,
+                )
                 .items
                 .is_empty()
     }

@@ -42,7 +42,7 @@ pub async fn add(
     request: pb::MemberAddRequest,
 ) -> Result<pb::MemberAddResponse, Status> {
     let before = members(&call, /* linearizable */ true).await?;
-    let peer_urls = unused_urls(&request.peer_ur_ls, &before, None)?;
+    let peer_urls = unused_urls(&request.peer_ur_ls, &before, /* owner */ None)?;
     if request.is_learner && before.iter().any(|member| member.is_learner) {
         return Err(
             FailedPrecondition.with_static("etcdserver: too many learner members in cluster")
@@ -239,7 +239,8 @@ async fn submit(call: &EtcdCall, change: MemberChange) -> Result<Vec<MemberStatu
         .groups
         .request(&Internal(Scope::ByKeys), &request)
         .await;
-    Ok(changed?.1.result.members)
+    let (_group, served) = changed?;
+    Ok(served.result.members)
 }
 
 /// Converts the error of a membership change to the status that etcd returns in that case.

@@ -259,6 +259,7 @@ pub(super) mod tests {
 
     #[test]
     fn chunks_match_prost_encoding_and_share_large_values() {
+        // A large response is split into many chunks.
         assert!(encode_chunks(large_transaction()).len() > 5);
         let new = key(30_000);
         let old = key(40_000);

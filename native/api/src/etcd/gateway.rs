@@ -76,6 +76,7 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
         is_from_gateway: true,
         ..EtcdCall::new(etcd, head, remote.cloned())
     };
+    // A request may also select its range by the port at which it arrived.
     let call = call.select_range(remote.map_or(0, |remote| remote.port));
     if let Some((response, upgrade)) = websocket::accept(&mut request) {
         let socket = websocket::serve(call, method, upgrade, max_bytes);
@@ -130,11 +131,10 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
     if is_duplex {
         response.extensions_mut().insert(Duplex);
     }
-    // `Endless` marks a long-lived response, and adds `Connection: close`. That header breaks
-    // Patroni, which reuses one connection for its lease renewals, and cannot interrupt a watch
-    // that has the header. So renewals and watches are not marked. The cost is that a watch without
-    // events counts as an idle connection, which the node may close when it runs short of
-    // connections.
+    // `Endless` keeps a long-lived response from counting as an idle connection, which the node may
+    // close when connections run short. But it also adds `Connection: close`, which breaks the
+    // client Patroni: it reuses one connection for lease renewals, and cannot interrupt a watch
+    // that has this header. So renewals and watches are not marked.
     if !path.ends_with("KeepAlive") && !path.ends_with("Watch") {
         response.extensions_mut().insert(Endless);
     }
@@ -197,9 +197,10 @@ fn requests(method: &MethodDescriptor, mut text: Bytes) -> Messages {
         let input = input.clone();
         async move {
             let length = text.len();
-            let first = move || Some((first_message(&mut text, input)?, text));
-            match decoding::decode(length, first).await {
-                Ok(first) => first.map(|(message, rest)| {
+            // Returns the first message and the remaining text, or `None` if no object is left.
+            let split_first = move || Some((first_message(&mut text, input)?, text));
+            match decoding::decode(length, split_first).await {
+                Ok(split) => split.map(|(message, rest)| {
                     (message.map_err(|error| code.with_message(error)), rest)
                 }),
                 Err(error) => Some((Err(error.into()), Bytes::new())),
@@ -330,6 +331,7 @@ fn lines(
     hangup: Option<Hangup>,
 ) -> impl Stream<Item = (StatusCode, Bytes)> {
     let details = has_details(&call);
+    // The state becomes `None` after an error, which ends the stream.
     let start = Some((responses(call, requests, hangup), method));
     let lines = stream::unfold(start, move |state| async move {
         let (mut messages, method) = state?;
@@ -356,14 +358,16 @@ async fn line(
         0
     };
     let reservation = OUTBOUND.wait_shared(json_bytes, &message.reservation).await;
-    // Convert without the cache in two cases. Only watch events go to many clients, so other
-    // responses are not worth caching. And if the reservation exceeds the memory budget (an
-    // overdraft), other requests wait for its release, so the cache must not keep it.
-    if reservation.is_overdraft() || !matches!(method.name(), "Watch" | "Observe") {
+    // Only watch events go to many clients, so only they are worth caching. The cache must not keep
+    // an overdraft, a reservation beyond the memory budget, because other requests wait for its
+    // release.
+    let is_watch_event = matches!(method.name(), "Watch" | "Observe");
+    if reservation.is_overdraft() || !is_watch_event {
         let text = translate(message, method, reservation).await?;
+        // A client that reads the text too slowly times out. After a write, it gets more time.
         return Ok(delivery::track_buffered(text, is_write));
     }
-    // Only a large response holds memory from the budget.
+    // Encode the protobuf message, in the background if it is large enough to have reserved memory.
     let is_large = reservation.is_counted();
     let (chunks, reservation): (Vec<Bytes>, _) = match is_large {
         true => background::run(move || (message.collect(), reservation)).await?,

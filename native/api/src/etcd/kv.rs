@@ -116,10 +116,11 @@ pub async fn compact(
 /// client has already requested this compaction or a later one.
 async fn record_compaction(call: &EtcdCall, revision: u64) -> Result<bool, Status> {
     let group = call.group.number();
-    let record = |Settings {
-                      compacted, ranges, ..
-                  }: &mut Settings| {
-        let is_new = compacted.get(&group) < Some(&revision);
+    let record = |settings: &mut Settings| {
+        let Settings {
+            compacted, ranges, ..
+        } = settings;
+        let is_new = compacted.get(&group).is_none_or(|last| *last < revision);
         if is_new {
             // Also drop the entries of ranges that no longer exist.
             compacted.retain(|group, _| *group == MAIN || ranges.group(*group).is_some());

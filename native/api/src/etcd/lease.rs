@@ -88,7 +88,10 @@ pub async fn time_to_live(
     let left = remaining_ttl(&call, id).await?;
     // Listing the keys needs permission to read them, which `LeaseKeys` checks.
     let store = match request.keys {
-        true => call.submit(&LeaseKeys(id)).await?.0,
+        true => {
+            let (store, _list_bytes) = call.submit(&LeaseKeys(id)).await?;
+            store
+        }
         false => call.linearizable_store().await?,
     };
     // The lease may have ended between the two reads. It counts only if both found it.
@@ -142,7 +145,8 @@ pub async fn remaining_ttl(call: &EtcdCall, id: i64) -> Result<Option<u64>, Stat
         .seconds)
 }
 
-/// etcd reports a missing leader instead of a timeout for these requests.
+/// Converts the error of a lease request. Like etcd, this reports "no leader" in place of a timeout
+/// or another server error, if there is no leader.
 fn lease_error(call: &EtcdCall, error: RequestError) -> Status {
     match error {
         RequestError::Node(err) if err.kind().status() >= 500 && !call.has_leader() => NO_LEADER,

@@ -75,7 +75,9 @@ async fn scan(call: &EtcdCall, range: Range, linearizable: bool) -> Result<List,
 /// make every page scan all keys.
 fn count_if_paged(store: &Store, range: &Range) -> Option<u64> {
     let is_large = |keys| keys > LIST_MAX as u64;
-    if matches!(range.keys, Keys::One(_)) || !(range.limit == 0 || is_large(range.limit)) {
+    // A limit of 0 means no limit.
+    let has_small_limit = range.limit != 0 && !is_large(range.limit);
+    if matches!(range.keys, Keys::One(_)) || has_small_limit {
         return None;
     }
     let plain = Range {
@@ -148,6 +150,7 @@ mod tests {
             assert_eq!(outgoing.length(), expected.len());
             assert!(outgoing.collect::<Vec<_>>().concat() == expected);
         }
+        // A list of all keys is paged in ascending order, but not in descending order.
         let request = pb::RangeRequest {
             key: "a".into(),
             range_end: "z".into(),

@@ -100,8 +100,9 @@ pub fn observe(
     request: LeaderRequest,
 ) -> impl Stream<Item = Result<LeaderResponse, Status>> {
     let first_in_queue = queue_head(&request.name);
-    // The stream's state is what to wait for next: a change to these keys after this revision. That
-    // is the leader's key, or the whole queue while there is no leader. It is `None` at the start.
+    // Candidates queue as keys, and the first key is the leader. `watched` holds the keys to watch
+    // next, and the revision after which to watch them: the leader's key, or the whole queue while
+    // it is empty. `watched` is `None` until the queue has been read once.
     stream::try_unfold(None, move |mut watched: Option<(Keys, u64)>| {
         let call = call.clone();
         let first_in_queue = first_in_queue.clone();
@@ -165,6 +166,7 @@ async fn next_change(call: &EtcdCall, keys: Keys, after: u64) -> Result<Option<C
         return Ok(None);
     };
     match subscription.next().await {
+        // An update has at least one event.
         Ok(mut update) => Ok(Some(update.events.swap_remove(0).change)),
         Err(WatchError::Compacted(_)) => Ok(None),
         Err(WatchError::Rejected(error)) => Err(call.status(error)),

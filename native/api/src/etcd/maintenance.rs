@@ -140,16 +140,17 @@ pub async fn hash_kv(
         let newest = store.revision();
         // A store that has never been written (revision 1, no history) reports no compaction, as in
         // etcd.
-        let unused = newest == 1 && !store.keeps_versions();
+        let is_unwritten = newest == 1 && !store.keeps_versions();
+        // The oldest readable revision counts as that of the last compaction. 0 means none.
         let oldest = store.oldest_revision_of(&Keys::all());
-        let compacted = Some(oldest).filter(|oldest| *oldest > 0 && !unused);
+        let compacted = (oldest > 0 && !is_unwritten).then_some(oldest);
         let revision = match u64::try_from(request.revision) {
             // 0 means the latest revision. Any other must lie after the last compaction.
             Ok(0) => newest,
             Ok(requested) if requested > newest => {
                 return Err(rejected(StoreError::Future { revision: newest }));
             }
-            Ok(requested) if Some(requested) > compacted => requested,
+            Ok(requested) if compacted.is_none_or(|compacted| requested > compacted) => requested,
             _ => return Err(COMPACTED),
         };
         Ok(pb::HashKvResponse {
@@ -251,6 +252,7 @@ pub async fn move_leader(
     let groups = &call.etcd.groups;
     let ranges = Ranges::new(&call.etcd.groups);
     let transfer = Transfer(&ranges, Some(request.target_id));
+    // In a range, this node need not be the leader. In `main` it must be, as in etcd.
     if call.names_range() {
         // The transfer runs with the node's own permissions, so authorize the caller first. The
         // linearizable read does that, even if authentication was enabled only just now.

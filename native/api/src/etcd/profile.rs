@@ -44,6 +44,7 @@ pub(crate) async fn maintain_member_list(main: &GroupHandle, profile: &Profile) 
     let mut reservations = Reservations::default();
     loop {
         let leader = leaders.borrow_and_update().leader;
+        // Publish in every round, but log only the first success.
         if leader.is_some() && matches!(publish(main, profile).await, Ok(true)) && !logged {
             logged = true;
             info!("published to the etcd member list as {:?}", profile.name);
@@ -62,7 +63,8 @@ pub(crate) async fn maintain_member_list(main: &GroupHandle, profile: &Profile) 
     }
 }
 
-/// Writes this node's profile to the settings if it differs. Returns whether the node has an entry.
+/// Writes this node's name and client URLs to etcd's member list in the settings, if they differ.
+/// Returns whether the node is listed. A node with the default profile needs no entry.
 async fn publish(main: &GroupHandle, profile: &Profile) -> Result<bool, ApiError> {
     let settings = main.node.settings();
     let default_entry = Member::unnamed(main.node.id);
@@ -95,10 +97,12 @@ async fn apply_pending_actions(main: &GroupHandle) -> Result<(), ApiError> {
     let members = main.status().await?.members;
     for (&id, entry) in &listed.members {
         let member = members.iter().find(|member| member.id == id);
-        let Some(due) = entry.pending_action(member.map(|member| member.connected)) else {
+        // This is `None` if the node has been removed from the Raft membership.
+        let is_connected = member.map(|member| member.connected);
+        let Some(action) = entry.pending_action(is_connected) else {
             continue;
         };
-        if due == MemberAction::Promote {
+        if action == MemberAction::Promote {
             let request = ChangeRequest {
                 change: MemberChange::Promote { id },
                 force: false,
@@ -109,7 +113,7 @@ async fn apply_pending_actions(main: &GroupHandle) -> Result<(), ApiError> {
             // After a promotion, clear the request for it. Otherwise the member is gone, so delete
             // its entry.
             match settings.members.get_mut(&id) {
-                Some(entry) if due == MemberAction::Promote => entry.promote = false,
+                Some(entry) if action == MemberAction::Promote => entry.promote = false,
                 _ => drop(settings.members.remove(&id)),
             }
             Ok::<_, ApiError>(())

@@ -41,7 +41,8 @@ impl EtcdCall {
         !self.head.range.is_empty() && self.head.range != MAIN
     }
 
-    /// How this call treats keys that belong to another range.
+    /// When a read in `main` is rejected because a range owns its keys: always if the client
+    /// selected no group, and otherwise only once a key migration has taken place.
     pub(super) fn range_check(&self) -> RangeCheck {
         if self.head.range.is_empty() {
             RangeCheck::Always
@@ -63,8 +64,9 @@ impl EtcdCall {
         path.ends_with(b"/LeaseKeepAlive") || path.ends_with(b"/LeaseRevoke")
     }
 
-    /// The group that must have a leader if the client requires one. For a lease renewal or
-    /// revocation that is `main`, because another group may stand in for a leaderless range.
+    /// The group that must have a leader if the client requires one. That is normally the call's
+    /// group. A lease renewal or revocation can use a copy of the lease in another group, so it
+    /// requires a leader only in `main`.
     pub(super) fn required_group(&self) -> &GroupHandle {
         match self.may_use_lease_copy() {
             true => &self.etcd.groups.main,

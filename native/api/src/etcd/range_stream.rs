@@ -106,8 +106,10 @@ impl Reader {
         let revision = store.revision();
         let found = read_keys(store, range.clone()).await?.map_err(rejected)?;
         let keys_left = limit - found.items.len() as u64;
-        let last = found.items.last().filter(|_| found.more && keys_left > 0);
+        let has_next_page = found.more && keys_left > 0;
+        let last = found.items.last().filter(|_| has_next_page);
         // Later pages read at the same revision as this one, so that the stream is one snapshot.
+        // Revision 0 means "current", so replace it with the actual number.
         self.rest = last.map(|last| Range {
             keys: range.keys.clone().after(Some(&last.key)),
             revision: if range.revision == 0 {
@@ -120,6 +122,7 @@ impl Reader {
         });
         self.page = found.items.into_iter();
         self.more = found.more;
+        // Take over the memory that `read_keys` has reserved for the page.
         self.reservation = response::take();
         Ok((revision, found.count))
     }

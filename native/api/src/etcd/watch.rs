@@ -131,6 +131,7 @@ impl WatchStream {
     /// Produces the stream's next response, handling requests, wakeups and timers until there is
     /// one.
     async fn next(&mut self) -> Result<WatchResponse, Status> {
+        // A queued response and the events of the priority watch go before everything else.
         let mut response = self.queued_response.take();
         if response.is_none()
             && let Some(id) = self.priority_watch.take()
@@ -144,6 +145,7 @@ impl WatchStream {
             if self.closed.is_terminated() {
                 return Err(STOPPED);
             }
+            // A queued request runs only while no update of the permissions is in progress.
             if self.permission_sync.is_terminated()
                 && let Some(request) = self.received.pop_front()
             {
@@ -238,7 +240,8 @@ impl WatchStream {
             }
             Some(RequestUnion::ProgressRequest(_)) => {
                 let now = self.call.stale_store().await?.revision();
-                // Ignore the request if any watch starts at a future revision.
+                // Ignore the request if any watch starts at a future revision. Otherwise `progress`
+                // responds to it, once all watches have caught up.
                 if self.watches.values().all(|watch| watch.after <= now) {
                     self.highest_revision = self.highest_revision.max(now);
                     self.progress_attempts_left = PROGRESS_ATTEMPTS;
@@ -280,9 +283,9 @@ impl WatchStream {
         // A start revision of 0 asks for new events only.
         let from_now = start == 0;
         let mut opened = self.call.watch(watch.clone(), from_now).await;
-        // `Ok((_, Err(_)))` means that the start revision was compacted. If automatic compaction
-        // did that, try to start after the compaction, which is possible if no event is lost.
-        let is_compacted = matches!(opened, Ok((_, Err(_))));
+        // If automatic compaction has discarded the start revision, try to start after the
+        // compaction, which is possible if no event is lost.
+        let is_compacted = matches!(opened, Ok((_, Err(Compacted { .. }))));
         if is_compacted && let Some(watch) = resume(&self.call, watch).await? {
             opened = self.call.watch(watch, /* from_now */ false).await;
         }
@@ -293,6 +296,7 @@ impl WatchStream {
             Err(status) => return Ok(self.rejection(&reason(status))),
         };
         let id = match request.watch_id {
+            // The client leaves the choice of ID to the server.
             0 => self.free_id(),
             id => id,
         };
@@ -310,8 +314,8 @@ impl WatchStream {
                     is_sleeping: false,
                 };
                 // A watch that was resumed past a compaction may already hold events in memory.
-                // Send those before handling the next request, so that only one such watch per
-                // stream holds any.
+                // Send them before handling the next request. Otherwise a client could pile up
+                // memory by creating many such watches.
                 self.priority_watch = is_compacted.then_some(id);
                 self.watches.insert(id, watch);
                 self.schedule(id);
@@ -360,8 +364,8 @@ impl WatchStream {
             .filter(|(_, watch)| watch.wants_progress)
         {
             watch.idle_ticks = watch.idle_ticks.saturating_add(1);
-            if watch.idle_ticks >= TICKS_PER_PROGRESS && !std::mem::replace(&mut watch.is_due, true)
-            {
+            if watch.idle_ticks >= TICKS_PER_PROGRESS && !watch.is_due {
+                watch.is_due = true;
                 self.due.push_back(*id);
             }
         }
@@ -396,7 +400,8 @@ impl WatchStream {
             return Ok(Some(self.with_events(id, events)));
         }
         // Arrange for the watch to be woken by its next event, unless that is already arranged.
-        if !std::mem::replace(&mut watch.is_sleeping, true) {
+        if !watch.is_sleeping {
+            watch.is_sleeping = true;
             self.sleeping
                 .push(watch.subscription.woken().map(move |()| id).boxed());
         }
@@ -429,6 +434,7 @@ impl WatchStream {
         self.watches.remove(&id);
         match error {
             WatchError::Compacted(compacted) => self.compacted(id, compacted),
+            // This is like the rejection of a create request, but for an existing watch.
             WatchError::Rejected(error) => WatchResponse {
                 watch_id: id,
                 created: false,
@@ -493,7 +499,7 @@ impl WatchStream {
             canceled: true,
             // etcd reports the first revision at which a watch can still start.
             compact_revision: compacted.revision.cast_signed() + 1,
-            ..self.response_at(id, 0)
+            ..self.response_at(id, /* revision */ 0)
         }
     }
 }
@@ -504,8 +510,9 @@ impl WatchStream {
 async fn resume(call: &EtcdCall, watch: Watch) -> Result<Option<Watch>, Status> {
     let store = call.stale_store().await?;
     let settings = call.group.node.settings();
-    // `settings.compacted` has the last compaction that a client requested in each group.
-    if settings.compacted.get(&call.group.number()) > Some(&(watch.progress() + 1)) {
+    let client_compaction = settings.compacted.get(&call.group.number());
+    let start_revision = watch.progress() + 1;
+    if client_compaction.is_some_and(|revision| *revision > start_revision) {
         return Ok(None);
     }
     Ok(background::run(move || watch.resume(&store)).await?)

@@ -154,7 +154,7 @@ async fn exchange(
     let waiters = || waiters.lock().unwrap_or_else(PoisonError::into_inner);
     let mut batch = Vec::new();
     // The request whose response has arrived and is waiting for memory.
-    let mut throttled = None;
+    let mut waiting_for_memory = None;
     // Whether a long-running request keeps an otherwise idle connection open.
     let is_needed = || waiters().callers().any(PendingForward::keeps_connection);
     let send = async {
@@ -162,6 +162,7 @@ async fn exchange(
             // A connection that stays idle this long is closed, unless it is still needed.
             let received = timeout(4 * linger, queue.recv_many(&mut batch, FORWARDED_BATCH)).await;
             match received {
+                // Only a closed queue yields no requests.
                 Ok(0) => break,
                 Ok(_) => {}
                 Err(_) if is_needed() => continue,
@@ -200,16 +201,16 @@ async fn exchange(
                     .drain()
                     .for_each(|waiter| waiter.not_sent("it is stopping"));
             }
-            throttled = waiters().take(reply.id);
+            waiting_for_memory = waiters().take(reply.id);
             // Stop reading until the memory budget has space for this response, which throttles the
-            // peer. The reservation itself is not kept.
+            // peer. The reservation itself is not kept. Stop waiting if the request is cancelled.
             if traffic_class == TrafficClass::LargeReads
-                && let Some(waiter) = &throttled
+                && let Some(waiter) = &waiting_for_memory
             {
                 let mut memory = pin!(OUTBOUND.wait(reply.result.len()));
                 while !waiter.is_cancelled() && timeout(CANCEL_CHECK, &mut memory).await.is_err() {}
             }
-            if let Some(waiter) = throttled.take() {
+            if let Some(waiter) = waiting_for_memory.take() {
                 waiter.replied(reply);
             }
         }
@@ -226,7 +227,7 @@ async fn exchange(
     for (_, waiter) in batch {
         waiter.not_sent(CLOSED);
     }
-    for waiter in waiters().drain().chain(throttled) {
+    for waiter in waiters().drain().chain(waiting_for_memory) {
         let message =
             "the request was sent to the leader, but no response arrived (connection lost)";
         let error = waiter.kind.outcome_unknown(message);
@@ -262,7 +263,7 @@ mod tests {
         // Three writes are queued: a cancelled one, which is never sent, and two that get the IDs 1
         // and 2. The peer replies to ID 2 only, and then either closes cleanly (a reply with ID 0)
         // or drops the connection. Each case gives the expected result for ID 1.
-        for (ids, expected_outcome, expected_text) in [
+        for (reply_ids, expected_outcome, expected_text) in [
             (vec![2, 0], AttemptOutcome::NotExecuted, "Nothing was done"),
             (vec![2], AttemptOutcome::Unknown, "the write may"),
         ] {
@@ -289,7 +290,8 @@ mod tests {
             tokio::spawn(
                 async move { exchange(local, &mut queued, TrafficClass::Small, LINGER).await },
             );
-            // Wait until the peer has received both requests.
+            // Wait until the peer has received both requests. Each holds only its ID, so it is
+            // tiny.
             let max_message_bytes = 9;
             assert_eq!(
                 messages::<ForwardedRequest>(&mut remote, max_message_bytes)
@@ -298,7 +300,7 @@ mod tests {
                     .await,
                 2
             );
-            let replies = ids.iter().map(|&id| ForwardedResponse {
+            let replies = reply_ids.iter().map(|&id| ForwardedResponse {
                 id,
                 ..ForwardedResponse::default()
             });

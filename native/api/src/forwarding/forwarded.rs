@@ -13,13 +13,14 @@ use crate::http::{maintenance, members};
 use crate::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, LIST_BYTES};
 use crate::monitor::comparison;
 use crate::service::Lookup;
-use crate::service::group::{GroupHandle, RequestContext, Served};
+use crate::service::group::{GroupHandle, RequestContext, STALE_READ, Served};
 use crate::service::groups::GroupRouter;
 use futures_util::{StreamExt, stream};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use raftwerk_channels::call::TrafficClass;
 use raftwerk_channels::inbox::ReadQuery;
+use raftwerk_channels::inbox::reply::TimeToLive;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{CommandResult, KeyValue, Lease, OperationResult, Range, RangeResult, Request};
 use raftwerk_net::budget::response;
@@ -40,7 +41,7 @@ pub(crate) async fn serve(api: &Api, upgrade: OnUpgrade) -> Option<()> {
     let groups = &*api.groups;
     let mut requests = pin!(requests.peekable());
     // A node of an older version (feature level 6) forwards watches and other streams on a separate
-    // connection, with its own protocol. The first request tells the two kinds apart.
+    // connection, with its own protocol. Only that protocol's requests have a `step` field.
     let has_streams = tokio::select! {
         first = requests.as_mut().peek() => first?.step.is_some(),
         () = groups.main.closed() => false,
@@ -63,11 +64,14 @@ pub(crate) async fn serve(api: &Api, upgrade: OnUpgrade) -> Option<()> {
     }
 }
 
+/// A result may use half of the largest reply.
+const MAX_RESULT_BYTES: usize = FORWARDED_REPLY_BYTES / 2;
+
 /// Executes a request, and returns its result or error as a response with the request's ID.
 async fn reply(groups: &GroupRouter, request: ForwardedRequest) -> ForwardedResponse {
     let id = request.id;
     let error = match execute(groups, request).await {
-        Ok(reply) if reply.result.len() < FORWARDED_REPLY_BYTES / 2 => {
+        Ok(reply) if reply.result.len() < MAX_RESULT_BYTES => {
             return ForwardedResponse { id, ..reply };
         }
         Ok(_) => too_large(),
@@ -101,12 +105,14 @@ async fn execute(
     let caller = if request.anonymous {
         Caller::Anonymous
     } else {
+        // This caller has all permissions.
         Caller::Supervisor
     };
     let origin = RequestContext {
         caller: &caller,
         forwarded: true,
         unconfirmed_settings: request.settings,
+        // After a read in a range, the sender updates its users and roles from `main` itself.
         skips_settings_sync: true,
         ..RequestContext::NODE
     };
@@ -126,6 +132,7 @@ async fn execute(
         }
         return Ok(reply);
     }
+    // The sender believes that authentication is disabled, which may no longer be true.
     if request.anonymous {
         groups.main.refresh_settings_if_stale().await?;
         group.node.check_authenticated(&caller)?;
@@ -153,21 +160,17 @@ async fn time_to_live(
 ) -> Result<ForwardedResponse, ApiError> {
     let found = if renew {
         let found = group.renew(origin, Some(ReadPath::Leader), lease).await?;
-        found.typed::<Option<Lease>>().map(|lease| {
-            lease.map_or((None, false), |lease| {
-                (Some(lease.seconds), lease.copies.is_some())
-            })
+        // The result is `None` if the lease does not exist.
+        found.typed::<Option<Lease>>().map(|lease| TimeToLive {
+            seconds: lease.as_ref().map(|lease| lease.seconds),
+            has_copies: lease.is_some_and(|lease| lease.copies.is_some()),
         })
     } else {
-        Lookup::time_to_live(lease)
-            .run_in(group, origin)
-            .await?
-            .map(|ttl| (ttl.seconds, ttl.has_copies))
+        Lookup::time_to_live(lease).run_in(group, origin).await?
     };
-    let (seconds, has_copies) = found.result;
     Ok(ForwardedResponse {
-        seconds,
-        has_copies,
+        seconds: found.result.seconds,
+        has_copies: found.result.has_copies,
         ..found.reply(Vec::new())
     })
 }
@@ -248,7 +251,7 @@ async fn perform(
             .await
         }
         ForwardedOperation::StaleLease(id) => {
-            lease(group, origin, None, ReadQuery::LeaseToChange(id)).await
+            lease(group, origin, STALE_READ, ReadQuery::LeaseToChange(id)).await
         }
         ForwardedOperation::Lease(id) => lease_with_keys(group, origin, id).await,
         ForwardedOperation::LeasesAfter(after) => {
@@ -313,7 +316,7 @@ fn too_large() -> ApiError {
 /// Encodes the result of a write. This reserves no memory. The sending node has reserved memory for
 /// a large response, which also limits how many such responses this node holds at once.
 fn written(applied: &AppliedWrite) -> Result<ForwardedResponse, ApiError> {
-    if applied.result.value_bytes() >= FORWARDED_REPLY_BYTES as u64 / 2 {
+    if applied.result.value_bytes() >= MAX_RESULT_BYTES as u64 {
         return Err(too_large());
     }
     Ok(ForwardedResponse {
@@ -339,8 +342,9 @@ async fn write(
         // Truncate the reads to one page, and reserve memory for that page. The write has been
         // executed, so a lack of memory must not fail it. In that case `max_bytes` is 0, and the
         // second truncation drops all keys from the response.
-        let page_bytes = truncate_reads(&mut applied.result, LIST_BYTES);
-        let max_bytes = crate::http::txn::page_bytes(page_bytes).await;
+        let needed_bytes = truncate_reads(&mut applied.result, LIST_BYTES);
+        // This call reserves the memory, and returns how many bytes the response may hold.
+        let max_bytes = crate::http::txn::page_bytes(needed_bytes).await;
         truncate_reads(&mut applied.result, max_bytes);
     }
     written(&applied)
@@ -417,7 +421,8 @@ async fn lease_with_keys(
     let mut items = state.items;
     // Keep one key more than fits in a page, so that the receiver can tell that the list is
     // truncated.
-    items.truncate(count_fitting(&items, &mut 0, LIST_BYTES) + 1);
+    let mut used_bytes = 0;
+    items.truncate(count_fitting(&items, &mut used_bytes, LIST_BYTES) + 1);
     let result = result_of(
         RangeResult {
             count: items.len() as u64,
@@ -429,6 +434,7 @@ async fn lease_with_keys(
     Ok(ForwardedResponse {
         seconds: Some(state.seconds_left),
         granted_seconds: state.lease.seconds,
+        // Do not truncate again, which would drop the extra key.
         ..encoded(served.with(result), usize::MAX).await?
     })
 }
@@ -466,14 +472,15 @@ fn truncate_reads(result: &mut CommandResult, max_bytes: usize) -> usize {
     bytes
 }
 
-/// The number of items that start before `bytes` reaches `max_bytes`. Adds their sizes to `bytes`.
-fn count_fitting(items: &[KeyValue], bytes: &mut usize, max_bytes: usize) -> usize {
+/// Adds the sizes of `items` to `used_bytes` until that reaches `max_bytes`, and returns how many
+/// items were added. The last of them may cross the limit.
+fn count_fitting(items: &[KeyValue], used_bytes: &mut usize, max_bytes: usize) -> usize {
     let mut count = 0;
-    while *bytes < max_bytes
+    while *used_bytes < max_bytes
         && let Some(item) = items.get(count)
     {
         // 32 bytes allow for the key's revisions, version and lease.
-        *bytes += item.key.len() + item.value.len() + 32;
+        *used_bytes += item.key.len() + item.value.len() + 32;
         count += 1;
     }
     count

@@ -123,6 +123,7 @@ mod tests {
 
     #[test]
     fn large_responses_do_not_share_the_connection_of_renewals() {
+        let renewal_class = ForwardedOperation::KeepAlive(7).traffic_class();
         for large in [false, true] {
             let read = ForwardedOperation::Range {
                 path: None,
@@ -130,10 +131,8 @@ mod tests {
                 large,
             };
             for operation in [read, ForwardedOperation::Write { paged: large }] {
-                assert_eq!(
-                    operation.traffic_class() != ForwardedOperation::KeepAlive(7).traffic_class(),
-                    large
-                );
+                let uses_other_connection = operation.traffic_class() != renewal_class;
+                assert_eq!(uses_other_connection, large);
             }
         }
     }

@@ -36,7 +36,7 @@ pub fn check_work(transaction: &Transaction, store: &Store) -> Result<(), TooExp
         _ => 0,
     });
     let in_interval = |keys: &Keys| store.keys_read(&Range::of(keys.clone()));
-    let compared = compared(transaction, &in_interval);
+    let compared = sum_over_comparisons(transaction, &in_interval);
     // Report the first limit that is exceeded.
     let (action, keys, limit) = if read > WRITE_READ_KEYS {
         ("read", read, WRITE_READ_KEYS)
@@ -53,9 +53,8 @@ pub fn check_work(transaction: &Transaction, store: &Store) -> Result<(), TooExp
 
 /// Whether a comparison may visit more than one key.
 pub fn compares_intervals(transaction: &Transaction) -> bool {
-    compared(transaction, &|keys| {
-        usize::from(!matches!(keys, Keys::One(_)))
-    }) > 0
+    let one_per_interval = |keys: &Keys| usize::from(!matches!(keys, Keys::One(_)));
+    sum_over_comparisons(transaction, &one_per_interval) > 0
 }
 
 /// The maximum response size. `is_remote` means that the response comes from another node.
@@ -130,8 +129,8 @@ pub fn response_memory(
     is_remote: bool,
 ) -> Result<usize, TooExpensive> {
     let key_count: usize = reads.iter().map(|range| store.keys_read(range)).sum();
-    // This read is never executed. Its key count measures one scan of the whole store at a past
-    // revision.
+    // The yardstick is the most expensive scan of the whole store: one at the oldest revision, 1,
+    // which may also have to step through past versions. It is only measured, never executed.
     let full_scan = Range {
         revision: 1,
         ..Range::of(Keys::all())
@@ -159,9 +158,11 @@ pub fn response_memory(
 fn keys_visited(range: &Range, store: &Store) -> usize {
     let unfiltered = Range::of(range.keys.clone());
     let is_filtered = range.modified != unfiltered.modified || range.created != unfiltered.created;
-    if range.revision == 0 && !is_filtered {
+    let reads_current_keys = range.revision == 0;
+    if reads_current_keys && !is_filtered {
         return store.keys_read(range);
     }
+    // The limit does not end the scan early, so count the whole interval.
     let revision = range.revision;
     store.keys_read(&Range {
         revision,
@@ -181,10 +182,10 @@ fn larger_branch(transaction: &Transaction, size: &impl Fn(&Operation) -> usize)
 
 /// Sums `size` over the keys of every comparison, including those of nested transactions in both
 /// branches.
-fn compared(transaction: &Transaction, size: &impl Fn(&Keys) -> usize) -> usize {
+fn sum_over_comparisons(transaction: &Transaction, size: &impl Fn(&Keys) -> usize) -> usize {
     let operations = transaction.success.iter().chain(&transaction.failure);
     let nested = operations.map(|operation| match operation {
-        Operation::Transaction(inner) => compared(inner, size),
+        Operation::Transaction(inner) => sum_over_comparisons(inner, size),
         _ => 0,
     });
     let direct = transaction
@@ -274,7 +275,7 @@ mod tests {
     #[test]
     fn response_size_is_checked_against_actual_data() {
         let store = store();
-        let bytes = 1_024 * (100 + KEY_METADATA_BYTES);
+        let all_keys_bytes = 1_024 * (100 + KEY_METADATA_BYTES);
         let delete = |previous| {
             in_both_branches(
                 Operation::Delete {
@@ -289,8 +290,9 @@ mod tests {
         let forwarded_limit = max_response_bytes(/* is_remote */ true);
         assert!(may_exceed(&with_previous_values, &store, forwarded_limit));
         assert!(!may_exceed(&without_values, &store, forwarded_limit));
-        assert!(check_response(&with_previous_values, &store, bytes).is_err());
-        assert!(check_response(&with_previous_values, &store, bytes + 1).is_ok());
+        // A response must stay below the limit, so one of exactly that size is rejected.
+        assert!(check_response(&with_previous_values, &store, all_keys_bytes).is_err());
+        assert!(check_response(&with_previous_values, &store, all_keys_bytes + 1).is_ok());
         // A sorted read scans every key, but only the one that it returns counts.
         let last = Range {
             limit: 1,
@@ -298,11 +300,13 @@ mod tests {
             ..Range::of(Keys::all())
         };
         let last = in_both_branches(Operation::Range(last), 1);
-        assert!(check_response(&last, &store, 200).is_ok());
+        let limit_for_one_key = 200;
+        assert!(check_response(&last, &store, limit_for_one_key).is_ok());
     }
 
     #[test]
     fn memory_estimate_follows_returned_keys() {
+        // 1,000 keys of 100 bytes each, counting key and value.
         let mut store = Store::new();
         for index in 1..=1_000 {
             let put = Command::put(format!("{index:04}"), "v".repeat(96));
@@ -317,6 +321,7 @@ mod tests {
             order: Order::Version,
             ..page.clone()
         };
+        // A sorted read holds all keys in memory, despite its limit.
         for (read, keys) in [(&all, 1_000), (&page, 10), (&sorted, 1_000)] {
             let bytes = |is_remote| response_memory(std::slice::from_ref(read), &store, is_remote);
             // A local response shares the store's data. A remote one copies 100 bytes per key.
@@ -324,7 +329,7 @@ mod tests {
             assert_eq!(bytes(true), Ok(keys * (KEY_BYTES + 100)));
         }
         // 1,000 reads of 1,000 keys stay below `MAX_KEYS_READ`, but 1,100 reads do not.
-        assert!(response_memory(&vec![all.clone(); 1_000], &store, true).is_ok());
-        assert!(response_memory(&vec![all; 1_100], &store, false).is_err());
+        assert!(response_memory(&vec![all.clone(); 1_000], &store, /* is_remote */ true).is_ok());
+        assert!(response_memory(&vec![all; 1_100], &store, /* is_remote */ false).is_err());
     }
 }

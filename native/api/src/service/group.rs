@@ -29,7 +29,7 @@ mod writes;
 pub use errors::{RequestKind, rejection_error, stale_settings, too_old};
 pub use keys::RangeCheck;
 pub use origin::{RequestContext, Served};
-pub use reads::Located;
+pub use reads::{Located, STALE_READ};
 pub use results::FromResult;
 pub use settings::{pre_write_error, settings_too_large};
 pub use status::unresponsive;

@@ -114,7 +114,8 @@ impl GroupRouter {
             .get(range.group)
             .replica()
             .filter(|_| is_serving || forwarded);
-        let key = (range.group, replica.is_some());
+        let uses_local_replica = replica.is_some();
+        let key = (range.group, uses_local_replica);
         let mut cache = self.ranges.lock().unwrap_or_else(PoisonError::into_inner);
         // Reuse the cached handle, unless the range's bounds or its local replica have changed.
         if let Some(cached) = cache.get(&key)
@@ -137,7 +138,8 @@ impl GroupRouter {
         created
     }
 
-    /// The group of a range, if it has a replica on this node.
+    /// The group of a range, if it has a replica on this node, even one that is being added or
+    /// removed.
     pub fn with_replica(&self, number: u32) -> Option<Arc<GroupHandle>> {
         let group = self.for_range(
             self.node.settings().ranges.group(number)?,
@@ -191,12 +193,13 @@ impl GroupRouter {
             keys()
         };
         match map.route(&keys) {
+            // No range claims any of the keys.
             Ok(None) => Ok(Arc::clone(&self.main)),
             // `main` does not own all the keys. A forwarded request must not be passed on again, so
             // its sender has to reroute it.
             _ if forwarded => Err(old_map()),
             Ok(Some(range)) => Ok(self.for_range(range, /* forwarded */ false)),
-            Err((first, second)) => Err(across_ranges(first, second)),
+            Err((one_owner, other_owner)) => Err(across_ranges(one_owner, other_owner)),
         }
     }
 
@@ -235,9 +238,9 @@ impl Context<'_> {
             .groups
             .named(name.as_bytes(), /* forwarded */ false)
             .await?;
-        // The interval being read may span `main` and ranges. `main` would reject it as misrouted,
-        // unless the client selected `main`. So pretend that the client did, which returns the keys
-        // that `main` has.
+        // The interval being read may span `main` and ranges. `main` rejects such a read as
+        // misrouted, unless the client selected `main` explicitly. Pretend that the client did, so
+        // that `main` returns its share of the keys.
         let is_main = group.range.is_none();
         Ok((
             group,
@@ -283,9 +286,9 @@ impl Context<'_> {
         if self.is_selected() || self.origin.forwarded || owners() == [MAIN] {
             return Ok(Vec::new());
         }
-        // By this node's range map, `main` owns some of the keys. But a new range, which the map
-        // does not show yet, may have taken them. A linearizable request must not miss that range,
-        // so update the map first.
+        // If `main` owns some of the keys, it is listed first. A new range that this node's map
+        // does not show yet may have taken those keys. A linearizable request must not miss that
+        // range, so update the map first.
         if linearizable && owners()[0] == MAIN {
             self.groups.main.fetch_latest_settings().await?;
         }

@@ -21,15 +21,14 @@ impl Operation for RenewLease {
         let group = cx.groups.group_for_lease(cx.group, self.0).await;
         let renew_copies = || Box::pin(cx.groups.renew_copies(&group, cx.origin.caller, self.0));
         // When leased keys migrate to another group, that group gets a copy of the lease. Such a
-        // lease is first renewed for all its copies. `is_alive` says whether that succeeded, and is
-        // `None` if no copies are known.
-        let is_alive = match cx.groups.may_have_copies(&group, self.0).await? {
+        // lease is first renewed for all its copies. This is `None` if no copies are known.
+        let copies_renewed = match cx.groups.may_have_copies(&group, self.0).await? {
             true => Some(renew_copies().await?),
             false => None,
         };
         // Now renew the lease in this group. If renewing the copies has failed, only look the lease
         // up: restarting its TTL would let the client's retries keep the keys forever.
-        let query = match is_alive {
+        let query = match copies_renewed {
             Some(false) => ReadQuery::LeaseToChange(self.0),
             _ => ReadQuery::KeepAlive(self.0),
         };
@@ -37,10 +36,10 @@ impl Operation for RenewLease {
         let mut renewed: Self::Reply = renewal.await?.typed();
         match &renewed.result {
             // A lease with copies counts as renewed only if `renew_copies` succeeds.
-            Some(lease) if is_alive.is_some() || lease.copies.is_some() => {
-                let is_alive = match is_alive {
-                    Some(known) => known,
-                    // The leader knows of copies that the check above missed.
+            Some(lease) if copies_renewed.is_some() || lease.copies.is_some() => {
+                let is_alive = match copies_renewed {
+                    Some(succeeded) => succeeded,
+                    // The leader knows of copies that `may_have_copies` missed, so renew them now.
                     None => renew_copies().await?,
                 };
                 if !is_alive {

@@ -54,7 +54,7 @@ pub struct LocalNode {
     pub problems: watch::Sender<Vec<HealthProblem>>,
     /// The problems that each background check last found, by the name of the check.
     findings: watch::Sender<BTreeMap<&'static str, Vec<HealthProblem>>>,
-    /// `--data`.
+    /// The data directory (`--data`).
     pub data: PathBuf,
     /// `--expect` is given, so the cluster adds and removes members by itself.
     pub autoscales: bool,
@@ -71,10 +71,12 @@ pub struct LocalNode {
     pub memory_bytes: Option<u64>,
     /// The memory limit in effect. Without `--memory-bytes`, it is derived from the cgroup's limit.
     pub memory_limit: watch::Sender<Option<u64>>,
+    /// Whether the node has reached `memory_limit`.
     pub memory_full: AtomicBool,
     /// The security warning if other machines can reach this node. Index 0 applies while
     /// authentication is disabled, and index 1 while it is enabled.
-    exposure_warning: [Option<String>; 2],
+    exposure_warnings: [Option<String>; 2],
+    /// The connections over which streams are proxied to other nodes.
     pool: ConnectionPool,
 }
 
@@ -104,7 +106,7 @@ impl LocalNode {
             memory_bytes: options.bounds.memory_bytes,
             memory_limit: watch::Sender::new(memory_limit(options.bounds.memory_bytes)),
             memory_full: AtomicBool::new(false),
-            exposure_warning: info.exposure_warnings.clone(),
+            exposure_warnings: info.exposure_warnings.clone(),
             pool: ConnectionPool::new(shared.peers.client.clone()),
             own_url: info.own_url.clone(),
             peers: Arc::clone(&shared.peers),
@@ -177,8 +179,9 @@ impl LocalNode {
 
     /// The channel over which streams are proxied to a node.
     pub fn channel_to(&self, node: u64) -> Arc<Channel> {
-        self.pool
-            .channel(node, |other| self.address(other).is_some())
+        // The pool drops its channels to nodes that are no longer known.
+        let is_known = |other: u64| self.address(other).is_some();
+        self.pool.channel(node, is_known)
     }
 
     /// Fills in each member's URL, feature level (which identifies its version) and connection
@@ -199,7 +202,12 @@ impl LocalNode {
 
     /// A warning if other machines can reach this node and it lacks TLS or authentication.
     pub fn exposure_warning(&self) -> Option<String> {
-        self.exposure_warning[usize::from(self.settings().access.enabled)].clone()
+        let [without_auth, with_auth] = &self.exposure_warnings;
+        if self.settings().access.enabled {
+            with_auth.clone()
+        } else {
+            without_auth.clone()
+        }
     }
 
     /// Checks that the cluster has accepted this node as a member, so that it may serve requests.

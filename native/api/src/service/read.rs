@@ -106,8 +106,9 @@ pub async fn read_keys(
     response::reserve(KEY_BYTES * store.keys_read(&range)).await?;
     // Read on this thread only if that is certain to be fast: one key, or at most a page of current
     // keys.
+    let reads_current_keys = range.revision == 0;
     let found = if matches!(range.keys, Keys::One(_))
-        || (range.revision == 0 && count_keys(&store, &range.keys) <= LIST_MAX as u64)
+        || (reads_current_keys && count_keys(&store, &range.keys) <= LIST_MAX as u64)
     {
         store.read(&range)
     } else {
@@ -155,35 +156,42 @@ impl Operation for CopyStore {
     }
 }
 
-/// A read whose result is a `T`. It holds the query and how the read is made linearizable.
-pub struct Lookup<T>(Option<ReadPath>, ReadQuery, PhantomData<fn() -> T>);
+/// A read whose result is a `T`.
+pub struct Lookup<T> {
+    /// How the read is made linearizable, or `None` for a stale read.
+    path: Option<ReadPath>,
+    query: ReadQuery,
+    result_type: PhantomData<fn() -> T>,
+}
+
+impl<T> Lookup<T> {
+    fn new(path: Option<ReadPath>, query: ReadQuery) -> Lookup<T> {
+        Lookup {
+            path,
+            query,
+            result_type: PhantomData,
+        }
+    }
+}
 
 impl Lookup<()> {
     /// A lease with its keys.
     pub fn lease(id: i64) -> Lookup<Option<LeaseState>> {
-        Lookup(Some(ReadPath::Leader), ReadQuery::Lease(id), PhantomData)
+        Lookup::new(Some(ReadPath::Leader), ReadQuery::Lease(id))
     }
 
     pub fn time_to_live(id: i64) -> Lookup<TimeToLive> {
-        Lookup(
-            Some(ReadPath::Leader),
-            ReadQuery::LeaseTime(id),
-            PhantomData,
-        )
+        Lookup::new(Some(ReadPath::Leader), ReadQuery::LeaseTime(id))
     }
 
     /// A page of leases.
     pub fn leases(after: Option<i64>) -> Lookup<LeaseList> {
-        Lookup(
-            Some(ReadPath::Leader),
-            ReadQuery::LeasesAfter(after),
-            PhantomData,
-        )
+        Lookup::new(Some(ReadPath::Leader), ReadQuery::LeasesAfter(after))
     }
 
     /// A page of keys.
     pub fn page(path: Option<ReadPath>, range: Range) -> Lookup<Result<RangeResult, StoreError>> {
-        Lookup(path, ReadQuery::Range(range), PhantomData)
+        Lookup::new(path, ReadQuery::Range(range))
     }
 }
 
@@ -195,9 +203,8 @@ impl<T: FromResult> Lookup<T> {
         group: &GroupHandle,
         origin: RequestContext<'_>,
     ) -> Result<Served<T>, ApiError> {
-        let Lookup(path, query, _) = self;
         Ok(group
-            .read_checked(origin, *path, query.clone())
+            .read_checked(origin, self.path, self.query.clone())
             .await?
             .typed())
     }

@@ -65,17 +65,17 @@ impl GroupRouter {
     /// is unavailable, this waits for `confirmed_for` instead. A node that has not read `main` for
     /// that long stops serving its ranges, and a node that has read `main` knows of the change.
     pub async fn announce_authentication(&self) {
-        // After this many microseconds, every node knows or has stopped serving. The extra 10%
-        // allows for a slower clock at another node.
-        let max_wait = self.node.confirmed_for.0 + self.node.confirmed_for.0 / 10;
-        // This node may not have applied the change yet. If it cannot catch up within `max_wait`,
+        // After this long, every node knows or has stopped serving. The extra 10% allows for a
+        // slower clock at another node.
+        let max_wait_micros = self.node.confirmed_for.0 + self.node.confirmed_for.0 / 10;
+        // This node may not have applied the change yet. If it cannot catch up within that time,
         // the wait is over anyway.
         let sync = async {
             while self.main.sync_settings(RequestContext::NODE).await.is_err() {
                 sleep(NOTICE_RETRY).await;
             }
         };
-        if timeout(Duration::from_micros(max_wait), sync)
+        if timeout(Duration::from_micros(max_wait_micros), sync)
             .await
             .is_err()
         {
@@ -87,8 +87,9 @@ impl GroupRouter {
             .ranges
             .iter()
             .map(|range| self.notify(range.group));
+        // The wait counts from when this node applied the change that enabled authentication.
         let elapsed = clock::now().since(self.node.local_settings.enabled_at());
-        let remaining = Duration::from_micros(max_wait.saturating_sub(elapsed.0));
+        let remaining = Duration::from_micros(max_wait_micros.saturating_sub(elapsed.0));
         let _ = timeout(remaining, join_all(notices)).await;
     }
 

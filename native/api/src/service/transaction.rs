@@ -2,7 +2,7 @@
 
 use super::cost::{self, TooExpensive};
 use super::{Confirmation, Context, Operation, Scan, Write};
-use crate::service::group::GroupHandle;
+use crate::service::group::{GroupHandle, STALE_READ};
 use raftwerk_kv::{Command, CommandResult, Keys, MAX_OPERATIONS, Range, Transaction};
 use raftwerk_net::background;
 use raftwerk_net::budget::response;
@@ -84,7 +84,7 @@ impl<'a> LargeWrite<'a> {
     /// Estimates the memory for the response, from a possibly stale copy of the store. The inner
     /// error rejects a transaction that would do too much work or return too much data.
     async fn measure(&self, cx: &Context<'_>) -> Result<Result<usize, TooExpensive>, ApiError> {
-        let store = cx.group.copy(cx.origin, None).await?.result;
+        let store = cx.group.copy(cx.origin, STALE_READ).await?.result;
         let estimate = cost::check_work(self.transaction, &store)
             .and_then(|()| cost::response_memory(&self.reads, &store, self.is_remote));
         let limit = cost::max_response_bytes(self.is_remote);
@@ -116,11 +116,11 @@ impl Operation for LargeWrite<'_> {
     }
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
-        // Measuring can be expensive, and its errors reveal how many keys there are.
+        // Authorize first: measuring can be expensive, and its errors reveal how many keys exist.
         self.write.authorize(cx)?;
         match self.measure(cx).await? {
-            Ok(bytes) => self.write.propose(cx, bytes).await.map(Ok),
-            Err(err) => Ok(Err(err)),
+            Ok(response_bytes) => self.write.propose(cx, response_bytes).await.map(Ok),
+            Err(too_expensive) => Ok(Err(too_expensive)),
         }
     }
 }

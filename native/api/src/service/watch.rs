@@ -37,13 +37,13 @@ impl Operation for Subscribe {
         let group = cx.group;
         let range_check = self.range_check;
         let keys = &self.watch.keys;
-        check(group, cx.origin.caller, range_check, keys)?;
+        check_may_watch(group, cx.origin.caller, range_check, keys)?;
         // etcd clients treat one group as the whole store, so the group must hold every watched
-        // key. A scan of the keys fails if some are in another group, so run one just for that
-        // check. It is unnecessary in `main` while no key has ever migrated.
-        if matches!(range_check, RangeCheck::Always | RangeCheck::AfterMigration)
-            && (group.range.is_some() || group.node.settings().ranges.migration_count > 0)
-        {
+        // key. A `Scan` fails if some keys are in another group, so run one just for that check.
+        // The check is unnecessary in `main` while no key has ever migrated.
+        let needs_all_keys = matches!(range_check, RangeCheck::Always | RangeCheck::AfterMigration);
+        let is_main = group.range.is_none();
+        if needs_all_keys && (!is_main || group.node.settings().ranges.migration_count > 0) {
             let scan = Scan {
                 path: self.path,
                 keys: vec![keys.clone()],
@@ -80,7 +80,7 @@ impl Operation for Subscribe {
 }
 
 /// Checks that the caller may read `keys`, and that no other range owns them.
-fn check(
+fn check_may_watch(
     group: &GroupHandle,
     caller: &Caller,
     range_check: RangeCheck,
@@ -114,11 +114,11 @@ pub struct Subscription {
 /// The events for one response.
 pub struct Batch<T> {
     pub events: Vec<T>,
-    /// The last revision that was read, or 0.
+    /// The last revision that was read, or 0 if there was nothing new to read.
     pub revision: u64,
     /// The batch ends in the middle of `revision`, whose other events follow in the next batch.
     pub fragment: bool,
-    /// More events may be ready.
+    /// The batch ended at a size limit, so more events may be ready.
     pub is_full: bool,
     /// Set if the next events were compacted, so that the watch ends after this batch.
     pub compacted: Option<Compacted>,
@@ -130,8 +130,10 @@ impl Subscription {
         if self.unchecked.is_none() {
             self.unchecked = self.watcher.try_next().map_err(WatchError::Compacted)?;
         }
-        self.check(self.unchecked.as_ref().map_or(0, |update| update.revision))
-            .await?;
+        // Check even without an update (revision 0), so that an idle watch also ends when its
+        // caller loses access.
+        let revision = self.unchecked.as_ref().map_or(0, |update| update.revision);
+        self.check_access(revision).await?;
         Ok(self.unchecked.take())
     }
 
@@ -144,7 +146,7 @@ impl Subscription {
         // Keep the update in `self` during the check, so that cancelling this call does not lose
         // it.
         let revision = self.unchecked.insert(update).revision;
-        self.check(revision).await?;
+        self.check_access(revision).await?;
         Ok(self.unchecked.take().expect("the update was just stored"))
     }
 
@@ -169,7 +171,8 @@ impl Subscription {
         // The number of events in the batch whose revision has been read to its end.
         let mut complete_events = 0;
         while !batch.is_full {
-            // In the middle of a large revision, reserve memory for its remaining events first.
+            // In the middle of a large revision, reserve memory for its remaining events first. The
+            // `response` functions keep that reservation in the current request's memory account.
             if batch.fragment && !response::is_reserved() {
                 let mut remaining_events = self.watcher.rest_of_revision();
                 if allows_fragments {
@@ -199,19 +202,18 @@ impl Subscription {
             batch.events.extend(update.events.into_iter().map(convert));
             batch.revision = update.revision;
             batch.fragment = update.fragment;
-            // In the middle of a revision, the batch may end only if the client accepts fragments.
-            // At the end of a revision, any limit ends the batch. So does a memory reservation,
-            // because it covers only the events up to the end of that revision.
-            batch.is_full = if batch.fragment {
-                allows_fragments && bytes >= WATCH_BATCH_BYTES
+            if batch.fragment {
+                // A batch may end in the middle of a revision only if the client accepts that.
+                batch.is_full = allows_fragments && bytes >= WATCH_BATCH_BYTES;
             } else {
                 complete_events = batch.events.len();
-                bytes >= WATCH_BATCH_BYTES
+                // If memory was reserved above, it covers no further revision, so stop here too.
+                batch.is_full = bytes >= WATCH_BATCH_BYTES
                     || complete_events >= WATCH_BATCH_EVENTS
-                    || response::is_reserved()
-            };
+                    || response::is_reserved();
+            }
         }
-        self.check(batch.revision).await?;
+        self.check_access(batch.revision).await?;
         Ok(batch)
     }
 
@@ -234,16 +236,16 @@ impl Subscription {
             .is_err()
     }
 
-    /// Checks that the caller may see the events up to `revision`, by users and roles that are at
-    /// least as new as those events, and that no other range has taken the keys.
-    async fn check(&self, revision: u64) -> Result<(), WatchError> {
+    /// Checks that the caller may still read the watched keys, and that this group still owns them.
+    /// First updates the permissions if they may be older than the events up to `revision`.
+    async fn check_access(&self, revision: u64) -> Result<(), WatchError> {
         let group = &self.group;
         let caller = &self.caller;
         let confirmed = group
             .confirm_events(caller, self.permission_path, revision)
             .await;
         confirmed
-            .and_then(|()| check(group, caller, self.range_check, self.watcher.keys()))
+            .and_then(|()| check_may_watch(group, caller, self.range_check, self.watcher.keys()))
             .map_err(WatchError::Rejected)
     }
 }

@@ -59,6 +59,7 @@ impl Write {
             self.authorize(cx)?;
             response::reserve(response_bytes).await?;
         }
+        // The client of a write gets more time to read its response.
         response::mark_write();
         self.authorize(cx)?;
         // If a split has given the keys to another range, the client will retry there. As above,
@@ -153,6 +154,7 @@ impl Write {
             _ if group.node.settings().ranges.migration_count == 0 => Ok(()),
             // The session is past this number, so the store also rejects a delayed attempt.
             CommandResult::StaleSequence { last } if last != tag.sequence => Ok(()),
+            // An earlier attempt of this write may have used the number, and so have executed.
             _ => {
                 let message = "this write was already processed before its keys migrated. Nothing was \
                            done by this retry; read the keys to determine the outcome";
@@ -184,16 +186,17 @@ impl Operation for Write {
 /// Whether the write with this `tag` continues a session of `main`, and so may have executed there
 /// before its keys migrated.
 ///
-/// The client may instead have a session in a range, and have forgotten to select that range. A
-/// session ID that is a log index is not unique across groups, so it could match another client's
-/// session in `main`. Such an ID counts only if the sequence number does not skip ahead.
+/// Finding the session ID in `main` is not always proof. Some IDs are log indexes, so two groups
+/// can each have a session 7. A client with session 7 in a range may have forgotten to select that
+/// range. Such an ID counts only if the write's sequence number also fits the session in `main`.
 fn is_session_of(main: &Store, tag: SessionTag) -> bool {
-    // An ID above the last applied index cannot be a log index of `main`.
-    let is_unique = tag.session > main.applied();
+    // An ID above the last applied index cannot be a log index of `main`, so it is unique.
+    let has_unique_id = tag.session > main.applied();
     let session = main.sessions().find(|session| session.id == tag.session);
-    // Migrations need this request format, so a store with an older one has lost no keys to them.
-    main.request_version() >= IMPORT_VERSION
+    // Migrations need the request format `IMPORT_VERSION`, so an older store has had none.
+    let keys_may_have_migrated = main.request_version() >= IMPORT_VERSION;
+    keys_may_have_migrated
         && session.is_some_and(|session| {
-            is_unique || tag.sequence <= session.last_sequence.saturating_add(1)
+            has_unique_id || tag.sequence <= session.last_sequence.saturating_add(1)
         })
 }

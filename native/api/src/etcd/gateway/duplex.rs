@@ -109,7 +109,8 @@ mod tests {
                 .map(|chunk| std::io::Result::Ok(chunk.to_vec())),
         );
         let body = Body::from_stream(stream::iter(chunks).chain(stream::pending()));
-        messages(super::super::find("/v3/lease/keepalive").unwrap().1, body)
+        let (_grpc_path, method) = super::super::find("/v3/lease/keepalive").unwrap();
+        messages(method, body)
     }
 
     #[tokio::test]

@@ -90,7 +90,8 @@ impl JsonEncoder {
         let Some(field) = object.message.get_field((tag >> 3) as u32) else {
             return self.input.take(length).map(|_| Vec::new());
         };
-        let name = format!(
+        // The text that starts a field: `"name":`, or `"name":[` for a list.
+        let prefix = format!(
             "\"{}\":{}",
             field.name(),
             if field.is_list() { "[" } else { "" }
@@ -98,16 +99,17 @@ impl JsonEncoder {
         // What precedes the value depends on the previous field. There may be none, or it may be an
         // item of the same list, the last item of another list, or a single value.
         let mut text = match object.last.replace(field.clone()) {
-            None => name.clone(),
+            None => prefix.clone(),
             Some(last) if last == field => ",".into(),
-            Some(_) if in_list => format!("],{name}"),
-            Some(_) => format!(",{name}"),
+            Some(_) if in_list => format!("],{prefix}"),
+            Some(_) => format!(",{prefix}"),
         }
         .into_bytes();
         match field.kind() {
             Kind::Message(inner) => text.extend(self.message(inner, length)?),
             Kind::Bytes => {
                 text.push(b'"');
+                // The following calls of `next` encode the contents as base64.
                 self.bytes_left = Some(length);
             }
             _ => {
@@ -119,8 +121,9 @@ impl JsonEncoder {
                 single_field.extend(self.input.take(length)?);
                 let json = to_json(single_field.into(), field.parent_message().clone());
                 // `json` is `{"name":VALUE}`, or `{"name":[VALUE]}` for a list.
-                let end = json.len() - 1 - usize::from(field.is_list());
-                text.extend(json.get(1 + name.len()..end)?);
+                let suffix = if field.is_list() { "]}" } else { "}" };
+                let start = "{".len() + prefix.len();
+                text.extend(json.get(start..json.len() - suffix.len())?);
             }
         }
         Some(text)
@@ -202,7 +205,8 @@ mod tests {
             ("/v3/kv/txn", encode_to_bytes(&large_transaction())),
             ("/v3/auth/user/list", encode_to_bytes(&users)),
         ] {
-            let message = find(path).unwrap().1.output();
+            let (_grpc_path, method) = find(path).unwrap();
+            let message = method.output();
             let expected = to_json(encoded.clone(), message.clone());
             for chunk_size in [7, 5_000, usize::MAX] {
                 let chunks: Vec<_> = encoded

@@ -64,6 +64,8 @@ pub fn accept(request: &mut Request<Body>) -> Option<(Response<Body>, OnUpgrade)
         (header::SEC_WEBSOCKET_ACCEPT, &accepted),
     ];
     let mut response = (StatusCode::SWITCHING_PROTOCOLS, headers).into_response();
+    // A browser sends its token as the subprotocols `Bearer, TOKEN`, and requires the server to
+    // select one of them.
     if has(header::SEC_WEBSOCKET_PROTOCOL, "Bearer") {
         let name = header::SEC_WEBSOCKET_PROTOCOL;
         let value = HeaderValue::from_static("Bearer");
@@ -123,7 +125,9 @@ async fn admit(
     body_bytes: usize,
 ) -> Result<Option<(SemaphorePermit<'static>, Reservation)>, CloseReason> {
     let is_large = timeout(BODY_TIMEOUT, is_large_message(connection, first)).await;
-    if !is_large.ok().flatten().ok_or(READ_TIMED_OUT)? {
+    // A connection that has closed is treated like one that has timed out.
+    let is_large = is_large.ok().flatten().ok_or(READ_TIMED_OUT)?;
+    if !is_large {
         return Ok(None);
     }
     let reserve = async {
@@ -160,13 +164,12 @@ async fn is_large_message(
             }
             // The next frame is incomplete, so read more.
             Ok(_) => {
-                _ = connection
-                    .read_buf(first)
-                    .await
-                    .ok()
-                    .filter(|read| *read > 0)?
+                let read_bytes = connection.read_buf(first).await.ok()?;
+                if read_bytes == 0 {
+                    return None;
+                }
             }
-            // The WebSocket library will report the error.
+            // The frame is malformed. Treat it as small, and let the WebSocket library report it.
             Err(_) => return Some(false),
         }
     }
@@ -184,7 +187,13 @@ async fn run_call(
     let (mut sink, mut source) = socket.split();
     let (sender, mut receiver) = tokio::sync::mpsc::channel(1);
     let texts = stream::poll_fn(move |context| receiver.poll_recv(context));
-    let mut lines = lines(call, method.clone(), texts.flatten().boxed(), None).boxed();
+    let mut lines = lines(
+        call,
+        method.clone(),
+        texts.flatten().boxed(),
+        /* hangup */ None,
+    )
+    .boxed();
     let has_request = tokio::sync::Notify::new();
     let read = async {
         // A method with a single request ignores further messages. They are discarded, because
@@ -258,8 +267,9 @@ mod tests {
             frame.format(&mut sent).unwrap();
             sent
         };
-        let large = frame(GATEWAY_BODY_BYTES, Data::Text, true);
-        // Admission waits until it can tell whether the message is large.
+        let large = frame(GATEWAY_BODY_BYTES, Data::Text, /* is_final */ true);
+        // Admission waits until it can tell that the message is large, which takes more than
+        // `GATEWAY_FRAME_BYTES` of it.
         assert!(try_admit(&[]).is_none() && try_admit(&large[..GATEWAY_FRAME_BYTES]).is_none());
         // Start more large messages than the limit allows, and keep the permits of those admitted.
         let admitted: Vec<_> = (0..12)
@@ -267,11 +277,12 @@ mod tests {
             .collect();
         // A small message needs no permit, so it is admitted as soon as its last fragment arrives.
         let small = [
-            frame(9, Data::Text, false),
-            frame(60_000, Data::Continue, true),
+            frame(9, Data::Text, /* is_final */ false),
+            frame(60_000, Data::Continue, /* is_final */ true),
         ];
         assert!(try_admit(&small[0]).is_none());
         assert!(matches!(try_admit(&small.concat()), Some(Ok(None))));
+        // Only a few large messages were admitted, so memory is left for other requests.
         assert_eq!(admitted.len(), GATEWAY_LARGE_SOCKETS);
         assert!(INBOUND.wait(GATEWAY_BODY_BYTES).now_or_never().is_some());
     }

@@ -113,7 +113,8 @@ fn revision_key(revision: u64, sub_revision: u64) -> Vec<u8> {
 /// watch may still start at that revision, and must then see them.
 fn keys(backup: &StoreBackup) -> Entries {
     let store = backup.store();
-    let newest = store.changes_after(store.revision() - 1, usize::MAX);
+    let newest = store.changes_after(store.revision() - 1, /* limit */ usize::MAX);
+    // If the newest revision is already compacted, its deletions are no longer known.
     let newest = newest.map(|changes| changes.items).unwrap_or_default();
     let mut changes = Vec::from_iter(backup.items().map(Change::Put));
     changes.extend(
@@ -145,6 +146,7 @@ fn meta(revision: u64) -> Entries {
     let mut entries = vec![
         // etcd 3.6.0 to 3.6.4 detect the storage version by the presence of this key.
         entry(b"confState", br#"{"auto_leave":false}"#.to_vec()),
+        // The index of the last Raft entry that etcd has applied: none.
         entry(b"consistent_index", vec![0; 8]),
     ];
     // Revision 1 is that of a store that was never written.

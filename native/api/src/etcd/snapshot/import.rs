@@ -46,12 +46,13 @@ pub fn to_backup(
     let has_checksum = verify_checksum(&mut snapshot)?;
     let mut database = Database::open(snapshot)?;
     let (locations, newest) = locate_keys(&mut database)?;
+    // A store that was never written is at revision 1.
     let revision = newest.max(compaction(&mut database)?).max(1);
     let keys = locations.len() as u64;
     let preamble = Preamble {
         header: BackupHeader {
             keys,
-            ..head(&mut database, revision)?
+            ..backup_header(&mut database, revision)?
         },
         users: users(&mut database)?,
         leases: leases(&mut database)?,
@@ -104,12 +105,13 @@ fn verify_checksum(snapshot: &mut (impl Read + Seek)) -> Result<bool, BackupErro
 /// Locates each key's latest version. Also returns the revision of the last change.
 fn locate_keys(database: &mut Database<impl Read + Seek>) -> Result<(Locations, u64), BackupError> {
     let mut locations = Locations::new();
-    let mut last = Vec::new();
-    let exists = database.scan_bucket(KEYS, &mut |entry| {
-        if *entry.key <= *last {
+    // The key of a bucket entry is the revision of a change, and its value holds the changed key.
+    let mut last_revision_key = Vec::new();
+    let has_bucket = database.scan_bucket(KEYS, &mut |entry| {
+        if *entry.key <= *last_revision_key {
             return Err(BackupError::Corrupt("the revisions are out of order"));
         }
-        entry.key.clone_into(&mut last);
+        entry.key.clone_into(&mut last_revision_key);
         let key: Box<[u8]> = decode::<mvccpb::KeyValue>(entry.value)?.key[..].into();
         // An entry's key has 17 bytes for the revision, `_` and the sub-revision. After those, a
         // put has nothing, and a deletion has a tombstone marker.
@@ -122,15 +124,15 @@ fn locate_keys(database: &mut Database<impl Read + Seek>) -> Result<(Locations, 
         };
         Ok(())
     })?;
-    if !exists {
+    if !has_bucket {
         let message = "it is a bbolt database, but not an etcd snapshot";
         return Err(BackupError::Incompatible(message.to_string()));
     }
-    Ok((locations, number(&last).unwrap_or(0)))
+    Ok((locations, number(&last_revision_key).unwrap_or(0)))
 }
 
-/// The revision of the last compaction. If that compaction removed the last change, no key shows
-/// the store's current revision, but this does.
+/// The revision of the last compaction, or 0. It can be higher than that of any remaining change,
+/// because a compaction removes deletions.
 fn compaction(database: &mut Database<impl Read + Seek>) -> Result<u64, BackupError> {
     let mut revision = 0;
     database.scan_bucket(META, &mut |entry| {
@@ -144,19 +146,19 @@ fn compaction(database: &mut Database<impl Read + Seek>) -> Result<u64, BackupEr
 
 /// Builds the backup header. A snapshot that Raftwerk exported stores the original header in an
 /// extra bucket. That header is reused unless etcd has since changed the revision.
-fn head(
+fn backup_header(
     database: &mut Database<impl Read + Seek>,
     revision: u64,
 ) -> Result<BackupHeader, BackupError> {
-    let mut ours = None;
+    let mut original = None;
     database.scan_bucket(RAFTWERK_BUCKET, &mut |entry| {
-        ours = serde_json::from_slice::<BackupHeader>(entry.value).ok();
+        original = serde_json::from_slice::<BackupHeader>(entry.value).ok();
         Ok(())
     })?;
-    let ours = ours.filter(|head| head.revision == revision);
+    let original = original.filter(|header| header.revision == revision);
     Ok(BackupHeader {
         revision,
-        ..ours.unwrap_or_default()
+        ..original.unwrap_or_default()
     })
 }
 
@@ -178,7 +180,7 @@ fn users(database: &mut Database<impl Read + Seek>) -> Result<Vec<u8>, BackupErr
     database.scan_bucket(AUTH, &mut |entry| {
         match entry.key {
             AUTH_ENABLED => access.enabled = entry.value == [1],
-            // Leave room for further increments.
+            // Cap the revision, so that later increments cannot overflow.
             AUTH_REVISION => access.revision = number(entry.value)?.min(u64::MAX / 2),
             _ => {}
         }
@@ -230,7 +232,7 @@ fn users(database: &mut Database<impl Read + Seek>) -> Result<Vec<u8>, BackupErr
 fn password(stored: &[u8]) -> Option<Password> {
     match str::from_utf8(stored).ok()? {
         hash if hash.starts_with("$2") => Some(Password::Bcrypt(hash.to_string())),
-        ours => serde_json::from_str(ours).ok(),
+        json => serde_json::from_str(json).ok(),
     }
 }
 
@@ -261,6 +263,7 @@ fn decode<M: Message + Default>(bytes: &[u8]) -> Result<M, BackupError> {
     M::decode(bytes).map_err(|_| UNREADABLE)
 }
 
+/// Reads the big-endian number in the first 8 bytes.
 fn number(bytes: &[u8]) -> Result<u64, BackupError> {
     Ok(u64::from_be_bytes(*bytes.first_chunk().ok_or(UNREADABLE)?))
 }

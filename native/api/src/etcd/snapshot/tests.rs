@@ -63,7 +63,8 @@ fn users() -> Access {
     ] {
         access.change(change).unwrap();
     }
-    // etcd does not know when a password was set.
+    // A snapshot does not record when a password was set, so an import uses the current revision.
+    // Do the same here, so that the users survive a round trip unchanged.
     for user in access.users.values_mut() {
         user.since = access.revision;
     }
@@ -87,6 +88,7 @@ fn snapshot_round_trips_and_detects_corruption() {
     snapshot.write(&mut bytes).unwrap();
     assert_eq!(bytes.len() as u64, snapshot.length());
     assert!(converted(&bytes).unwrap() == (true, expected.clone()));
+    // Some etcd versions detect the storage version by the presence of this key.
     assert!(bytes.windows(9).any(|name| name == b"confState"));
     // Without its checksum the file still converts, but truncated or corrupt files do not.
     let database = bytes.len() - CHECKSUM_BYTES as usize;
@@ -100,6 +102,7 @@ fn snapshot_round_trips_and_detects_corruption() {
 
 #[test]
 fn verifies_bcrypt_passwords() {
+    // `BCRYPT` is the hash of the password `U*U`. The hash `$2` is malformed, and matches nothing.
     let password = Password::Bcrypt(BCRYPT.into());
     assert!(matches(&password, "U*U") && !matches(&password, "U*V"));
     assert!(!matches(&Password::Bcrypt("$2".into()), ""));

@@ -66,8 +66,8 @@ pub type Source = BoxStream<'static, Result<Outgoing, StreamError>>;
 /// A running handler.
 pub struct Opened {
     pub source: Source,
-    /// The responses are watch events, whose memory is reserved elsewhere. They still count as
-    /// holding memory when the timeout for a slow reader is chosen.
+    /// The responses are watch events. Their memory is reserved elsewhere, so they carry no
+    /// reservation. This flag gives them the same slow-reader timeout as responses that do.
     pub is_watch: bool,
 }
 
@@ -165,6 +165,8 @@ impl Streams {
         {
             return drop(waiter.send(StreamError::Problem(err).into_reply()));
         }
+        // `Next` requests a chunk of responses, and `Send` delivers a client message. The stream's
+        // task replies to those through `waiter`. `Finish` ends the input, and `Close` the stream.
         match (step, self.open.get_mut(&number)) {
             (StreamStep::Next, Some(open)) => {
                 let _ = open
@@ -220,6 +222,7 @@ fn reserved_messages(sent: mpsc::Receiver<PendingStep<Bytes>>) -> Messages {
     let next = |mut sent: mpsc::Receiver<PendingStep<Bytes>>| async move {
         let (message, waiter) = sent.recv().await?;
         let reservation = INBOUND.wait_with_timeout(message.len()).await.ok_or(BUSY);
+        // An empty response acknowledges the message.
         let _ = waiter.send(ForwardedResponse::default());
         Some((
             reservation.map(|reservation| reservation.attach_to(message)),
@@ -256,7 +259,8 @@ async fn respond(opened: Opened, mut pulls: mpsc::Receiver<PendingStep<usize>>) 
                 None => final_reply = Some(ForwardedResponse::default()),
             },
             // The peer has requested a chunk, and there is something to send. The last chunk
-            // carries the final reply.
+            // carries the final reply. Only `small` can still hold data by then, because the
+            // handler is not polled while a large response is pending.
             Some((max_bytes, waiter)) = async { pending_pull.take() }, if has_output => {
                 let result = unsent.next_chunk(max_bytes)?;
                 if let Some(final_reply) = final_reply.take_if(|_| unsent.small.is_empty()) {
@@ -302,6 +306,7 @@ impl Unsent {
 
     fn add(&mut self, response: Outgoing) {
         let unsent_bytes = response.length();
+        // The length prefix always goes in `small`, even for a large response.
         self.small.put_u32(unsent_bytes as u32);
         if unsent_bytes <= BUDGET_SMALL {
             return self.small.extend(response);
@@ -317,12 +322,14 @@ impl Unsent {
     /// Takes up to `max_bytes` for the peer: first the small responses, and then part of the large
     /// one. Returns `None` if the peer reads too slowly while other requests wait for the memory.
     fn next_chunk(&mut self, max_bytes: usize) -> Option<Bytes> {
+        // Move the first `max_bytes` of `small` to `chunk`.
         let mut chunk = std::mem::take(&mut self.small);
         self.small = chunk.split_off(max_bytes.min(chunk.len()));
         while let Some(large) = self.large.as_mut().filter(|_| chunk.len() < max_bytes) {
             if large.delivery.is_overdue() {
                 return None;
             }
+            // A task that handles large messages is moved to a background thread.
             background::report_message_size(large.response.length());
             if large.chunk.is_empty() {
                 large.chunk = large.response.next()?;
@@ -331,7 +338,9 @@ impl Unsent {
             chunk.extend_from_slice(&large.chunk.split_to(length));
             large.delivery.advance(length);
             large.unsent_bytes -= length;
-            self.large.take_if(|large| large.unsent_bytes == 0);
+            if large.unsent_bytes == 0 {
+                self.large = None;
+            }
         }
         if self.small.is_empty() {
             // Free the buffer, so that an idle stream holds no memory.

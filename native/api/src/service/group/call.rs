@@ -66,6 +66,8 @@ impl GroupHandle {
         {
             call.guard = Some(Arc::new(self.lease_guard(origin)));
         }
+        // Pin the call to the replica of this handle. While the call waits, a recovery may replace
+        // that replica with an empty one, which would report existing keys as absent.
         call.replica = self
             .replica
             .as_ref()
@@ -112,11 +114,13 @@ impl GroupHandle {
                     .map_err(|_| rejection_error(Refusal::Overloaded))?
                     .map_err(|_| ApiError::stopping())?;
             }
-            // If the event loop stops without a reply, report `Stopped(true)`: the request was
-            // submitted, so it may have been executed.
-            let stopped = |_| Err(RequestError::Failed(Box::new(AttemptError::Stopped(true))));
-            result.await.unwrap_or_else(stopped).map_err(|end| {
-                let error = self.explain(kind, end);
+            // If the event loop stops without a reply, the request may have been executed.
+            let stopped = |_| {
+                let error = AttemptError::Stopped(/* was_submitted */ true);
+                Err(RequestError::Failed(Box::new(error)))
+            };
+            result.await.unwrap_or_else(stopped).map_err(|cause| {
+                let error = self.explain(kind, cause);
                 // Only the client's node appends advice on an unavailable range to the message, so
                 // that the advice appears once.
                 if forwarded {
@@ -133,15 +137,16 @@ impl GroupHandle {
     pub fn envelope(&self, origin: RequestContext, operation: ForwardedOperation) -> Envelope {
         let traffic_class = operation.traffic_class();
         let settings = &self.node.local_settings;
-        let current = settings.may_require_auth().then(|| settings.get());
+        let auth_settings = settings.may_require_auth().then(|| settings.get());
         // Older nodes reject a caller whose password has changed since it was authenticated. So
         // send the caller with the revision of its current password.
-        let refreshed = current
+        let refreshed = auth_settings
             .as_ref()
             .map(|settings| settings.access.refreshed(origin.caller));
         let head = ForwardedHead {
             caller: refreshed.unwrap_or_else(|| origin.caller.clone()),
-            settings: current.map(|settings| settings.revision),
+            // The receiver first catches up with the users and roles of this revision.
+            settings: auth_settings.map(|settings| settings.revision),
             names_range: origin.has_explicit_range,
             ticket: origin.ticket.cloned(),
             operation,
@@ -151,6 +156,8 @@ impl GroupHandle {
             is_large: false.into(),
             head: Some(Box::new(head)),
             message: ForwardedRequest {
+                // If set, the receiver verifies that the users and roles that identified the caller
+                // are still current.
                 settings: origin.unconfirmed_settings,
                 ..ForwardedRequest::default()
             },
@@ -176,6 +183,7 @@ impl GroupHandle {
             let mut call = self.prepare(origin, Request::Admin(request.clone()));
             call.force = matches!(operation, ForwardedOperation::Change(change) if change.force);
             let envelope = Some(self.envelope(origin, operation.clone()));
+            // The request reads nothing, so it passes the empty query, `Barrier`.
             self.call(
                 origin,
                 call,
@@ -185,12 +193,13 @@ impl GroupHandle {
             )
         };
         match self.with_anonymous_check(origin, attempt).await? {
-            Completion::Admin(AdminOutcome::Completed(end)) => Ok(Served {
+            Completion::Admin(AdminOutcome::Completed(result)) => Ok(Served {
                 node: self.node.id,
-                term: end.term,
+                term: result.term,
+                // The store is not involved, so there is no revision to report.
                 revision: 0,
                 age_ms: None,
-                result: describe(self, end)?,
+                result: describe(self, result)?,
             }),
             Completion::Admin(AdminOutcome::Invalid(error)) => {
                 Err(crate::http::members::rejection_error(error))

@@ -45,8 +45,8 @@ impl RequestKind {
 
 impl GroupHandle {
     /// Converts the failure of a call to the error that the client gets.
-    pub fn explain(&self, kind: RequestKind, end: RequestError<Box<AttemptError>>) -> ApiError {
-        let error = match end {
+    pub fn explain(&self, kind: RequestKind, cause: RequestError<Box<AttemptError>>) -> ApiError {
+        let error = match cause {
             RequestError::Failed(failure) => self.attempt_error(kind, *failure),
             RequestError::NoLeader => ApiError::no_leader(),
             RequestError::NotLeader(leader) => {
@@ -80,12 +80,13 @@ impl GroupHandle {
             AttemptError::LeaderDeposed => {
                 kind.outcome_unknown("a newer leader was elected meanwhile")
             }
-            // `true` means that the replica had received the request before it stopped.
-            AttemptError::Stopped(true) if kind != RequestKind::Read => {
+            AttemptError::Stopped(was_submitted) if was_submitted && kind != RequestKind::Read => {
                 kind.outcome_unknown("this node stopped")
             }
             AttemptError::Stopped(_) => ApiError::stopping(),
             AttemptError::Retired => old_map(),
+            // Report why the cluster has not accepted this node. If it has done so by now, report
+            // "no leader", which invites a retry.
             AttemptError::NotAdmitted => self
                 .node
                 .check_admitted(/* forwarded */ false)
@@ -103,7 +104,8 @@ impl GroupHandle {
     fn write_error(&self, outcome: WriteOutcome) -> ApiError {
         match outcome {
             // The node reports an applied write as a failure only if the store rejected it because
-            // a restore is in progress.
+            // a restore is in progress. A range that was recreated after losing its quorum has its
+            // own message for that.
             WriteOutcome::Applied(_) if self.was_recovered() => self.awaiting_keys(),
             WriteOutcome::Applied(_) => crate::http::txn::rejected(StoreError::Importing),
             WriteOutcome::Rejected(reason) => rejection_error(reason),

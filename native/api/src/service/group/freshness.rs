@@ -30,7 +30,7 @@ impl GroupHandle {
     /// Users and roles are stored in `main`, so a read of another group does not update them.
     /// Returns how to read `main` after such a read, or `None` if that is unnecessary.
     /// `is_confirmed_elsewhere` means that another step of the request reads `main`.
-    fn settings_read(
+    fn path_for_settings_read(
         &self,
         caller: &Caller,
         path: Option<ReadPath>,
@@ -97,6 +97,7 @@ impl GroupHandle {
         if *range.announced_secret.lock().await == secret {
             return Ok(());
         }
+        // There is no notice to write while authentication is disabled.
         let Some(notice) = settings.authentication_notice() else {
             return Ok(());
         };
@@ -131,12 +132,16 @@ impl GroupHandle {
         serving_node: u64,
         settings_before: Option<Arc<Settings>>,
     ) -> Result<(), ApiError> {
-        let Some(path) = self.settings_read(origin.caller, path, origin.skips_settings_sync) else {
+        let Some(main_path) =
+            self.path_for_settings_read(origin.caller, path, origin.skips_settings_sync)
+        else {
+            // This read needs no update of the users and roles.
             return Ok(());
         };
-        self.main().read_settings(origin, path).await?;
+        self.main().read_settings(origin, main_path).await?;
         self.check_settings(origin)?;
-        match settings_before.filter(|_| serving_node != self.node.id) {
+        let was_served_remotely = serving_node != self.node.id;
+        match settings_before.filter(|_| was_served_remotely) {
             Some(settings_before)
                 if permissions_changed(origin.caller, &settings_before, &self.node.settings()) =>
             {
@@ -157,7 +162,7 @@ impl GroupHandle {
     ) -> Result<(), ApiError> {
         let (Some(range), Some(path)) = (
             &self.range,
-            self.settings_read(caller, path, /* is_confirmed_elsewhere */ false),
+            self.path_for_settings_read(caller, path, /* is_confirmed_elsewhere */ false),
         ) else {
             return Ok(());
         };
@@ -167,6 +172,7 @@ impl GroupHandle {
         }
         let confirm = async {
             let _guard = range.confirmation_lock.lock().await;
+            // Another watch may have read `main` while this one waited for the lock.
             if !is_confirmed() {
                 // After the read of `main`, the users and roles are at least as new as every event
                 // that the replica has applied by now. Record that revision, which saves other
@@ -208,10 +214,13 @@ impl GroupHandle {
             return attempt().await;
         }
         let leader = self.leader.borrow().leader;
-        let is_old = |node| self.node.peers.levels.of(node) < Some(LEASE_GUARD_LEVEL);
+        let may_run_old_version = |node| {
+            let level = self.node.peers.levels.of(node);
+            level.is_none_or(|level| level < LEASE_GUARD_LEVEL)
+        };
         // A leader of an older version checks only the entries that it has applied, and may be far
         // behind after an election. So check here first, with a linearizable read.
-        if leader.is_some_and(is_old) && !self.node.is_root(origin.caller) {
+        if leader.is_some_and(may_run_old_version) && !self.node.is_root(origin.caller) {
             self.check_leases(origin).await?;
         }
         let deadline = Instant::now() + REQUEST_TIMEOUT;

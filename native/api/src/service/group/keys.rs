@@ -55,7 +55,8 @@ impl RequestContext<'_> {
 }
 
 impl GroupHandle {
-    /// Rejects a read or watch of `keys` that another range owns, with the error that `range_check` selects.
+    /// Rejects a read or watch in `main` if a range owns some of `keys`. `range_check` selects the
+    /// error: `wrong_range` goes to the client, and `old_map` has the request routed again.
     pub fn check_range(&self, range_check: RangeCheck, keys: &Keys) -> Result<(), ApiError> {
         let check = || self.check_main_owns(|| vec![keys.clone()]);
         match range_check {
@@ -114,7 +115,8 @@ impl GroupHandle {
         keys: &Keys,
     ) -> Result<(), ApiError> {
         self.check_routing(origin, || Some(keys.clone()))?;
-        origin.check_read_is_complete(store.check_keys(keys).err(), keys)
+        let missing_keys_error = store.check_keys(keys).err();
+        origin.check_read_is_complete(missing_keys_error, keys)
     }
 
     /// The part of `keys` that a request may see in this group. A range's store may hold keys
@@ -123,8 +125,8 @@ impl GroupHandle {
     pub fn visible_keys(&self, origin: RequestContext, keys: Keys) -> Keys {
         match &self.range {
             Some(range) if !origin.has_explicit_range => {
-                let nothing = || Keys::Between(Default::default(), Default::default());
-                keys.overlap(&range.keys).unwrap_or_else(nothing)
+                let empty_interval = || Keys::Between(Default::default(), Default::default());
+                keys.overlap(&range.keys).unwrap_or_else(empty_interval)
             }
             _ => keys,
         }

@@ -56,6 +56,7 @@ impl RequestContext<'static> {
     pub const NODE: RequestContext<'static> = RequestContext {
         caller: &Caller::Supervisor,
         forwarded: false,
+        // The node chooses the group of its own requests, so they are not routed by key.
         has_explicit_range: true,
         has_session: false,
         unconfirmed_settings: None,
@@ -106,11 +107,13 @@ impl Requester for HttpCall {
         RequestContext {
             caller: &self.caller,
             forwarded: self.forwarded(),
+            // A node that routes a request sets the range header too, which does not count.
             has_explicit_range: self.names_range() && !self.is_routed_to_range(),
-            // A request with a session must also have a sequence number, and use a route that
-            // supports sessions. Any other is rejected, so checking this header is enough.
+            // Checking this header is enough: a request that has it is rejected unless it also has
+            // a sequence number, and its route supports sessions.
             has_session: self.headers.contains_key(HEADER_SESSION),
             unconfirmed_settings: self.unconfirmed,
+            // The remaining fields keep their defaults.
             ..RequestContext::NODE
         }
     }

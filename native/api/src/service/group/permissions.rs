@@ -118,7 +118,7 @@ impl GroupHandle {
         self.with_anonymous_check(origin, attempt).await
     }
 
-    /// Fails if the caller was identified by users and roles that have turned out to be outdated.
+    /// Fails if the users and roles have changed since the revision that identified the caller.
     /// Call this after a linearizable read of `main`, which brings the local settings up to date.
     pub fn check_settings(&self, origin: RequestContext) -> Result<(), ApiError> {
         match origin.unconfirmed_settings {

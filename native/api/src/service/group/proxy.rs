@@ -42,10 +42,10 @@ impl GroupHandle {
         let node = self.replica_host(call.forwarded())?;
         check_size(&call.target, &self.proxy_headers(call))?;
         self.node.check_admitted(/* forwarded */ false)?;
-        let opened = timeout(FORWARD_TIMEOUT, self.get_at(node, call)).await;
-        opened
-            .map_err(|_| self.with_advice(ApiError::no_leader()))?
-            .ok_or_else(|| self.unreachable())?
+        let response = timeout(FORWARD_TIMEOUT, self.get_at(node, call))
+            .await
+            .map_err(|_elapsed| self.with_advice(ApiError::no_leader()))?;
+        response.unwrap_or_else(|| Err(self.unreachable()))
     }
 
     /// Opens a gRPC call at a replica. Retrying is safe, because no message has been sent yet.
@@ -168,8 +168,10 @@ mod tests {
 
     #[test]
     fn longest_key_fits_but_expanding_headers_do_not() {
+        // A 16 KiB key fits even if every byte is percent-encoded.
         let target = format!("/v1/watch?key={}", "%FF".repeat(16 << 10));
         assert!(check_size(&target, &HeaderMap::new()).is_ok());
+        // This header is shorter than that URL, but HPACK expands each raw 0xff to almost 4 bytes.
         let value = HeaderValue::from_bytes(&[0xff; 20_000]).unwrap();
         assert!(check_size("/", &HeaderMap::from_iter([(header::ACCEPT, value)])).is_err());
     }

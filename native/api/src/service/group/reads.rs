@@ -30,6 +30,9 @@ pub enum Located<T> {
     Remote(Served<T>),
 }
 
+/// The read path of a stale read, which needs no leader and may miss recent writes.
+pub const STALE_READ: Option<ReadPath> = None;
+
 impl GroupHandle {
     /// Runs a query. `path` says how the read is made linearizable, and `None` allows a stale
     /// result. If another node serves the read, it returns at most one page of keys.
@@ -58,8 +61,9 @@ impl GroupHandle {
             let subject = query.subject();
             let mut call = self.prepare(origin, Request::Read { path, subject });
             // After a split or a move, the local replica of a range may still be starting. A stale
-            // read then falls back to another node instead of failing.
-            call.falls_back = path.is_none() && self.range.is_some();
+            // read then falls back to ReadIndex instead of failing.
+            let is_stale_read = path.is_none();
+            call.falls_back = is_stale_read && self.range.is_some();
             // Only a read that may be forwarded to another node needs a message for that.
             let envelope = match call.policy.executor {
                 Executor::Local | Executor::LocalLeader | Executor::Direct => None,
@@ -108,7 +112,8 @@ impl GroupHandle {
         self.store(/* linearizable */ false)
     }
 
-    /// A copy of the local store. It shares the store's data, so it is cheap.
+    /// A copy of the local store. It shares the store's data, so it is cheap. `path` is how the
+    /// read is made linearizable, or [`STALE_READ`].
     pub async fn copy(
         &self,
         origin: RequestContext<'_>,
@@ -121,7 +126,7 @@ impl GroupHandle {
     /// A possibly stale copy of the local store, which needs no leader.
     pub async fn try_stale_store(&self) -> Option<Store> {
         Some(
-            timeout(HEALTH_TIMEOUT, self.copy(RequestContext::NODE, None))
+            timeout(HEALTH_TIMEOUT, self.copy(RequestContext::NODE, STALE_READ))
                 .await
                 .ok()?
                 .ok()?
@@ -182,7 +187,7 @@ impl GroupHandle {
                 subject: ReadSubject::Store,
             },
         );
-        let before = self.settings_before_read();
+        let settings_before = self.settings_before_read();
         let envelope = Some(self.envelope(origin, operation.clone()));
         let result = self.call(
             origin,
@@ -191,9 +196,9 @@ impl GroupHandle {
             envelope,
             Reservation::default(),
         );
-        let (server, found) = match result.await? {
+        let (serving_node, found) = match result.await? {
             Completion::Read(found) => {
-                let found = self.local_result(origin, None, found)?.typed();
+                let found = self.local_result(origin, /* keys */ None, found)?.typed();
                 (self.node.id, Located::Local(found))
             }
             Completion::Forwarded(node, reply) => {
@@ -202,7 +207,9 @@ impl GroupHandle {
             }
             _ => unreachable!("a reply matches its request"),
         };
-        self.confirm_read(origin, path, server, before).await?;
+        // In a range, make sure that this node's users and roles are as new as the result.
+        self.confirm_read(origin, path, serving_node, settings_before)
+            .await?;
         Ok(found)
     }
 
@@ -251,6 +258,7 @@ impl GroupHandle {
             origin.check_read_is_complete(found.missing, keys)
         })?;
         match found.result {
+            // A copy of the store with its log is unavailable while a snapshot replaces them.
             QueryResult::AllWithLog(None) => {
                 let message = "this node is installing a snapshot; try again shortly";
                 Err(ApiError::new(ErrorKind::Starting, message))
@@ -259,7 +267,7 @@ impl GroupHandle {
             // keys are restored.
             _ if found.revision == 1 && self.was_recovered() => Err(self.awaiting_keys()),
             // The requested lease is not in the store, but a migration (`Sealed`) or restore that
-            // is in progress may still bring it.
+            // is in progress may still bring it. `old_map` makes the service retry the read.
             QueryResult::Undecided(StoreError::Sealed) => Err(old_map()),
             QueryResult::Undecided(err) => Err(crate::http::txn::rejected(err)),
             result => Ok(Served {

@@ -53,7 +53,8 @@ impl GroupHandle {
     }
 }
 
-/// Appends `advice` as a new sentence. It must start with a noun, such as "range users is paused".
+/// Appends `advice` to the error's message, as a sentence that starts with "The". The advice must
+/// therefore start with a noun, as in "range users is paused".
 fn append_advice(error: ApiError, advice: Option<String>) -> ApiError {
     let mut problem = error.problem().clone();
     match advice {

@@ -47,7 +47,7 @@ impl GroupHandle {
         // A merge may have just given these keys to this range.
         self.main().fetch_latest_settings().await?;
         let intervals = self.sibling_parts(keys);
-        let Some(first) = intervals.first() else {
+        let Some(first_interval) = intervals.first() else {
             return Ok(());
         };
         for interval in &intervals {
@@ -56,7 +56,8 @@ impl GroupHandle {
             }
         }
         let map = &self.node.settings().ranges;
-        Err(wrong_range(map.name_of(map.group_of(first.first()))))
+        let owner = map.group_of(first_interval.first());
+        Err(wrong_range(map.name_of(owner)))
     }
 
     /// Counts keys with a linearizable read.

@@ -137,7 +137,8 @@ impl GroupHandle {
     }
 
     /// The message that forwards a write to the leader. It names the caller only if the leader has
-    /// checks left to make, or has to cut the response down to one page.
+    /// checks left to make, or has to cut the response down to one page. Otherwise it carries only
+    /// what the leader needs to notice that this node's users and roles were outdated.
     fn write_envelope(&self, origin: RequestContext, traffic_class: TrafficClass) -> Envelope {
         let paged = traffic_class == TrafficClass::PagedWrites;
         if paged || !self.is_fully_checked(origin) {

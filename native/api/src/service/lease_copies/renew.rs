@@ -74,8 +74,8 @@ impl GroupRouter {
             }
         }
         if search.has_gap() {
-            // A group that should have a copy has none. A concurrent migration can cause that too,
-            // so retry if there was one.
+            // A group that should have a copy has none. A concurrent migration can cause that too.
+            // If there was one, fail with `old_map`, which makes the service retry.
             self.main.fetch_latest_settings().await?;
             if search.overlaps_migration(&map)
                 || self.node.settings().ranges.migration_count != map.migration_count

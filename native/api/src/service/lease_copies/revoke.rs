@@ -39,7 +39,8 @@ impl GroupRouter {
         if self.has_copies(group, id).await? {
             return Box::pin(self.revoke_copies(group, origin.caller, id)).await;
         }
-        let (existed, revoked) = write_revocation(group, origin, &revoke_command(id)).await?;
+        let Deletion { existed, revoked } =
+            write_revocation(group, origin, &revoke_command(id)).await?;
         Ok(existed.then_some(revoked))
     }
 
@@ -71,6 +72,8 @@ impl GroupRouter {
             SearchScope::All
         })
         .await?;
+        // If no copy was found, the lease has just ended. `old_map` causes a retry, which reports
+        // that.
         let lease = search.lease().ok_or_else(old_map)?;
         let release_entry = shared_lease_entry(LeaseStep::Release, lease);
         // The writes below ignore alarms, so that no alarm stops the revocation halfway. Check for
@@ -116,8 +119,9 @@ impl GroupRouter {
         map: &RangeMap,
         release_entry: Payload,
     ) -> Result<Revoked, ApiError> {
-        // Delete the copy in the client's group last. A retry needs that copy to find the others,
-        // and the response carries that group's revision.
+        // The search started in the client's group, so in reverse order that copy is deleted last.
+        // A retry needs it to find the others, and the response carries that group's revision.
+        // If no copy was found, the initial `old_map` error makes the service retry the request.
         let mut last_result = Err(old_map());
         for number in search.found().iter().rev() {
             let group = self.group_by_number(map, *number);
@@ -132,8 +136,7 @@ impl GroupRouter {
             };
             group.catch_up().await;
         }
-        let (_existed, revoked) = last_result?;
-        Ok(revoked)
+        Ok(last_result?.revoked)
     }
 
     /// Revokes a shared lease while a member is too old for the lease log, in which `main` normally
@@ -158,7 +161,8 @@ impl GroupRouter {
             }
             group.catch_up().await;
         }
-        let (existed, revoked) = last_released.ok_or_else(old_map)?;
+        // Errors of the kind `old_map` make the service retry the whole request.
+        let Deletion { existed, revoked } = last_released.ok_or_else(old_map)?;
         let log_revocation = async {
             // A migration may have made another copy, whose keys nobody has checked.
             self.main.fetch_latest_settings().await?;
@@ -172,23 +176,23 @@ impl GroupRouter {
             self.write_lease_log(RequestContext::NODE.caller, LeaseStep::Revoke, lease)
                 .await
         };
-        let was_alive = log_revocation
+        let was_alive_in_log = log_revocation
             .await
             .map_err(|error| partly_revoked(&error))?;
-        // Without the lease log, the lease counts as alive if the client's group still had its
-        // copy.
-        Ok(was_alive.unwrap_or(existed).then_some(revoked))
+        // `None` means that a member is still too old for the lease log. The lease then counts as
+        // alive if the client's group had its copy.
+        Ok(was_alive_in_log.unwrap_or(existed).then_some(revoked))
     }
 
-    /// Deletes one group's copy of a lease. Also returns whether the group had that copy.
+    /// Deletes one group's copy of a lease.
     async fn release_copy(
         &self,
         group: &GroupHandle,
         caller: &Caller,
         lease: SharedLease,
-    ) -> Result<(bool, Revoked), ApiError> {
-        // A leader whose feature level is below `LEASE_GUARD_LEVEL` cannot check a user's
-        // permission for the keys of a lease. It accepts this command only on behalf of a node.
+    ) -> Result<Deletion, ApiError> {
+        // A leader that runs a version before `LEASE_GUARD_LEVEL` cannot check a user's permission
+        // for the keys of a lease. It accepts this command only on behalf of a node.
         let leader = group.leader.borrow().leader;
         let level = leader.and_then(|leader| self.node.peers.levels.of(leader));
         let origin = match level {
@@ -215,13 +219,19 @@ fn revoke_command(lease: i64) -> Command {
     Command::RevokeLeases { leases }
 }
 
-/// Writes a command that deletes a lease, if the caller may write the lease's keys. Also returns
-/// whether the group had the lease.
+/// The result of deleting a lease in one group.
+struct Deletion {
+    /// Whether the group had the lease.
+    existed: bool,
+    revoked: Revoked,
+}
+
+/// Writes a command that deletes a lease, if the caller may write the lease's keys.
 async fn write_revocation(
     group: &GroupHandle,
     origin: RequestContext<'_>,
     command: &Command,
-) -> Result<(bool, Revoked), ApiError> {
+) -> Result<Deletion, ApiError> {
     let entry = Request::from(command.clone()).encode().into();
     revocation_result(
         &Box::pin(group.write_command(origin, command, entry, TrafficClass::Small)).await?,
@@ -239,11 +249,13 @@ fn partly_revoked(cause: &ApiError) -> ApiError {
     ApiError::new(ErrorKind::OutcomeUnknown, message)
 }
 
-/// Whether the group had the lease, and the result of its revocation.
-fn revocation_result(applied: &AppliedWrite) -> Result<(bool, Revoked), ApiError> {
+fn revocation_result(applied: &AppliedWrite) -> Result<Deletion, ApiError> {
     let CommandResult::LeasesRevoked { count, revision } = applied.result else {
         return Err(ApiError::unexpected_result());
     };
     let leader = applied.leader;
-    Ok((count > 0, Revoked { leader, revision }))
+    Ok(Deletion {
+        existed: count > 0,
+        revoked: Revoked { leader, revision },
+    })
 }

@@ -62,7 +62,8 @@ impl GroupRouter {
         lease: i64,
     ) -> Result<bool, ApiError> {
         // In a cluster that never had ranges, a lease can be marked as having copies only if it
-        // came from a restored backup. No migration can be adding one, so a stale read is enough.
+        // came from a restored backup. No migration can be adding a copy, so a stale read is
+        // enough.
         if self.was_never_sharded() {
             let store = self.main.try_stale_store().await;
             return Ok(store.is_some_and(|store| store.shared_lease(lease).is_some()));
@@ -102,9 +103,9 @@ impl GroupRouter {
             let group = self.group_by_number(&map, number);
             let read =
                 || Box::pin(group.read_checked(origin, Some(ReadPath::Leader), query.clone()));
-            // The response is `None` if the group is skipped. Only a search with a timeout skips
-            // groups: those without a leader and, except for the first, those that time out or
-            // return a server error.
+            // Only a search with a timeout may skip a group, whose response is then `None`. It
+            // skips a group without a leader. It also skips a group that times out or returns a
+            // server error, unless that is the group in which the search started.
             let response = match scope {
                 SearchScope::Within(_) if self.is_leaderless(&group) => None,
                 SearchScope::Within(limit) if number != first.number() => {

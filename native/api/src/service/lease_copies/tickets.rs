@@ -44,7 +44,8 @@ impl GroupRouter {
             }
         }
         // The write gets a ticket even if no lease has copies yet. The ticket makes it fail if a
-        // migration copies one of the leases before the write is applied.
+        // migration copies one of the leases before the write is applied. Nothing was reserved in
+        // that case, so the term is 0, in which no leader has a reservation.
         let term = reservation_term.unwrap_or_default();
         Ok(Some(Box::new(
             ticket.with_step(TicketStep::Attach { term }),
@@ -75,6 +76,8 @@ impl GroupRouter {
         }
         let reserved = run_ticket_step(group, &ticket.with_step(TicketStep::Reserve), id).await?;
         if !is_root {
+            // Check again, because keys may have been attached between the first check and the
+            // reservation.
             self.check_all_copies(group, ticket, id).await?;
         }
         // Cancel the reservation of any revocation that is in progress in `main`. Then look for a
@@ -110,7 +113,7 @@ impl GroupRouter {
         let query = ReadQuery::LeaseToChange(id);
         let (search, map) = self.search(group, origin, query, SearchScope::All).await?;
         // A migration during the search may have moved keys to a group that was already checked, or
-        // made another copy. Retry if one has started or advanced.
+        // made another copy. So retry if a migration has started or advanced.
         self.main.fetch_latest_settings().await?;
         let migration_state = |map: &RangeMap| {
             (
@@ -119,6 +122,7 @@ impl GroupRouter {
             )
         };
         if migration_state(&self.node.settings().ranges) != migration_state(&map) {
+            // This error makes the service repeat the whole request.
             return Err(old_map());
         }
         Ok((search, map))
