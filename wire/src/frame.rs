@@ -75,9 +75,9 @@ pub struct PeerHello {
 pub struct Frame {
     /// Raft group.
     pub group: u32,
-    /// A sequence number, which increases within one boot.
+    /// A sequence number, which increases until the sender restarts.
     pub serial: u64,
-    /// The sender's [`PeerHello::boot`].
+    /// The ID of the sender's process, as in [`PeerHello::boot`].
     pub boot: u64,
     /// The message.
     pub message: Message,
@@ -173,7 +173,7 @@ pub fn encode(
     boot: u64,
     message: &Message,
 ) -> Result<Vec<u8>, FrameError> {
-    let mut bytes = begin_frame(KIND_MESSAGE, 128 + payload_bytes(message));
+    let mut bytes = begin_frame(KIND_MESSAGE, 128 + estimated_entry_bytes(message));
     bytes.extend_from_slice(&group.to_le_bytes());
     bytes.extend_from_slice(&serial.to_le_bytes());
     bytes.extend_from_slice(&boot.to_le_bytes());
@@ -221,6 +221,7 @@ pub fn decode(bytes: &[u8]) -> Result<Incoming, FrameError> {
         KIND_HELLO => decode_exact(body).map(Incoming::Hello),
         KIND_MESSAGE => decode_message(body).map(|frame| Incoming::Message(Box::new(frame))),
         KIND_CHUNK => Chunk::read(body).map(|chunk| Incoming::Chunk(Box::new(chunk))),
+        // Reports have the same size limit as a chunk. A larger frame is malformed.
         KIND_LEADERS if body.len() <= MAX_CHUNK_BYTES => decode_exact(body).map(Incoming::Leaders),
         KIND_CHUNK_ACK => decode_exact(body).map(Incoming::ChunkAck),
         _ => Err(FrameError::Malformed),
@@ -265,8 +266,8 @@ pub fn initial_members_checksum(ids: impl IntoIterator<Item = u64>) -> u32 {
     crc32fast::hash(&bytes)
 }
 
-/// A lower bound for the encoded size that is close for appends.
-fn payload_bytes(message: &Message) -> usize {
+/// Roughly the size of an AppendEntries' entries, or 0 for other messages.
+fn estimated_entry_bytes(message: &Message) -> usize {
     match &message.body {
         Body::Append { entries, .. } => {
             usize::try_from(entries.iter().map(raftwerk_core::Entry::size).sum::<u64>())
@@ -277,7 +278,8 @@ fn payload_bytes(message: &Message) -> usize {
     }
 }
 
-/// Starts a frame with a zero checksum, which `finish_frame` fills in.
+/// Starts a frame with a zero checksum, which `finish_frame` fills in. `capacity` is an estimate of
+/// the body's size.
 fn begin_frame(kind: u8, capacity: usize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(HEADER_BYTES + capacity);
     bytes.extend_from_slice(&[PROTOCOL, kind, 0, 0, 0, 0]);
@@ -285,7 +287,8 @@ fn begin_frame(kind: u8, capacity: usize) -> Vec<u8> {
 }
 
 fn finish_frame(mut bytes: Vec<u8>) -> Vec<u8> {
-    let sum = checksum(bytes[1], &bytes[HEADER_BYTES..]);
+    let kind = bytes[1];
+    let sum = checksum(kind, &bytes[HEADER_BYTES..]);
     bytes[2..HEADER_BYTES].copy_from_slice(&sum.to_le_bytes());
     bytes
 }

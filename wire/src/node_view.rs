@@ -38,6 +38,7 @@ impl NodeView {
         let view = raft.view();
         let members = view.membership().map(|membership| &membership.members);
         let voters: Vec<u64> = members.map_or_else(Vec::new, |membership| ids(&membership.voters));
+        let no_entries = 0;
         NodeView {
             id: view.id().0,
             role: view.role(),
@@ -55,7 +56,7 @@ impl NodeView {
             outgoing: members.map_or_else(Vec::new, |membership| ids(&membership.outgoing)),
             demote_later: members.map_or_else(Vec::new, |membership| ids(&membership.demote_later)),
             confirmed: membership_persisted_by(view),
-            log: log(view, 0),
+            log: log(view, no_entries),
             first: view.first().0,
             snapshot: snapshot(view),
             commit: view.commit().0,
@@ -99,6 +100,7 @@ fn ids(nodes: &[raftwerk_core::NodeId]) -> Vec<u64> {
 /// membership does not count as a change.
 fn membership_persisted_by(view: View<'_>) -> Option<Vec<u64>> {
     let index = view.membership()?.index();
+    // The initial membership is the first log entry.
     let is_initial = index.0 <= 1;
     if view.role() != Role::Leader || index <= view.commit() || is_initial {
         return None;
@@ -125,9 +127,10 @@ fn timer(deadline: Deadline) -> TimerView {
 fn votes(view: View<'_>, voters: &[u64]) -> Vec<VoteView> {
     let received_votes = view.votes();
 
-    // A candidate counts its own vote only once that vote is on disk. Until then it has no votes,
-    // but its election is shown already, because the vote is listed in `held`.
-    if received_votes.is_empty() && view.held().is_empty() {
+    // A candidate counts its own vote only once that vote is on disk. Its election is shown before
+    // that, while the vote is among the messages that wait for the disk.
+    let waits_for_disk = || !view.held().is_empty();
+    if received_votes.is_empty() && !waits_for_disk() {
         return Vec::new();
     }
     let granted_by = |node: u64| {
@@ -155,6 +158,7 @@ fn log(view: View<'_>, shown: usize) -> LogView {
     };
     let entries: Vec<EntryView> = tail.iter().map(EntryView::abbreviated).collect();
     let last = view.last();
+    // With no entries to show, this is the index after the end of the log.
     let first_shown = entries
         .first()
         .map_or(last.index.0 + 1, |entry| entry.index);
@@ -166,8 +170,8 @@ fn log(view: View<'_>, shown: usize) -> LogView {
     }
 }
 
-/// A view of the membership change in progress. Only the autopilot's changes have no request
-/// ticket.
+/// A view of the membership change in progress. A change has a ticket if a client requested it, and
+/// none if the autopilot started it to replace a dead voter, for example.
 fn change(change: &ChangeStatus<'_>) -> ChangeView {
     let rounds = change.rounds.iter();
     ChangeView {

@@ -33,7 +33,7 @@ pub fn find_partitions(
             next += 1;
         }
         members.sort_unstable();
-        let count = members
+        let running_voters = members
             .iter()
             .filter(|node| voters.contains(node) && running.contains(node))
             .count();
@@ -47,9 +47,9 @@ pub fn find_partitions(
         partitions.insert(
             position,
             PartitionView {
-                voters: count,
+                voters: running_voters,
                 of: voters.len(),
-                quorum: count > voters.len() / 2,
+                quorum: running_voters > voters.len() / 2,
                 nodes: members,
             },
         );
@@ -66,6 +66,11 @@ mod tests {
 
     const ALL: [u64; 5] = [1, 2, 3, 4, 5];
 
+    /// The partitions of a cluster in which all nodes are running voters.
+    fn partitions_with(cuts: &[(u64, u64)]) -> Vec<PartitionView> {
+        find_partitions(&ALL, cuts, &ALL, &ALL)
+    }
+
     /// The cuts that separate two sets of nodes in both directions.
     fn split(left: &[u64], right: &[u64]) -> Vec<(u64, u64)> {
         left.iter()
@@ -75,9 +80,9 @@ mod tests {
 
     #[test]
     fn connected_network_has_no_partitions() {
-        assert!(find_partitions(&ALL, &[], &ALL, &ALL).is_empty());
+        assert!(partitions_with(&[]).is_empty());
         assert!(
-            find_partitions(&ALL, &[(1, 2)], &ALL, &ALL).is_empty(),
+            partitions_with(&[(1, 2)]).is_empty(),
             "1 and 2 still meet through 3"
         );
     }
@@ -87,7 +92,8 @@ mod tests {
         let cuts = split(&[1, 2], &[3, 4, 5]);
         // Node 5 is down, so neither side has three running voters.
         let running = [1, 2, 3, 4];
-        let partitions = find_partitions(&ALL, &cuts, &ALL, &running);
+        let voters = ALL;
+        let partitions = find_partitions(&ALL, &cuts, &voters, &running);
         assert_eq!(partitions.len(), 2);
         assert_eq!(partitions[0].nodes, [3, 4, 5]);
         assert_eq!(
@@ -101,7 +107,7 @@ mod tests {
     fn one_way_isolation_separates() {
         // Node 5 can still send, but receives nothing.
         let cuts: Vec<(u64, u64)> = [1, 2, 3, 4].map(|from| (from, 5)).to_vec();
-        let partitions = find_partitions(&ALL, &cuts, &ALL, &ALL);
+        let partitions = partitions_with(&cuts);
         assert_eq!(partitions[0].nodes, [1, 2, 3, 4]);
         assert!(partitions[0].quorum);
         assert_eq!(partitions[1].nodes, [5]);

@@ -107,9 +107,11 @@ pub struct KeyRange {
     /// Replicas, sorted by ID.
     pub replicas: Vec<Replica>,
     /// The initial voters have replica IDs from `lost` + 1 to this value.
+    // `lost` is the JSON name of `last_lost_replica`.
     #[serde(rename = "founders")]
     pub last_initial_replica: u64,
     /// Highest replica ID used before the last recovery.
+    // A recovery replaces a group that has lost its majority with a new, empty group.
     #[serde(default, skip_serializing_if = "is_zero")]
     #[serde(rename = "lost")]
     pub last_lost_replica: u64,
@@ -161,6 +163,7 @@ pub struct NodeLabel {
     /// Whether the node is shutting down and leaving the cluster.
     pub leaving: bool,
     /// Whether the node's disk is full. Such a node is never considered steady.
+    // `Health::Steady` is for a node that has been reachable for a while.
     pub full: bool,
     /// Whether the node may be taken away without notice. Such nodes stay a minority of every group.
     // Needs no feature level: if an older node drops it, the node sets its label again.
@@ -310,6 +313,7 @@ impl RangeMap {
 impl KeyRange {
     /// Whether one of the range's replicas is being added, removed or moved to another node.
     fn is_moving(&self) -> bool {
+        // `moving` is the map generation in which the move started, or 0 without a move.
         self.moving > 0
     }
 
@@ -334,8 +338,7 @@ impl KeyRange {
     }
 
     /// Whether the replica with this ID was removed and may be destroyed. An ID above
-    /// `last_replica` is absent too, but belongs to a replica that was added after this map was
-    /// written.
+    /// `last_replica`, the highest one used so far, belongs to a replica newer than this map.
     #[must_use]
     pub fn has_retired(&self, id: u64) -> bool {
         id <= self.last_replica && self.node_of(id).is_none()
@@ -360,21 +363,27 @@ impl RangesView {
         at.ok().map(|at| &self.reports[at])
     }
 
+    /// Whether a leader of this range has reported recently.
+    fn has_leader(&self, range: &KeyRange) -> bool {
+        self.report(range.group).is_some()
+    }
+
     /// The health of a node. A node that is not a member counts as dead.
     #[must_use]
     pub fn health(&self, node: u64) -> Health {
-        self.position(node)
+        self.index_of_node(node)
             .map_or(Health::Dead, |at| self.nodes[at].health)
     }
 
-    fn position(&self, node: u64) -> Option<usize> {
+    /// A node's index in `nodes`, or `None` if it is not a member.
+    fn index_of_node(&self, node: u64) -> Option<usize> {
         self.nodes
             .binary_search_by_key(&node, |state| state.id)
             .ok()
     }
 
     /// Whether a majority of these nodes is alive.
-    fn has_majority(&self, nodes: &[u64]) -> bool {
+    fn has_live_majority(&self, nodes: &[u64]) -> bool {
         let alive = nodes.iter().filter(|node| self.health(**node).is_alive());
         alive.count() > nodes.len() / 2
     }

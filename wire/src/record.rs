@@ -51,9 +51,13 @@ pub const SHARED_FORMAT: u16 = 3;
 /// Length of a header.
 pub const HEADER_BYTES: usize = 40;
 
+/// Where a header's own checksum starts. It covers all bytes before it.
+const HEADER_CRC_OFFSET: usize = HEADER_BYTES - 4;
+
 /// The maximum body size. A larger write is split into several records, and one entry always fits.
-/// Older versions read at most 4 MiB, which only entries that they cannot decode anyway exceed
-/// (request format 6 or later).
+///
+/// Older versions read at most 4 MiB. Only entries in request format 6 or later exceed that, and
+/// those versions could not decode such entries anyway.
 pub const MAX_BODY_BYTES: usize = crate::entries::MAX_COMMAND_BYTES + (2 << 20);
 
 /// Padding is at most one block.
@@ -153,8 +157,8 @@ impl Header {
         bytes[16..24].copy_from_slice(&self.number.to_le_bytes());
         bytes[24..32].copy_from_slice(&self.synced.to_le_bytes());
         bytes[32..36].copy_from_slice(&self.body_crc.to_le_bytes());
-        let sum = crc32fast::hash(&bytes[..36]);
-        bytes[36..40].copy_from_slice(&sum.to_le_bytes());
+        let sum = crc32fast::hash(&bytes[..HEADER_CRC_OFFSET]);
+        bytes[HEADER_CRC_OFFSET..HEADER_BYTES].copy_from_slice(&sum.to_le_bytes());
         bytes
     }
 
@@ -165,9 +169,10 @@ impl Header {
         let u32_at =
             |at: usize| u32::from_le_bytes([head[at], head[at + 1], head[at + 2], head[at + 3]]);
         let u64_at = |at: usize| u64::from(u32_at(at)) | (u64::from(u32_at(at + 4)) << 32);
-        // Bytes 5 to 7 are reserved, and the last four bytes are the checksum of the others.
-        if head[..4] != MAGIC || u32_at(36) != crc32fast::hash(&head[..36]) || head[5..8] != [0; 3]
-        {
+        // The header starts with the magic number (4 bytes), the kind (1), and 3 reserved zeros.
+        let is_intact = head[..4] == MAGIC
+            && u32_at(HEADER_CRC_OFFSET) == crc32fast::hash(&head[..HEADER_CRC_OFFSET]);
+        if !is_intact || head[5..8] != [0; 3] {
             return None;
         }
         let kind = match head[4] {
@@ -193,7 +198,9 @@ impl Header {
     #[must_use]
     pub fn is_newer(bytes: &[u8]) -> bool {
         let is_intact = bytes.first_chunk::<HEADER_BYTES>().is_some_and(|head| {
-            head[..4] == MAGIC && head[36..] == crc32fast::hash(&head[..36]).to_le_bytes()
+            head[..4] == MAGIC
+                && head[HEADER_CRC_OFFSET..]
+                    == crc32fast::hash(&head[..HEADER_CRC_OFFSET]).to_le_bytes()
         });
         is_intact && Header::read(bytes).is_none()
     }
@@ -250,8 +257,14 @@ mod tests {
         }
     }
 
-    /// Two records are written and read back: a padded file start, and a log change. `push` takes
-    /// the record's number and the last synced number.
+    /// Appends `change()` as record 2, with record 1 as the last one synced.
+    fn push_change(out: &mut Vec<u8>) {
+        let number = 2;
+        let synced = 1;
+        push(out, RecordKind::Change, number, synced, &change());
+    }
+
+    /// Two records are written and read back: a padded file start, and a log change.
     #[test]
     fn records_round_trip() {
         let mut out = Vec::new();
@@ -265,21 +278,24 @@ mod tests {
             replaces: false,
             heads: vec![GroupState::default()],
         };
-        push(&mut out, RecordKind::Open, 1, 0, &start);
-        // Add 64 bytes of padding to the record, which starts at offset 0.
-        pad(&mut out, 0, 64);
+        let number = 1;
+        let synced = 0;
+        push(&mut out, RecordKind::Open, number, synced, &start);
+        let record_offset = 0;
+        let padding = 64;
+        pad(&mut out, record_offset, padding);
         let first = Header::read(&out).expect("the first record");
         assert_eq!(
             (first.kind, first.number, first.synced),
-            (RecordKind::Open, 1, 0)
+            (RecordKind::Open, number, synced)
         );
         assert_eq!(first.body(&out).and_then(read_body), Some(start));
         let read = first.body(&out).and_then(read_identity);
-        assert_eq!((read, first.padding), (Some(identity), 64));
+        assert_eq!((read, first.padding), (Some(identity), padding));
         let at = first.record_bytes();
         assert_eq!((at, at % 8), (out.len(), 0));
         // Append record 2, which says that record 1 has been synced.
-        push(&mut out, RecordKind::Change, 2, 1, &change());
+        push_change(&mut out);
         let second = Header::read(&out[at..]).expect("the second record");
         assert_eq!(
             (second.kind, second.number, second.synced),
@@ -294,7 +310,7 @@ mod tests {
     #[test]
     fn header_and_body_corruption_are_distinguished() {
         let mut good = Vec::new();
-        push(&mut good, RecordKind::Change, 2, 1, &change());
+        push_change(&mut good);
         let length = Header::read(&good).expect("good").length as usize;
         for at in 0..good.len() {
             let mut bad = good.clone();
@@ -315,7 +331,7 @@ mod tests {
     #[test]
     fn newer_header_is_not_mistaken_for_corruption() {
         let mut good = Vec::new();
-        push(&mut good, RecordKind::Change, 2, 1, &change());
+        push_change(&mut good);
         assert!(!Header::is_newer(&good));
         // Each case overwrites the header byte at an offset with a value.
         let unknown_kind = (4, 4);
@@ -333,9 +349,9 @@ mod tests {
             let mut newer = good.clone();
             newer[at] = value;
             assert!(!Header::is_newer(&newer), "its checksum is wrong");
-            // Repair the header's checksum, which is in its last four bytes.
-            let sum = checksum(&newer[..36]);
-            newer[36..40].copy_from_slice(&sum.to_le_bytes());
+            // With a valid checksum, the header must come from a newer version.
+            let sum = checksum(&newer[..HEADER_CRC_OFFSET]);
+            newer[HEADER_CRC_OFFSET..HEADER_BYTES].copy_from_slice(&sum.to_le_bytes());
             assert!(Header::is_newer(&newer) && Header::read(&newer).is_none());
         }
     }

@@ -130,8 +130,8 @@ pub enum EventPriority {
 #[must_use]
 pub fn priority(kind: &Kind) -> EventPriority {
     match kind {
-        // Starts, elections and membership changes, log corruption (`FoundRot`), its recovery
-        // (`Trusted`) and halts (`Fenced`).
+        // `Decided` is an autopilot decision, `FoundRot` is log corruption, `Trusted` is the
+        // recovery from it, and `Fenced` is a halt.
         Kind::Booted { .. }
         | Kind::BecameLeader { .. }
         | Kind::StartedElection { .. }
@@ -147,7 +147,7 @@ pub fn priority(kind: &Kind) -> EventPriority {
         | Kind::FoundRot { .. }
         | Kind::Trusted { .. }
         | Kind::Fenced { .. } => EventPriority::Milestone,
-        // A pre-candidate that gives up was never more than a follower.
+        // A leader steps down, or a candidate gives up. A pre-candidate has started no election.
         Kind::BecameFollower {
             was: Role::Leader | Role::Candidate,
             ..

@@ -70,7 +70,8 @@ macro_rules! reason {
 pub struct Catalog(pub BTreeMap<&'static str, [&'static str; LANGUAGES.len()]>);
 
 impl Catalog {
-    /// Reads catalog files, skipping comments and blank lines.
+    /// Reads catalog files. Each message is a line `[key]`, followed by one line per language, such
+    /// as `en = text`. Other lines are skipped.
     #[must_use]
     pub fn parse(files: &[&'static str]) -> Catalog {
         let mut catalog = Catalog(BTreeMap::new());
@@ -79,7 +80,7 @@ impl Catalog {
             if let Some(header) = line.strip_prefix('[') {
                 key = header.trim_end_matches(']');
             } else if let Some((code, message)) = line.split_once(" = ")
-                && let Some(language) = position(code)
+                && let Some(language) = language_index(code)
             {
                 catalog.0.entry(key).or_default()[language] = message;
             }
@@ -105,7 +106,8 @@ pub(crate) fn find(key: &str) -> Option<&'static str> {
     CATALOG.find(key)
 }
 
-/// Replaces `{name}` with its value, and `{name|one|many}` with the form that fits the value.
+/// Replaces `{name}` with its value. `{name|vote|votes}` becomes "vote" if the value is 1, and
+/// "votes" otherwise. `{name}` stays as it is if `values` lacks that name.
 #[must_use]
 pub fn fill(mut template: &str, values: &[(&str, &dyn Display)]) -> String {
     let mut text = String::with_capacity(template.len());
@@ -126,19 +128,20 @@ pub fn fill(mut template: &str, values: &[(&str, &dyn Display)]) -> String {
     text + template
 }
 
-fn position(code: &str) -> Option<usize> {
+fn language_index(code: &str) -> Option<usize> {
     LANGUAGES.iter().position(|(known, _)| *known == code)
 }
 
 /// The code of this thread's language.
 #[must_use]
 pub fn language() -> &'static str {
-    LANGUAGES[LANGUAGE.get()].0
+    let (code, _name) = LANGUAGES[LANGUAGE.get()];
+    code
 }
 
 /// Selects this thread's language. An unknown code selects English.
 pub fn set_language(code: &str) {
-    LANGUAGE.set(position(code).unwrap_or(ENGLISH));
+    LANGUAGE.set(language_index(code).unwrap_or(ENGLISH));
 }
 
 /// Runs `work` in English, for output that must not depend on the reader.

@@ -48,14 +48,16 @@ impl Default for Acceptor {
 struct Registration<'a> {
     peers: &'a Peers,
     node: u64,
-    number: u64,
+    connection_number: u64,
     /// Completes when the connection has to be closed.
     closed: oneshot::Receiver<()>,
 }
 
 impl Drop for Registration<'_> {
     fn drop(&mut self) {
-        if self.peers.contacts.unregister(self.node, self.number) {
+        let contacts = &self.peers.contacts;
+        let should_forget_node = contacts.unregister(self.node, self.connection_number);
+        if should_forget_node {
             self.peers.drop_links(&[self.node]);
         }
     }
@@ -79,7 +81,7 @@ pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket
     let registration = Registration {
         peers,
         node,
-        number: peers.contacts.register(node, closer),
+        connection_number: peers.contacts.register(node, closer),
         closed,
     };
     let accepted = validate_sender(peers, &peer_hello).await;
@@ -88,14 +90,15 @@ pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket
         log_rejection(peers, node, &reason);
         if peer_hello.initial_members_checksum != peers.hello.initial_members_checksum {
             // This node may be the one at fault: it may have been wiped, and restarted with other
-            // initial members. The peer can tell, so give it the chance to say so.
+            // initial members. The peer would notice the new data directory in this node's
+            // handshake, so let the peer see that handshake and reject it.
             await_rejection(peers, &peer_hello, &headers, &mut socket).await;
         }
         return close(&mut socket, close_code(&reason), &reason.to_string()).await;
     }
     peers
         .contacts
-        .mark_accepted(&peer_hello, registration.number);
+        .mark_accepted(&peer_hello, registration.connection_number);
     if let Some(link) = peers.links.find(node) {
         link.set_flag_mismatch(peers.flags.difference(&headers));
     }
@@ -203,7 +206,7 @@ async fn receive_frames(
         }
     };
     warn!(parent: &peers.span, "closed the connection from node {node}: {reason}");
-    // Unlike a rejection, this lets the peer redial immediately.
+    // Unlike `CLOSE_REJECTED`, this close code does not make the peer back off for long.
     close(socket, PROTOCOL_ERROR, &reason).await;
 }
 
@@ -236,8 +239,7 @@ fn read_frame(bytes: &[u8], peer_hello: &PeerHello) -> Result<PeerFrame, Protoco
         return Err(ProtocolError::UnknownGroup(group));
     }
     // Every message must carry the random process ID (`boot`) from the handshake. `message.from`
-    // can be checked only in the default group, because in a range it is a replica ID, not a node
-    // ID.
+    // is a node ID only in the default group. In a range it is a replica ID, and is not checked.
     if let PeerFrame::Message(frame) = &received
         && ((group == MAIN && frame.message.from != peer_hello.node)
             || frame.boot != peer_hello.boot)
@@ -298,8 +300,10 @@ mod tests {
     };
     use raftwerk_kv::{Command, Request};
 
+    const SENDER: u64 = 2;
+
     /// An AppendEntries from node 2 with two entries: an intact command, and then `command`.
-    fn append(command: Vec<u8>) -> Box<Frame> {
+    fn append_ending_with(command: Vec<u8>) -> Box<Frame> {
         let intact = Request::from(Command::put("a", "1")).encode();
         let entries = [intact, command].into_iter().zip(2..);
         let entries = entries.map(|(command, index)| Entry {
@@ -315,12 +319,12 @@ mod tests {
             standing: Standing::default(),
         };
         Box::new(Frame {
-            group: 0,
+            group: MAIN,
             serial: 1,
             boot: 7,
             message: Message {
                 cluster: ClusterId(1),
-                from: NodeId(2),
+                from: NodeId(SENDER),
                 to: NodeId(1),
                 term: Term(1),
                 body,
@@ -328,7 +332,7 @@ mod tests {
         })
     }
 
-    /// A second process was started with the ID of a connected node.
+    /// Node 2 is connected. A second process is started with its ID, and is rejected.
     #[tokio::test]
     async fn duplicate_id_does_not_affect_connected_node() {
         let harness = harness();
@@ -340,10 +344,9 @@ mod tests {
         let link = harness.peers.links.find(2).unwrap();
         harness.peers.links.on_disconnected(&link, "closed");
         log_rejection(&harness.peers, 2, reason);
-        assert_eq!(
-            harness.peers.connection_state(2),
-            (false, Some(reason.to_string()))
-        );
+        let (is_connected, error) = harness.peers.connection_state(2);
+        assert!(!is_connected);
+        assert_eq!(error, Some(reason.to_string()));
     }
 
     /// Flips each bit of a command in turn. Only the intact copy may reach the inbox.
@@ -355,12 +358,12 @@ mod tests {
         for bit in 0..intact.len() * 8 {
             let mut command = intact.clone();
             command[bit / 8] ^= 1 << (bit % 8);
-            receiver.deliver(&harness.peers, 2, append(command));
+            receiver.deliver(&harness.peers, SENDER, append_ending_with(command));
         }
         let flips = intact.len() as u64 * 8;
         assert_eq!(harness.peers.metrics.corrupt.get(), flips);
         assert!(receiver.corruption_logged);
-        receiver.deliver(&harness.peers, 2, append(intact));
+        receiver.deliver(&harness.peers, SENDER, append_ending_with(intact));
         let delivered = harness.inbox.take().events;
         assert_eq!(
             delivered.len(),

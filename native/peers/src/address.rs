@@ -52,7 +52,7 @@ impl PeerAddress {
     }
 
     /// The address to try after `tried`. Every second attempt uses the known address.
-    pub fn next_after(&mut self, tried: &PeerUrl) -> PeerUrl {
+    pub fn next_to_try_after(&mut self, tried: &PeerUrl) -> PeerUrl {
         if *tried != self.known {
             return self.known.clone();
         }
@@ -64,7 +64,7 @@ impl PeerAddress {
     }
 
     /// Records the address that worked. Returns whether the peer has moved.
-    pub fn reached(&mut self, url: &PeerUrl) -> bool {
+    pub fn mark_reached(&mut self, url: &PeerUrl) -> bool {
         let moved = *url != self.known;
         if moved {
             let before = std::mem::replace(&mut self.known, url.clone());
@@ -88,7 +88,9 @@ mod tests {
     fn last_working_address_becomes_known() {
         let mut address = PeerAddress::new(url(1), None);
         // The peer is known at port 1, and advertises the same address.
-        assert!(!address.set_advertised(&url(1)) && address.next_after(&url(1)) == url(1));
+        let is_new_candidate = address.set_advertised(&url(1));
+        assert!(!is_new_candidate);
+        assert_eq!(address.next_to_try_after(&url(1)), url(1));
 
         // The peer advertises port 2, which becomes a candidate. Attempts alternate between the
         // two.
@@ -101,17 +103,15 @@ mod tests {
             url(1),
             "a candidate must work before it becomes known"
         );
-        assert_eq!(
-            (address.next_after(&url(1)), address.next_after(&url(2))),
-            (url(2), url(1))
-        );
+        assert_eq!(address.next_to_try_after(&url(1)), url(2));
+        assert_eq!(address.next_to_try_after(&url(2)), url(1));
 
         // Port 2 works, so the peer has moved there. Port 1 stays as a candidate.
-        assert!(address.reached(&url(2)) && !address.reached(&url(2)));
-        assert_eq!(
-            (address.known.clone(), address.next_after(&url(2))),
-            (url(2), url(1))
-        );
+        let has_moved = address.mark_reached(&url(2));
+        let has_moved_again = address.mark_reached(&url(2));
+        assert!(has_moved && !has_moved_again);
+        assert_eq!(address.known, url(2));
+        assert_eq!(address.next_to_try_after(&url(2)), url(1));
 
         // The peer confirms port 2 in its handshake, which drops the candidate.
         assert!(
@@ -119,21 +119,23 @@ mod tests {
             "the known address is not new"
         );
         assert_eq!(
-            address.next_after(&url(2)),
+            address.next_to_try_after(&url(2)),
             url(2),
             "the old address should be dropped"
         );
 
         // The peer moves back to port 1.
-        assert!(address.set_advertised(&url(1)) && address.reached(&url(1)));
+        let is_new_candidate = address.set_advertised(&url(1));
+        let has_moved = address.mark_reached(&url(1));
+        assert!(is_new_candidate && has_moved);
 
         // An address that a previous run learned starts as a candidate.
         let mut learned = PeerAddress::new(url(1), Some(url(7)));
-        assert_eq!(learned.next_after(&url(1)), url(7));
+        assert_eq!(learned.next_to_try_after(&url(1)), url(7));
     }
 
-    /// The address file is written in the background, and a removed node may have reconnected by
-    /// then.
+    /// Nodes 1 (this node) and 2 are the members. The removed node 4 reconnects, and gets a link
+    /// for its responses. Its address must not be among those that are written to disk.
     #[tokio::test]
     async fn address_of_removed_node_is_not_persisted() {
         let peers = &crate::snapshot_transfer::tests::harness().peers;
@@ -153,9 +155,10 @@ mod tests {
         let mut tried = url(1);
         let mut attempts = Vec::new();
         for _ in 0..2 * MAX_CANDIDATES {
-            tried = address.next_after(&tried);
+            tried = address.next_to_try_after(&tried);
             attempts.push(tried.clone());
         }
+        // Only the `MAX_CANDIDATES` newest candidates remain, and the newest is tried first.
         let tried_candidates: Vec<_> = attempts.iter().step_by(2).cloned().collect();
         assert_eq!(tried_candidates, [url(19), url(18), url(17), url(16)]);
         assert!(

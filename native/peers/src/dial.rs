@@ -51,6 +51,7 @@ struct Backoff {
 
 impl Backoff {
     fn new(timing: &Timing) -> Backoff {
+        // A restarted peer must hear from its leader again before its election timeout.
         let max = duration(timing.heartbeat) * 2;
         let next = INITIAL_BACKOFF.min(max);
         let next_after_rejecting = PEER_REJECTED_BACKOFF.min(duration(timing.election_min) / 2);
@@ -62,7 +63,7 @@ impl Backoff {
     }
 
     /// Returns the next delay, and doubles the following one.
-    fn take(&mut self) -> Duration {
+    fn next_delay(&mut self) -> Duration {
         let pause = self.next;
         self.next = (pause * 2).min(self.max);
         pause
@@ -74,7 +75,7 @@ impl Backoff {
     /// Attempts alternate between the peer's known address and candidates that it may have moved
     /// to. A rejection at a candidate gets only the normal delay, because it says nothing about the
     /// known address, which is tried next.
-    fn after(&mut self, disconnect: &Disconnect, is_known_address: bool) -> Duration {
+    fn delay_after(&mut self, disconnect: &Disconnect, is_known_address: bool) -> Duration {
         match disconnect {
             Disconnect::RejectedByPeer(..) | Disconnect::Incompatible(_) if is_known_address => {
                 PEER_REJECTED_BACKOFF
@@ -84,7 +85,7 @@ impl Backoff {
                 self.next_after_rejecting = (pause * 2).min(MAX_REJECTED_BACKOFF);
                 pause
             }
-            _ => self.take(),
+            _ => self.next_delay(),
         }
     }
 }
@@ -97,8 +98,8 @@ enum Disconnect {
     RejectedByPeer(u16, String),
     /// The peer is the wrong node, or its version is too old.
     Incompatible(String),
-    /// This node rejected the peer. The first retries are fast, because a peer that has lost its
-    /// data must learn of that from a rejection before it could become leader.
+    /// This node rejected the peer. The first retries are fast: a peer that has lost its data
+    /// learns of the loss from a rejection, and must do so before it could become the leader.
     RejectedByThisNode(String),
 }
 
@@ -119,35 +120,36 @@ fn duration(span: Span) -> Duration {
 
 /// Keeps the connection up, until the task is aborted.
 pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
-    // A hung connection attempt or handshake must not outlast an election, but needs a minimum
-    // time.
+    // A hung connection attempt or handshake should not outlast an election timeout. The lower
+    // bound leaves it enough time if that timeout is very short.
     let connect_timeout = duration(peers.timing.election_min).clamp(PEER_CONNECT / 4, PEER_CONNECT);
     let mut backoff = Backoff::new(&peers.timing);
     let mut url = link.url();
     // The last error that was logged for a candidate address.
     let mut last_candidate_error = String::new();
     // If a reconnect fails right after a connection has ended, the peer has probably stopped.
-    // Reporting that lets the groups that it led fail over before their election timeout.
+    // Reporting that lets the peer's followers elect a new leader before their election timeout.
     //
-    // The report is repeated until this deadline, because a message from the peer that was still in
-    // flight cancels it. An attempt that times out ends after the deadline, so a slow network is
+    // A late message from the peer cancels the report, so each failed attempt repeats the report
+    // until this deadline. An attempt that times out ends after the deadline, so a slow network is
     // not mistaken for a stopped peer.
     let mut report_stop_until = Instant::now();
     loop {
         let disconnect = match open(peers, link, &url, connect_timeout).await {
             Err(disconnect) => {
-                let is_gone = matches!(disconnect, Disconnect::Lost(_))
+                let seems_stopped = matches!(disconnect, Disconnect::Lost(_))
                     && url == link.url()
                     // A peer whose own connection to this node is open is still running. Only the
                     // path to it is down, for example because its proxy restarts.
                     && !peers.contacts.is_connected(link.id);
-                if is_gone && Instant::now() < report_stop_until {
+                if seems_stopped && Instant::now() < report_stop_until {
                     peers.links.report_stopped(link);
                 }
                 disconnect
             }
             Ok(socket) => {
-                if link.address().reached(&url) {
+                let has_moved = link.address().mark_reached(&url);
+                if has_moved {
                     info!(parent: &peers.span, "node {} has moved to {url}", link.id);
                     peers.persist_addresses();
                 }
@@ -162,13 +164,15 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
         let is_known_address = url == link.url();
         let reason = disconnect.reason();
         if let Disconnect::RejectedByPeer(code, _) = &disconnect {
-            // The rejection may mean that this node has lost its data.
-            handshake::handle_close(peers, link.id, *code, &HeaderMap::new());
+            // The rejection may mean that this node has lost its data. Only the dialing side sends
+            // an upgrade request, so no header tells whether the peer is the leader.
+            let no_request_headers = HeaderMap::new();
+            handshake::handle_close(peers, link.id, *code, &no_request_headers);
         }
         if is_known_address {
             match &disconnect {
-                // A peer's feature level is recorded at its first handshake, so a peer without one
-                // has never connected.
+                // The first handshake records a peer's feature level (the log entry format that it
+                // supports), so a peer without a level has never connected.
                 Disconnect::Lost(reason) if peers.levels.of(link.id).is_none() => {
                     link.set_error(&format!("never connected: {reason}"));
                 }
@@ -180,8 +184,8 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
             warn!(parent: &peers.span, "node {} at {url}: {reason}", link.id);
             last_candidate_error = reason;
         }
-        tokio::time::sleep(backoff.after(&disconnect, is_known_address)).await;
-        url = link.address().next_after(&url);
+        tokio::time::sleep(backoff.delay_after(&disconnect, is_known_address)).await;
+        url = link.address().next_to_try_after(&url);
     }
 }
 
@@ -315,9 +319,10 @@ async fn run_connection(peers: &Peers, link: &Link, mut socket: Socket) -> Disco
                 Some(Ok(Ws::Ping(_))) => last_response = Instant::now(),
                 Some(Ok(Ws::Pong(echo))) => {
                     last_response = Instant::now();
-                    // A ping carries its send time in microseconds, which the pong echoes.
-                    if let Ok(sent) = echo[..].try_into().map(u64::from_be_bytes) {
-                        let round_trip = (last_response - started_at).saturating_sub(Duration::from_micros(sent));
+                    // The pong echoes the payload of the ping below.
+                    if let Ok(sent_micros) = echo[..].try_into().map(u64::from_be_bytes) {
+                        let uptime = last_response - started_at;
+                        let round_trip = uptime.saturating_sub(Duration::from_micros(sent_micros));
                         peers.metrics.round_trips.add(round_trip);
                     }
                 }
@@ -327,9 +332,10 @@ async fn run_connection(peers: &Peers, link: &Link, mut socket: Socket) -> Disco
                 if last_response.elapsed() > idle_timeout {
                     return Disconnect::Lost("no response within an election timeout".to_string());
                 }
-                // The pong echoes this timestamp, which gives the round-trip time.
-                let now = Bytes::copy_from_slice(&(started_at.elapsed().as_micros() as u64).to_be_bytes());
-                match timeout(idle_timeout, socket.send(Ws::Ping(now))).await {
+                // A ping carries its send time, in order to measure the round-trip time.
+                let sent_micros = started_at.elapsed().as_micros() as u64;
+                let payload = Bytes::copy_from_slice(&sent_micros.to_be_bytes());
+                match timeout(idle_timeout, socket.send(Ws::Ping(payload))).await {
                     Ok(Ok(())) => {}
                     Ok(Err(error)) => return Disconnect::Lost(error.to_string()),
                     Err(_) => return Disconnect::Lost("the peer is not reading".to_string()),
@@ -358,8 +364,9 @@ async fn send_queued(peers: &Peers, link: &Link, socket: &mut Socket) -> Result<
         link.next_bulk()
     };
     // Since the handshake, the log may have received entries that the peer's version cannot read.
-    let level_check = lock(&peers.levels.known).check(link.id);
-    level_check.map_err(|err| Disconnect::Incompatible(err.to_string()))?;
+    let version_check = lock(&peers.levels.known).check(link.id);
+    version_check.map_err(|err| Disconnect::Incompatible(err.to_string()))?;
+    // Make the connection's loop call this function again for the rest.
     if has_more {
         link.wake_sender.notify_one();
     }
@@ -431,10 +438,11 @@ mod tests {
         let role = tokio_tungstenite::tungstenite::protocol::Role::Client;
         let mut socket = Socket::from_raw_socket(stream.unwrap(), role, None).await;
         let link = peers.links.find(2).unwrap();
-        // Node 2 supports feature level 6, and the log then requires level 7.
-        lock(&peers.levels.known).record_peer(2, 6);
+        let peer_level = 6;
+        lock(&peers.levels.known).record_peer(link.id, peer_level);
         assert!(send_queued(peers, &link, &mut socket).await.is_ok());
-        lock(&peers.levels.known).require(7);
+        // The log receives an entry in a newer format.
+        lock(&peers.levels.known).require(peer_level + 1);
         let result = send_queued(peers, &link, &mut socket).await;
         assert!(result.is_err_and(|disconnect| disconnect.reason().starts_with("upgrade node 2")));
     }
@@ -450,7 +458,7 @@ mod tests {
         ] {
             let timing = config.timing;
             let mut backoff = Backoff::new(&timing);
-            let pauses: Vec<Duration> = (0..40).map(|_| backoff.take()).collect();
+            let pauses: Vec<Duration> = (0..40).map(|_| backoff.next_delay()).collect();
             assert_eq!(pauses[0], INITIAL_BACKOFF, "the first retry should be fast");
             assert!(pauses.is_sorted(), "{pauses:?}");
             assert_eq!(pauses[39], 2 * duration(timing.heartbeat));
@@ -463,25 +471,28 @@ mod tests {
     #[test]
     fn c10_rejection_at_candidate_does_not_delay_known_address() {
         let timing = Config::server(NodeId(1), ClusterId(1), 1).timing;
-        let mut lost = Backoff::new(&timing);
-        let mut mixed = Backoff::new(&timing);
+        let mut known_only = Backoff::new(&timing);
+        let mut alternating = Backoff::new(&timing);
         let wrong_node = Disconnect::Incompatible("found node 1".to_string());
         let no_connection = Disconnect::Lost("cannot connect".to_string());
         let at_known_address = true;
         let at_candidate = false;
-        // `mixed` alternates between the known address, which is down, and a candidate that leads
-        // to the wrong node. It must pause just like `lost`, which only tries the known address.
+        // The known address is down, and a candidate leads to the wrong node. Alternating between
+        // the two must cause the same pauses as trying only the known address.
         for n in 0..40 {
             let pause = if n % 2 == 0 {
-                mixed.after(&no_connection, at_known_address)
+                alternating.delay_after(&no_connection, at_known_address)
             } else {
-                mixed.after(&wrong_node, at_candidate)
+                alternating.delay_after(&wrong_node, at_candidate)
             };
-            assert_eq!(pause, lost.after(&no_connection, at_known_address));
+            assert_eq!(
+                pause,
+                known_only.delay_after(&no_connection, at_known_address)
+            );
             assert!(pause <= 2 * duration(timing.heartbeat));
         }
         assert_eq!(
-            mixed.after(&wrong_node, at_known_address),
+            alternating.delay_after(&wrong_node, at_known_address),
             PEER_REJECTED_BACKOFF
         );
     }

@@ -31,7 +31,7 @@ const URLS_PER_ROUND: usize = 8;
 /// Runs discovery until the task is aborted. `join` lists additional nodes to query.
 pub(super) async fn run(peers: Arc<Peers>, join: Vec<String>) {
     let mut unreachable = BTreeSet::new();
-    let mut next_url = 0;
+    let mut rotation_offset = 0;
     let mut backoff = POLL_INTERVAL;
     let mut next_round = Instant::now();
     loop {
@@ -49,9 +49,10 @@ pub(super) async fn run(peers: Arc<Peers>, join: Vec<String>) {
             let urls = connected.chain(join.iter().cloned());
             let urls: Vec<String> = urls.filter(|url| *url != peers.hello.url).collect();
             // Rotate through the URLs, so that successive rounds cover all of them.
-            let round = urls.iter().cycle().skip(next_url % urls.len().max(1));
-            let round = round.take(urls.len().min(URLS_PER_ROUND));
-            next_url += URLS_PER_ROUND;
+            let first = rotation_offset % urls.len().max(1);
+            let count = urls.len().min(URLS_PER_ROUND);
+            let round = urls.iter().cycle().skip(first).take(count);
+            rotation_offset += URLS_PER_ROUND;
             join_all(round.map(|url| query(&peers, url, &unreachable))).await;
             next_round = Instant::now() + backoff;
             backoff = (backoff * 2).min(MAX_BACKOFF);
@@ -120,6 +121,7 @@ fn learn_from(peers: &Arc<Peers>, url: &str, status: Status, unreachable: &BTree
         else {
             continue;
         };
+        // A member that is still migrating to TLS advertises `http://`, which will stop working.
         url.tls |= peers.requires_tls();
         match peers.links.find(id) {
             Some(link) => link.add_candidate(&url),
@@ -144,7 +146,7 @@ mod tests {
             members: Members::of_voters([1, 2, 3].map(NodeId)),
         });
         // Delivers a node's report, and returns whether any member has yet to report.
-        let report = |node: u64, used_ids: &[[u64; 2]]| {
+        let is_waiting_after_report = |node: u64, used_ids: &[[u64; 2]]| {
             let status = Status {
                 cluster: peers.hello.cluster.to_string(),
                 node,
@@ -154,10 +156,13 @@ mod tests {
             learn_from(peers, "http://127.0.0.1:1", status, &BTreeSet::new());
             peers.roster.awaits_id_reports()
         };
-        // Each member reports the node IDs that were ever used, as inclusive intervals.
-        assert!(report(2, &[[1, 3]]));
-        assert!(report(3, &[]), "an empty report does not count");
-        assert!(!report(3, &[[1, 3], [5, 5]]));
+        // This is node 1. Nodes 2 and 3 report the IDs that were ever used, as inclusive intervals.
+        assert!(is_waiting_after_report(2, &[[1, 3]]));
+        assert!(
+            is_waiting_after_report(3, &[]),
+            "an empty report does not count"
+        );
+        assert!(!is_waiting_after_report(3, &[[1, 3], [5, 5]]));
         assert_eq!(peers.roster.used_ids().0, [[1, 3], [5, 5]]);
         peers.roster.reset_id_reports();
         assert!(peers.roster.awaits_id_reports());

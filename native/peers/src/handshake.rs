@@ -57,8 +57,8 @@ pub async fn validate_response(
     peer_hello: &PeerHello,
 ) -> Result<(), HandshakeError> {
     validate_sender(peers, peer_hello).await?;
-    // A peer that remembered this node with another data directory would have rejected it. So the
-    // response confirms that, as far as the peer knows, this node has lost no data.
+    // The peer rejects a node whose data directory has changed since their last connection. It has
+    // responded instead, so as far as the peer knows, this node has lost no data.
     notify_node(peers, NodeInput::HandshakeAccepted(peer_hello.node.0));
     Ok(())
 }
@@ -100,28 +100,29 @@ pub async fn validate_sender(
 /// returns.
 async fn record_disk_id(peers: Arc<Peers>, peer_hello: PeerHello) -> Result<(), HandshakeError> {
     let _guard = peers.records.admission_lock.lock().await;
-    // The table of disk IDs is bounded. If it is full, a node that is not needed is evicted.
-    let is_needed = |id| peers.contacts.keeps(id);
-    let Some(disk_ids) =
+    // The table of disk IDs is bounded. If it is full, a non-member is evicted.
+    let is_member = |id| peers.contacts.counts_as_member(id);
+    let updated_table =
         peers
             .records
             .admission()
-            .check_peer(&peers.hello, &peer_hello, is_needed)?
-    else {
+            .check_peer(&peers.hello, &peer_hello, is_member)?;
+    let Some(disk_ids) = updated_table else {
         // The peer's disk ID is already recorded.
         return Ok(());
     };
     // The write may be slow, and must not block other network tasks.
     let records = Arc::clone(&peers.records);
-    let saved = spawn_blocking(move || records.save_disk_ids(&disk_ids).map(|()| disk_ids)).await;
-    let write_result = saved.map_err(|panic| HandshakeError::Failed(panic.to_string()))?;
-    let saved = write_result.map_err(|err| HandshakeError::Failed(err.to_string()))?;
+    let save = move || records.save_disk_ids(&disk_ids).map(|()| disk_ids);
+    let joined = spawn_blocking(save).await;
+    let write_result = joined.map_err(|panic| HandshakeError::Failed(panic.to_string()))?;
+    let saved_table = write_result.map_err(|err| HandshakeError::Failed(err.to_string()))?;
     // Wait until the event loop has the new table, so that the next handshake is checked against
     // it.
     let (reply, recorded) = oneshot::channel();
     notify_node(
         &peers,
-        NodeInput::PeerDisksPersisted(saved, ReplyChannel::Done(reply)),
+        NodeInput::PeerDisksPersisted(saved_table, ReplyChannel::Done(reply)),
     );
     recorded
         .await

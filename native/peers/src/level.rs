@@ -56,13 +56,14 @@ impl PeerLevels {
         records: Arc<PeerRecords>,
         tasks: Arc<Tasks>,
     ) -> PeerLevels {
-        let mut known = records.levels();
-        known.retain(|id, _| links.find(*id).is_some());
-        // The data directory's format version (layout) is raised to the highest feature level among
-        // its log entries. Peers need at least that level to read this node's log.
-        let log_level = u8::try_from(records.layout()).unwrap_or(LEVEL);
+        let mut peer_levels = records.levels();
+        peer_levels.retain(|id, _| links.find(*id).is_some());
+        // A feature level is the newest log entry format that a node can read. The data directory's
+        // format version (layout) is the highest level among its entries, so peers need that level.
+        let level_of_log = u8::try_from(records.layout()).unwrap_or(LEVEL);
+        let required_level = level_of_log.max(MIN_PEER_LEVEL);
         PeerLevels {
-            known: Mutex::new(Levels::new(me, LEVEL, known, log_level.max(MIN_PEER_LEVEL))),
+            known: Mutex::new(Levels::new(me, LEVEL, peer_levels, required_level)),
             links,
             settings,
             records,
@@ -71,8 +72,8 @@ impl PeerLevels {
         }
     }
 
-    /// Adds two headers for a peer: this node's feature level, and whether authentication is
-    /// enabled.
+    /// Adds this node's feature level to the headers for a peer. If authentication is enabled, also
+    /// adds the revision of the settings that say so.
     pub fn add_to(&self, headers: &mut HeaderMap) {
         headers.insert(LEVEL_HEADER, HeaderValue::from(u16::from(LEVEL)));
         let settings = self.settings.get();
@@ -100,14 +101,14 @@ impl PeerLevels {
         let auth_revision = headers
             .get(AUTH_HEADER)
             .and_then(|value| value.to_str().ok()?.parse().ok());
-        // Without the header, revision 0 has no effect.
+        // The peer omits the header while authentication is disabled. Passing 0 then does nothing.
         self.settings.on_auth_enabled(auth_revision.unwrap_or(0));
         let has_changed = levels.record_peer(id, announced_level(headers));
         if has_changed {
             let this = Arc::clone(self);
-            let all = move || lock(&this.known).peers().clone();
+            let current_levels = move || lock(&this.known).peers().clone();
             self.tasks
-                .save_in_background(|records| records.save_levels(all));
+                .save_in_background(|records| records.save_levels(current_levels));
         }
         levels.check(id)
     }
@@ -140,8 +141,8 @@ impl PeerLevels {
         lock(&self.known).negotiate_format(request, members, store_format)
     }
 
-    /// Checks whether a command that a range (shard) has applied announces that authentication is
-    /// enabled. The default group, which stores that setting, may be lagging on this node.
+    /// Inspects a command that a range (shard) has applied, in case it announces that
+    /// authentication is enabled. The default group stores that setting, but may be lagging here.
     pub fn on_applied(&self, command: &[u8]) {
         self.settings.on_command(command);
     }
@@ -157,9 +158,9 @@ impl PeerLevels {
         lock(&self.known).check(node.0).is_err()
     }
 
-    /// Locks out versions that are too old to read these entries: they can no longer open the data
-    /// directory, whose format version (layout) is raised, or connect as peers. Must be called
-    /// before the entries are acknowledged.
+    /// Locks out the Raftwerk versions that are too old to read these entries. Such a version can
+    /// then neither connect as a peer, nor open the data directory, whose format version (layout)
+    /// is raised. Must be called before the entries are acknowledged.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -203,7 +204,8 @@ mod tests {
             "the message should fit in a close frame"
         );
 
-        // The old level stays recorded while the peer is down, and must not block writes.
+        // Level 5 stays recorded for the rejected peer, but must not block writes. They use the
+        // oldest supported format. The store is new, so it has applied no request of any format.
         let members = Members::of_voters([1, 2, 3].map(NodeId));
         let put = Request::from(Command::put("x", "1")).encode();
         let store_format = 0;
@@ -213,7 +215,7 @@ mod tests {
         assert_eq!(Request::version_of(&entry), MIN_PEER_LEVEL);
 
         // The peer is upgraded to the oldest supported level, and then to this node's level.
-        headers.insert(LEVEL_HEADER, 6.into());
+        headers.insert(LEVEL_HEADER, u16::from(MIN_PEER_LEVEL).into());
         assert_eq!(levels.on_handshake(2, &headers), Ok(()));
         levels.add_to(&mut headers);
         assert_eq!(levels.on_handshake(2, &headers), Ok(()));
@@ -233,7 +235,8 @@ mod tests {
             initial_members: vec![1],
         };
         lock().write_identity(&identity).unwrap();
-        // A session's request that selects its result detail needs feature level 3.
+        // Any entry in a newer format will do. A session's request that is encoded with a `Detail`
+        // option needs feature level 3.
         let session = 9;
         let sequence = 1;
         let request = Request::tagged(session, sequence, Command::put("x", "1"));
@@ -242,8 +245,9 @@ mod tests {
             body: EntryBody::Command(request.encode_with(Detail::Revisions).into()),
         }]);
         // The directory's format version (layout) rises once, and stays raised after reopening.
-        assert!(open().raise_layout(level.into()).unwrap());
-        assert!(!open().raise_layout(level.into()).unwrap());
+        let was_raised = open().raise_layout(level.into()).unwrap();
+        let was_raised_again = open().raise_layout(level.into()).unwrap();
+        assert!(was_raised && !was_raised_again);
         assert_eq!(open().layout(), 3);
     }
 }

@@ -102,7 +102,7 @@ pub struct Peers {
     pub groups: Arc<Groups>,
     /// Sends to the peers.
     pub links: Arc<Links>,
-    /// The feature levels of the peers and the log.
+    /// The log entry formats (feature levels) that each peer can read, and that the log contains.
     pub levels: Arc<PeerLevels>,
     /// Sends snapshots.
     pub transfers: Arc<SnapshotTransfers>,
@@ -240,7 +240,7 @@ impl Peers {
         }
         self.dial(self.links.add(id, url)?);
         // Do not log or persist non-members, which may connect and disconnect indefinitely.
-        if self.contacts.keeps(id) {
+        if self.contacts.counts_as_member(id) {
             info!(parent: &self.span, "the address of node {id} is {url}");
             self.persist_addresses();
         }
@@ -252,22 +252,23 @@ impl Peers {
         self.hello.url.starts_with("https://")
     }
 
-    /// Persists the peers' reports that this node has lost its data. After such a loss, those peers
-    /// may be missing from this node's membership, so this also keeps connections from all nodes.
+    /// Handles a peer's report that this node has lost its data, and persists all such reports.
+    /// After the loss, this node's membership may lack the reporting peers, so every node now
+    /// counts as a member.
     pub fn on_data_loss_reported(&self) {
-        self.contacts.keep_all();
+        self.contacts.count_all_as_members();
         self.tasks
             .save_in_background(PeerRecords::save_data_loss_reports);
     }
 
-    /// Keeps connections to only these nodes from now on, and forgets all others.
+    /// From now on, stays connected to only these nodes, and forgets all others.
     pub fn serve_only(self: &Arc<Self>, nodes: BTreeSet<u64>) {
         let forgotten: Vec<u64> = self.links.ids().filter(|id| !nodes.contains(id)).collect();
-        let has_changed = self.contacts.keep_only(nodes);
+        let have_members_changed = self.contacts.restrict_to(nodes);
         for removed in self.drop_links(&forgotten) {
             info!(parent: &self.span, "forgetting node {}, which is not a member", removed.id);
         }
-        if has_changed {
+        if have_members_changed {
             self.persist_addresses();
         }
     }
@@ -294,9 +295,9 @@ impl Peers {
     /// The peer addresses to persist. A non-member that is known only through its open connection
     /// is omitted, because nothing would remove it from the file once that connection closes.
     fn addresses(&self) -> Addresses {
-        let learned = self.links.all().into_iter();
-        learned
-            .filter(|link| self.contacts.keeps(link.id))
+        let links = self.links.all().into_iter();
+        links
+            .filter(|link| self.contacts.counts_as_member(link.id))
             .map(|link| (link.id, link.url().to_string()))
             .collect()
     }

@@ -32,7 +32,7 @@ pub(crate) struct Link {
     pub error: Mutex<Option<String>>,
     /// The errors logged since the last connection. A set is needed because two errors may
     /// alternate.
-    logged: Mutex<BTreeSet<String>>,
+    logged_errors: Mutex<BTreeSet<String>>,
     /// How its flags differ from this node's, if they do.
     flag_mismatch: Mutex<Option<String>>,
     span: Span,
@@ -49,13 +49,13 @@ impl Link {
             wake_sender: Notify::new(),
             up: AtomicBool::new(false),
             error: Mutex::default(),
-            logged: Mutex::default(),
+            logged_errors: Mutex::default(),
             flag_mismatch: Mutex::default(),
             span,
         }
     }
 
-    /// The known address.
+    /// The address that worked last, or the configured one.
     pub fn url(&self) -> PeerUrl {
         self.address().known.clone()
     }
@@ -89,6 +89,7 @@ impl Link {
         lock(&self.queue)
     }
 
+    /// The low-priority frames: snapshot chunks and their acknowledgments.
     pub fn bulk(&self) -> MutexGuard<'_, VecDeque<Vec<u8>>> {
         lock(&self.bulk)
     }
@@ -116,7 +117,7 @@ impl Link {
     /// connections.
     pub fn mark_connected(&self) {
         *lock(&self.error) = None;
-        lock(&self.logged).clear();
+        lock(&self.logged_errors).clear();
         self.queue().clear();
         self.bulk().clear();
         self.up.store(true, SeqCst);
@@ -125,7 +126,7 @@ impl Link {
     /// Records why there is no connection, and logs each reason once.
     pub fn set_error(&self, reason: &str) {
         *lock(&self.error) = Some(reason.to_string());
-        let mut logged = lock(&self.logged);
+        let mut logged = lock(&self.logged_errors);
         if logged.len() < MAX_REASONS && logged.insert(reason.to_string()) {
             warn!(parent: &self.span, "node {} at {}: {reason}", self.id, self.url());
         }

@@ -85,7 +85,7 @@ impl Links {
         self.find(id).map(|link| link.url())
     }
 
-    /// Checks that this node is already known, or that another peer can be added.
+    /// Checks that the peer `id` already has a link, or that one more link can be added.
     pub fn check_capacity_for(&self, id: u64) -> Result<(), TooManyPeers> {
         check_capacity(&self.by_id(), id)
     }
@@ -180,8 +180,8 @@ impl Links {
 
     /// Hints to every group that a peer has stopped, so that the groups it led fail over early.
     pub(crate) fn report_stopped(&self, link: &Link) {
-        // A peer that was started with different flags may serve lease reads without this node
-        // knowing. If that peer is in fact still running, an early election would break its lease.
+        // If the peer's flags differ, it may use a leader lease although this node does not. Should
+        // the peer still be running, an early election would make its lease reads stale.
         if link.flag_mismatch().is_none() {
             self.groups.report_peer(link.id, PriorityEvent::PeerStopped);
         }
@@ -232,11 +232,11 @@ mod tests {
     async fn peer_with_different_flags_is_not_reported_as_stopped() {
         let harness = crate::snapshot_transfer::tests::harness();
         let link = harness.peers.links.find(2).unwrap();
-        // Each case has the peer's flag mismatch, and the number of "peer stopped" events expected.
-        for (difference, hints) in [(None, 1), (Some("--lease-reads on".to_string()), 0)] {
-            link.set_flag_mismatch(difference);
+        let mismatch = "--lease-reads on".to_string();
+        for (flag_mismatch, expected_events) in [(None, 1), (Some(mismatch), 0)] {
+            link.set_flag_mismatch(flag_mismatch);
             harness.peers.links.report_stopped(&link);
-            assert_eq!(harness.inbox.take().events.len(), hints);
+            assert_eq!(harness.inbox.take().events.len(), expected_events);
         }
     }
 }

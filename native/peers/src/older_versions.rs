@@ -7,7 +7,7 @@ use raftwerk_node::admission::{FIRST_LEVEL, UsedIds};
 impl PeerRecords {
     /// The first release did not record feature levels. Every peer that it knew ran that release
     /// too.
-    pub(crate) fn unrecorded_levels(&self) -> Levels {
+    pub(crate) fn reconstruct_levels(&self) -> Levels {
         self.admission()
             .known_peers()
             .map(|id| (id, FIRST_LEVEL))
@@ -17,7 +17,7 @@ impl PeerRecords {
     /// The first release did not record used IDs, so they are taken to be the initial members and
     /// all known peers. The result is persisted immediately. Computing it again after a restart
     /// would also count nodes that have connected since without ever becoming members.
-    pub(crate) fn unrecorded_ids(&self) -> UsedIds {
+    pub(crate) fn reconstruct_used_ids(&self) -> UsedIds {
         let mut ids = self.initial_members();
         ids.extend(self.admission().known_peers());
         let mut used = UsedIds::default();
@@ -48,6 +48,7 @@ mod tests {
         // Nodes 1 to 3 are the initial members, and node 4 is a known peer.
         assert_eq!(open().used_ids().0, [[1, 4]]);
         assert_eq!(open().levels(), [(2, FIRST_LEVEL), (4, FIRST_LEVEL)].into());
+        // The first call has saved the used IDs, so a peer that appears later is not added.
         write("peers.json", r#"{"2":"5","4":"6","9":"7"}"#);
         assert_eq!(
             open().used_ids().0,

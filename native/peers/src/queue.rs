@@ -119,7 +119,7 @@ mod tests {
         }
     }
 
-    fn append(bytes: usize) -> Message {
+    fn append_of_size(bytes: usize) -> Message {
         let body = EntryBody::Command(vec![0; bytes].into());
         message(Body::Append {
             lane: Lane::default(),
@@ -135,13 +135,13 @@ mod tests {
         })
     }
 
-    /// A backlog of AppendEntries must not delay an election, and a heartbeat (`append(0)`) must
-    /// not overtake earlier entries.
+    /// A backlog of AppendEntries must not delay an election. The append of size 0 stands for a
+    /// heartbeat, which must not overtake earlier entries.
     #[test]
     fn c8_votes_overtake_appends_and_each_kind_stays_ordered() {
         let mut queue = Queue::default();
         let vote = || message(Body::VoteReply { granted: true });
-        for (serial, message) in [append(10), vote(), append(0), vote()]
+        for (serial, message) in [append_of_size(10), vote(), append_of_size(0), vote()]
             .into_iter()
             .enumerate()
         {
@@ -151,7 +151,7 @@ mod tests {
                     .is_empty()
             );
         }
-        let mut serials = |count| -> Vec<u64> {
+        let mut take_serials = |count| -> Vec<u64> {
             queue
                 .take(count)
                 .iter()
@@ -159,9 +159,9 @@ mod tests {
                 .collect()
         };
         // Serials 1 and 3 are the votes, and 0 and 2 the appends.
-        assert_eq!(serials(1), [1]);
-        assert_eq!(serials(2), [3, 0]);
-        assert_eq!(serials(9), [2]);
+        assert_eq!(take_serials(1), [1]);
+        assert_eq!(take_serials(2), [3, 0]);
+        assert_eq!(take_serials(usize::MAX), [2]);
     }
 
     #[test]
@@ -176,11 +176,11 @@ mod tests {
         for (serial, bytes) in (0..).zip(sizes) {
             assert!(
                 queue
-                    .push(Outgoing::new(MAIN, serial, append(bytes)))
+                    .push(Outgoing::new(MAIN, serial, append_of_size(bytes)))
                     .is_empty()
             );
         }
-        assert_eq!(queue.take(9).len(), sizes.len());
+        assert_eq!(queue.take(usize::MAX).len(), sizes.len());
     }
 
     #[test]
@@ -191,13 +191,13 @@ mod tests {
         for serial in 2..=PEER_QUEUE_MESSAGES as u64 {
             assert!(
                 queue
-                    .push(Outgoing::new(MAIN, serial, append(10)))
+                    .push(Outgoing::new(MAIN, serial, append_of_size(10)))
                     .is_empty()
             );
         }
         // The queue is full. The next message evicts the oldest append (serial 2), not the older
         // vote.
-        let evicted = queue.push(Outgoing::new(MAIN, 1_000, append(10)));
+        let evicted = queue.push(Outgoing::new(MAIN, 1_000, append_of_size(10)));
         assert_eq!(
             evicted
                 .iter()
@@ -205,14 +205,14 @@ mod tests {
                 .collect::<Vec<_>>(),
             [2]
         );
-        // A message that fills the queue evicts all appends, and finally the vote.
+        // A message just below the queue's size limit evicts all appends, and finally the vote.
         let size = usize::try_from(PEER_QUEUE_BYTES).unwrap() - 100;
-        let evicted = queue.push(Outgoing::new(MAIN, 1_001, append(size)));
+        let evicted = queue.push(Outgoing::new(MAIN, 1_001, append_of_size(size)));
         assert_eq!(evicted.len(), PEER_QUEUE_MESSAGES);
         assert_eq!(evicted.last().map(|outgoing| outgoing.serial), Some(1));
         assert_eq!(
             queue
-                .take(9)
+                .take(usize::MAX)
                 .iter()
                 .map(|outgoing| outgoing.serial)
                 .collect::<Vec<_>>(),

@@ -58,9 +58,10 @@ impl PeerRecords {
         self.is_participating.load(SeqCst)
     }
 
-    /// Whether this node accepts Raft messages. A removed node still does, although it no longer
-    /// participates. A node that has lost its data, or still waits for its initial peers, does not.
+    /// Whether this node accepts Raft messages. A removed node does, although it no longer
+    /// participates. A node does not if it has lost its data, or still waits for its initial peers.
     pub(crate) fn accepts_messages(&self) -> bool {
+        // The first check is a shortcut that needs no lock.
         self.is_participating() || self.admission().is_open()
     }
 
@@ -70,11 +71,13 @@ impl PeerRecords {
         if self.is_participating() {
             return None;
         }
-        self.admission().exclusion(|| {
+        // The message about data loss names this file.
+        let data_loss_file = || {
             let path = self.dir.path().join(DATA_LOSS_FILE);
             let path = std::path::absolute(&path).unwrap_or(path);
             path.display().to_string()
-        })
+        };
+        self.admission().exclusion(data_loss_file)
     }
 
     /// Whether this node is excluded because it has lost its data.
@@ -145,7 +148,7 @@ impl PeerRecords {
     /// All recorded node IDs that were ever used.
     pub(crate) fn used_ids(&self) -> UsedIds {
         let recorded = self.dir.read("used.json").ok().flatten();
-        recorded.unwrap_or_else(|| self.unrecorded_ids())
+        recorded.unwrap_or_else(|| self.reconstruct_used_ids())
     }
 
     /// Writes the used IDs.
@@ -156,7 +159,7 @@ impl PeerRecords {
     /// The last known feature level of each peer.
     pub(crate) fn levels(&self) -> Levels {
         let recorded = self.dir.read("levels.json").ok().flatten();
-        recorded.unwrap_or_else(|| self.unrecorded_levels())
+        recorded.unwrap_or_else(|| self.reconstruct_levels())
     }
 
     /// Writes the last known feature level of each peer.
@@ -219,7 +222,10 @@ mod tests {
             .write("peers.json", &disk_ids.collect::<PeerDiskIds>())
             .unwrap();
         records.save_used_ids(|| used.clone()).unwrap();
-        records.save_levels(|| Levels::from([(2, 3)])).unwrap();
+        let peer = 2;
+        let feature_level = 3;
+        let levels = Levels::from([(peer, feature_level)]);
+        records.save_levels(|| levels.clone()).unwrap();
         // A record that would exceed the limit is rejected, and is not written.
         let oversized = Addresses::from([(1, "x".repeat(MAX_FILE_BYTES as usize))]);
         assert!(
@@ -232,10 +238,8 @@ mod tests {
         drop(records);
         let records = open();
         assert_eq!(records.admission().known_peers().count(), MAX_KNOWN_PEERS);
-        assert_eq!(
-            (records.used_ids(), records.levels()),
-            (used, [(2, 3)].into())
-        );
+        assert_eq!(records.used_ids(), used);
+        assert_eq!(records.levels(), levels);
         assert!(records.dir.addresses().unwrap().is_empty());
     }
 
@@ -254,6 +258,8 @@ mod tests {
             records.save_membership(recorded).unwrap();
         }
         assert_eq!(records.dir.members(), Some(newer.clone()));
+
+        // A corrupt file counts as missing, so even the older membership replaces it.
         std::fs::write(temp.path().join("members.json"), "{").unwrap();
         assert_eq!(records.dir.members(), None);
         records.save_membership(&older).unwrap();

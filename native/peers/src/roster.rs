@@ -3,7 +3,7 @@
 use crate::lock;
 use crate::tasks::Tasks;
 use raftwerk_channels::settings::LocalSettings;
-use raftwerk_core::{Members, Membership};
+use raftwerk_core::{Members, Membership, NodeId};
 use raftwerk_node::admission::UsedIds;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -22,7 +22,7 @@ struct Known {
     used: UsedIds,
     /// Members that have reported their used IDs. The others may know of members that joined and
     /// left while this node was away.
-    reported: BTreeSet<u64>,
+    id_reporters: BTreeSet<u64>,
 }
 
 impl Roster {
@@ -71,7 +71,7 @@ impl Roster {
             .save_in_background(move |records| records.save_removed(removed));
     }
 
-    /// All node IDs that were ever used.
+    /// All node IDs that were ever used, from this node's records and the replicated settings.
     #[must_use]
     pub fn used_ids(&self) -> UsedIds {
         let mut used = lock(&self.known).used.clone();
@@ -81,20 +81,22 @@ impl Roster {
 
     /// Marks the IDs of these committed members as used.
     pub fn mark_ids_used(self: &Arc<Self>, members: &Members) {
-        self.add_used(members.all().into_iter().map(|node| [node.0, node.0]));
+        let single_id_range = |node: NodeId| [node.0, node.0];
+        self.add_used(members.all().into_iter().map(single_id_range));
     }
 
     /// Merges the used IDs that another node has reported, as inclusive ranges.
     pub(crate) fn merge_reported_ids(self: &Arc<Self>, node: u64, ranges: Vec<[u64; 2]>) {
-        // A node of the first release reports none.
+        // An empty list comes from a version that does not track used IDs, and is not a report.
         if !ranges.is_empty() {
-            lock(&self.known).reported.insert(node);
+            lock(&self.known).id_reporters.insert(node);
         }
         self.add_used(ranges);
     }
 
     fn add_used(self: &Arc<Self>, ranges: impl IntoIterator<Item = [u64; 2]>) {
-        if lock(&self.known).used.add(ranges) {
+        let has_changed = lock(&self.known).used.add(ranges);
+        if has_changed {
             let this = Arc::clone(self);
             self.tasks
                 .save_in_background(move |records| records.save_used_ids(|| this.used_ids()));
@@ -104,7 +106,7 @@ impl Roster {
     /// Makes this node ask all members for their used IDs again. Call it when this node may have
     /// missed membership changes.
     pub fn reset_id_reports(&self) {
-        lock(&self.known).reported.clear();
+        lock(&self.known).id_reporters.clear();
     }
 
     /// Whether another member still has to report which node IDs were ever used. All members are
@@ -115,6 +117,6 @@ impl Roster {
         let known = lock(&self.known);
         let members = known.members.as_ref().filter(|all| all.contains(&me));
         let mut others = members.into_iter().flatten().filter(|id| **id != me);
-        others.any(|id| !known.reported.contains(id))
+        others.any(|id| !known.id_reporters.contains(id))
     }
 }

@@ -70,7 +70,11 @@ pub struct Seed {
 /// Checks the syntax of a `--join` value.
 pub fn check(text: &str) -> Result<(), SeedError> {
     match text.strip_prefix(srv::SCHEME) {
-        Some(name) => SrvName::parse(name, false).map(drop),
+        Some(name) => {
+            // TLS only selects the default service name.
+            let tls = false;
+            SrvName::parse(name, tls).map(drop)
+        }
         None => parse_url(text).map(drop),
     }
 }
@@ -107,6 +111,7 @@ async fn resolve_one(text: &str, tls: bool) -> Vec<Result<Vec<Seed>, SeedError>>
     }
 }
 
+/// One seed per address of a host. `ips` is empty unless an SRV response has listed the addresses.
 async fn seeds_of((url, mut ips): (PeerUrl, Vec<IpAddr>)) -> Result<Vec<Seed>, SeedError> {
     if ips.is_empty() {
         ips = addresses(url.host(), LOOKUP_TIMEOUT).await?;
@@ -118,8 +123,9 @@ async fn seeds_of((url, mut ips): (PeerUrl, Vec<IpAddr>)) -> Result<Vec<Seed>, S
     Ok(ips.into_iter().map(seed).collect())
 }
 
-/// The local IP address from which this host reaches these seeds. An address that is itself a seed
-/// is preferred, and loopback is the last choice.
+/// The local IP address from which this host reaches these seeds. If the seeds are reached from
+/// several addresses, loopback is the last choice. Among the others, an address that is itself a
+/// seed is preferred.
 #[must_use]
 pub fn local_address(seeds: &[Seed]) -> Option<IpAddr> {
     let route = |seed: &Seed| {
@@ -127,14 +133,13 @@ pub fn local_address(seeds: &[Seed]) -> Option<IpAddr> {
         let socket = UdpSocket::bind(any_port(seed.address)).ok()?;
         socket.connect(seed.address).ok()?;
         let local = socket.local_addr().ok()?.ip();
-        // The smallest tuple wins, and `false` sorts before `true`.
-        Some((local.is_loopback(), local != seed.address.ip(), local))
+        let is_itself_a_seed = local == seed.address.ip();
+        // The lowest rank wins, and `false` sorts before `true`.
+        let rank = (local.is_loopback(), !is_itself_a_seed);
+        Some((rank, local))
     };
-    seeds
-        .iter()
-        .filter_map(route)
-        .min()
-        .map(|(_, _, local)| local)
+    let (_rank, best) = seeds.iter().filter_map(route).min()?;
+    Some(best)
 }
 
 /// A wildcard local address in the same address family as `to`.
@@ -163,7 +168,7 @@ impl Seed {
         }
     }
 
-    /// Fetches the status of this node and its cluster.
+    /// Fetches the status of the node at this seed, and of its cluster.
     pub async fn status(&self, client: &Client) -> Result<Status, SeedError> {
         read_status(
             &self
@@ -172,7 +177,7 @@ impl Seed {
         )
     }
 
-    /// Sends a request to this node.
+    /// Sends a request to the node at this seed.
     pub async fn request(
         &self,
         client: &Client,
@@ -180,6 +185,7 @@ impl Seed {
         path: &str,
         body: &[u8],
     ) -> Result<Response, SeedError> {
+        // Connect to this seed's IP address, although the URL's host name may have several.
         let client = client.pinned(self.address);
         let mut limits = Limits::default();
         if method == Method::GET {
@@ -196,7 +202,8 @@ impl Seed {
             }
         };
         let mut response = send(&self.url).await;
-        // The node or its certificate may not accept this host name, so retry with the IP address.
+        // The node may not allow this host name (`Forbidden`), or its certificate may not list the
+        // name (`Invalid`). In both cases, retry with the IP address in the URL.
         let is_name_rejected = match &response {
             Ok(response) => response.status == StatusCode::FORBIDDEN,
             Err(err) => matches!(err, ClientError::Invalid(_)),

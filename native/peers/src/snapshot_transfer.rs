@@ -67,6 +67,7 @@ impl Drop for RunningTransfer {
 #[derive(Clone)]
 struct Transfer {
     group: u32,
+    /// The receiver's ID in its group. In a range (shard), this is a replica ID, not a node ID.
     member: NodeId,
     /// The node that hosts that member.
     to: u64,
@@ -78,8 +79,8 @@ struct Transfer {
 /// A verified snapshot file.
 struct SnapshotFile {
     file: File,
-    /// The file offset at which the state starts.
-    start: u64,
+    /// Where the serialized store (the state) starts, after the file's header.
+    state_offset: u64,
 }
 
 /// Why a transfer failed.
@@ -144,7 +145,8 @@ impl SnapshotTransfers {
             lane,
             meta,
         };
-        let task = runtime.spawn(async move { this.send_all(transfer, paths, ack_receiver).await });
+        let task =
+            runtime.spawn(async move { this.run_transfer(transfer, paths, ack_receiver).await });
         let running = RunningTransfer { lane, acks, task };
         lock(&self.transfers).insert((group, to), running);
     }
@@ -171,7 +173,7 @@ impl SnapshotTransfers {
 
     /// Runs one transfer: waits for other groups' transfers to the same node, verifies the file,
     /// sends it, and reports the outcome.
-    async fn send_all(
+    async fn run_transfer(
         self: Arc<Self>,
         transfer: Transfer,
         paths: [PathBuf; 2],
@@ -187,7 +189,7 @@ impl SnapshotTransfers {
         let range_suffix =
             range.map_or_else(String::new, |range| format!(" of range {}", range.name));
         let link = self.links.find(to);
-        let _exclusive = match &link {
+        let _one_transfer_per_node = match &link {
             Some(link) => Some(link.snapshot_transfer_lock.lock().await),
             None => None,
         };
@@ -232,7 +234,7 @@ impl SnapshotTransfers {
         let mut last_progress = Instant::now();
         while last_progress.elapsed() <= SNAPSHOT_STALL_TIMEOUT {
             while let Some((offset, length)) = window.next_chunk(total) {
-                let chunk = SnapshotFile::chunk(&source, &transfer, offset, length).await?;
+                let chunk = SnapshotFile::read_chunk(&source, &transfer, offset, length).await?;
                 window.on_sent(chunk.bytes.len(), Instant::now());
                 self.links.send_bulk(transfer.to, chunk.encode());
             }
@@ -273,6 +275,7 @@ async fn next_ack(
         let ack = tokio::time::timeout_at(end, ack_receiver.recv())
             .await
             .ok()??;
+        // A snapshot is identified by its last included entry.
         if ack.last == transfer.meta.last {
             return Some(ack);
         }
@@ -306,13 +309,13 @@ impl SnapshotFile {
             .read_to_end(&mut head)
             .map_err(failed)?;
         let invalid = |invalid: SnapshotFileError| corrupt(&invalid);
-        let (found, start) = SnapshotHeader::read(&head).map_err(invalid)?;
+        let (found, state_offset) = SnapshotHeader::read(&head).map_err(invalid)?;
         if found.meta != *meta {
             return Err(corrupt(&"its file contains another snapshot"));
         }
         let source = SnapshotFile {
             file,
-            start: start as u64,
+            state_offset: state_offset as u64,
         };
         let mut hash = SnapshotHasher::default();
         let mut offset = 0;
@@ -329,15 +332,16 @@ impl SnapshotFile {
         Ok(source)
     }
 
-    /// Reads up to `length` bytes of the state.
+    /// Reads up to `length` bytes at `offset` within the state, whose size is `total`.
     fn read(&self, offset: u64, length: usize, total: u64) -> io::Result<Vec<u8>> {
         let left = usize::try_from(total - offset).unwrap_or(usize::MAX);
         let mut bytes = vec![0; length.min(left)];
-        self.file.read_exact_at(&mut bytes, self.start + offset)?;
+        self.file
+            .read_exact_at(&mut bytes, self.state_offset + offset)?;
         Ok(bytes)
     }
 
-    async fn chunk(
+    async fn read_chunk(
         source: &Arc<SnapshotFile>,
         transfer: &Transfer,
         offset: u64,

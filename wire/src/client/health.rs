@@ -164,8 +164,8 @@ impl Status {
             .into_iter()
             .map(|problem| problem.on(self.node));
         let mut problems = Vec::from_iter(local.chain(self.cluster_problems()));
-        // Where a problem is both implied and sent, keep the sent one.
-        problems.retain(|implied| self.problems.iter().all(|sent| sent.kind != implied.kind));
+        // If the node has sent a problem of the same kind, prefer it to the derived one.
+        problems.retain(|derived| self.problems.iter().all(|sent| sent.kind != derived.kind));
         problems.extend_from_slice(&self.problems);
         problems.sort();
         problems
@@ -190,7 +190,7 @@ impl Status {
         Some(problem.on(self.node))
     }
 
-    /// The problems of this node that its status fields imply.
+    /// Derives this node's problems from its status fields.
     fn node_problems(&self) -> Vec<HealthProblem> {
         use Severity::{Critical, Degraded, Warning};
         let mut problems = Vec::new();

@@ -46,7 +46,7 @@ fn is_raftwerk_specific(kind: &Kind) -> bool {
         Kind::Ignored { reason, .. } => !matches!(reason, IgnoreReason::StaleTerm { .. }),
         Kind::TransferStarted { why, .. } => *why == TransferReason::DiskStalled,
         Kind::ReadFellBack { why, .. } => *why != FallBack::NoLease,
-        // Of the reasons to halt, only data loss comes from the thesis.
+        // Of the reasons to halt, only data loss (`Forgot`) comes from the thesis.
         Kind::Fenced { why } => !matches!(why, Fence::Forgot),
         // Probing a follower's log.
         Kind::ChangedPace {
@@ -71,8 +71,9 @@ fn is_raftwerk_specific(kind: &Kind) -> bool {
     }
 }
 
-/// Spells out citations such as `P5.2, T3.8`, where `P` is the paper and `T` the thesis. A leading
-/// `Raftwerk` marks the rest as background.
+/// Spells out a short citation: `P5.2, T3.8` becomes "Raft paper, section 5.2; Raft thesis, section
+/// 3.8". The prefix `Raftwerk, ` means that the rule is Raftwerk's own, and that the sources only
+/// give background.
 #[must_use]
 pub fn section(short: &str) -> String {
     if let Some(background) = short.strip_prefix("Raftwerk, ") {

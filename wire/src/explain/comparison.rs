@@ -190,7 +190,8 @@ fn refused_vote(node: NodeId, to: NodeId, reason: VoteRefusal) -> Option<String>
     }
 }
 
-/// The up-to-date comparison of section 5.4.1.
+/// Shows whether a candidate's log is up to date (Raft paper, section 5.4.1). `theirs` is the
+/// candidate's last entry, and `mine` that of the voter, `node`.
 fn compare_logs(candidate: NodeId, theirs: LogId, node: NodeId, mine: LogId) -> String {
     let sign = if theirs < mine { '<' } else { '≥' };
     if theirs.term == mine.term {

@@ -204,7 +204,9 @@ fn refused_vote(reason: VoteRefusal) -> &'static str {
             t!("rule.up_to_date")
         }
         VoteRefusal::NoMembership => t!("rule.unconfigured_vote"),
+        // A leader's lease may rely on this voter not voting.
         VoteRefusal::Silent { .. } => t!("rule.lease_vote"),
+        // The voter's log is corrupt.
         VoteRefusal::Suspect => corruption::no_vote_rule(),
         VoteRefusal::Leading => t!("rule.leader_vote"),
     }
@@ -250,6 +252,7 @@ fn ignored(reason: IgnoreReason) -> &'static str {
         }
         IgnoreReason::MayNotCampaign => t!("rule.may_not_campaign"),
         IgnoreReason::NoMembership => t!("rule.unconfigured"),
+        // This node's log is corrupt.
         IgnoreReason::Suspect => corruption::no_vote_rule(),
     }
 }
@@ -261,6 +264,7 @@ fn fenced(reason: Fence) -> &'static str {
         Fence::TwoLeaders => t!("rule.two_leaders"),
         Fence::Overflow => t!("rule.overflow"),
         Fence::CommittedCut => t!("rule.committed_cut"),
+        // The node has lost its votes and log.
         Fence::Forgot => t!("rule.wiped"),
     }
 }

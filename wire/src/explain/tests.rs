@@ -56,8 +56,8 @@ fn every_kind_has_a_well_formed_explanation() {
     }
 }
 
-/// A rejected vote is explained with both logs' last terms. `theirs` is the candidate's last entry,
-/// as `(term, index)`.
+/// S3 rejects S5's vote request, and the explanation compares both logs' last terms. `theirs` and
+/// `mine` are the last entries of S5 and S3, as `id(term, index)`.
 #[test]
 fn denied_vote_shows_both_logs() {
     let reason = VoteRefusal::LogBehind {
@@ -138,6 +138,7 @@ fn our_own_rules_are_not_attributed_to_the_paper() {
     };
     assert!(rule(FollowerReason::VoteLost).contains("Specific to Raftwerk"));
     assert!(rule(FollowerReason::Started).ends_with("follower. Raft paper, section 5.2."));
+    // The node halts because it has lost its data.
     let why = raftwerk_core::Fence::Forgot;
     assert!(
         explained(Kind::Fenced { why })

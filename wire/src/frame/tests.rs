@@ -188,6 +188,7 @@ proptest! {
     /// A random body with a valid checksum reaches the inner decoder, and may be valid by chance.
     #[test]
     fn random_body_is_rejected_or_round_trips(
+        // All frame kinds, and an unknown one on each side.
         kind in 0u8..7,
         body in proptest::collection::vec(any::<u8>(), 0..300),
     ) {
@@ -211,7 +212,8 @@ proptest! {
             Incoming::ChunkAck(ack) => ack.encode(),
             Incoming::Leaders(reports) => encode_leaders(reports),
         };
-        prop_assert_eq!(reencoded[1], kind);
+        let reencoded_kind = reencoded[1];
+        prop_assert_eq!(reencoded_kind, kind);
         prop_assert_eq!(decode(&reencoded), Ok(frame));
     }
 }

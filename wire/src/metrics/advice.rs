@@ -10,6 +10,9 @@ const NEAR_LIMIT_PERCENT: u64 = 80;
 /// No range is hot below this rate, because one group can handle several times as much.
 const HOT_WRITES_PER_SECOND: u64 = 2_000;
 
+/// How long a request waits for a migration of its keys.
+const REQUEST_WAIT_SECONDS: u64 = 5;
+
 /// Roughly what a migration copies in the 5 seconds that requests wait for it.
 pub const LARGE_MIGRATION_BYTES: u64 = 200 << 20;
 
@@ -41,15 +44,16 @@ impl ClusterMetrics {
         // The effective limit is the smallest quota. A quota of 0 is unknown.
         let quotas = self.nodes.iter().map(|node| node.quota);
         let limit = quotas.filter(|quota| *quota > 0).fold(max_bytes, u64::min);
-        let writes = self.ranges.iter().map(|range| range.writes);
-        let writes = writes.fold(0, u64::saturating_add);
+        let write_rates = self.ranges.iter().map(|range| range.writes);
+        let total_writes = write_rates.fold(0, u64::saturating_add);
         // The writes per second that each node would apply if the load were spread evenly. A range
         // is hot only above this rate. With three nodes or fewer, no range exceeds it: every node
         // applies every write, so a split would gain nothing.
-        let even_share = writes.saturating_mul(REPLICAS as u64) / self.nodes.len().max(1) as u64;
+        let even_share =
+            total_writes.saturating_mul(REPLICAS as u64) / self.nodes.len().max(1) as u64;
         for range in &mut self.ranges {
             let name = &range.name;
-            let split = format!("raftwerk range split {name}");
+            let split_command = format!("raftwerk range split {name}");
             (range.problem_summary, range.remedy) = if let Some(unavailability) =
                 range.unavailability(view)
             {
@@ -60,26 +64,26 @@ impl ClusterMetrics {
                 let limit = format_size(limit);
                 (
                     format!("The store of {name} uses {used} of its {limit} limit."),
-                    format!("Delete keys and run raftwerk compact, or split it: {split}"),
+                    format!("Delete keys and run raftwerk compact, or split it: {split_command}"),
                 )
             } else if range.writes >= HOT_WRITES_PER_SECOND && range.writes > even_share {
                 range.hot = true;
                 let range_writes = range.writes;
                 (
                     format!(
-                        "The store of {name} is hot: it receives {range_writes} of {writes} writes per \
-                         second."
+                        "The store of {name} is hot: it receives {range_writes} of {total_writes} \
+                         writes per second."
                     ),
-                    format!("If this persists, split it to spread the load: {split}"),
+                    format!("If this persists, split it to spread the load: {split_command}"),
                 )
             } else {
                 continue;
             };
             // The advice is to split, unless the range is unavailable. A split blocks the keys that
-            // it moves, so warn if copying them takes longer than the 5 seconds that requests wait.
+            // it moves, so warn if copying them takes longer than requests wait.
             let moved_bytes = range.bytes / 2;
             if !range.stopped && moved_bytes > LARGE_MIGRATION_BYTES {
-                let bytes_per_second = LARGE_MIGRATION_BYTES / 5;
+                let bytes_per_second = LARGE_MIGRATION_BYTES / REQUEST_WAIT_SECONDS;
                 let seconds = moved_bytes.div_ceil(bytes_per_second);
                 range.problem_summary = format!(
                     "{} A split in the middle may pause half of its keys for {seconds} seconds.",
@@ -95,7 +99,8 @@ impl RangeMetrics {
     /// `main`, whose outages the web UI detects by itself.
     fn unavailability(&self, view: &RangesView) -> Option<(String, String)> {
         let advice = view.advice(view.map.named(&self.name)?).unwrap_or_default();
-        // Any advice has the form "range NAME has a problem. Remedy".
+        // The advice is empty unless the range has lost its majority or awaits a restore. It then
+        // has the form "range NAME has a problem. Remedy".
         if let Some((problem, remedy)) = advice.split_once(". ") {
             return Some((format!("The {problem}."), remedy.replace('`', "")));
         }
@@ -107,6 +112,7 @@ impl RangeMetrics {
             None => "Ranges are unavailable while main has no leader. Start the stopped nodes.",
         };
         let problem = format!("Range {} has no leader.", self.name);
+        // Node IDs start at 1.
         let has_no_leader = self.leader == 0;
         has_no_leader.then(|| (problem, remedy.to_string()))
     }
@@ -167,18 +173,12 @@ mod tests {
             };
             let users = advised(&RangesView::default(), nodes, quota, users);
             assert!(users.problem_summary.contains(expected), "{users:?}");
-            assert_eq!(
-                users.remedy.ends_with("range split users"),
-                !expected.is_empty()
-            );
-            assert_eq!(
-                users.problem_summary.contains("pause"),
-                expected.contains("seconds")
-            );
-            assert_eq!(
-                (users.hot, users.stopped),
-                (expected.contains("hot"), false)
-            );
+            let advises_split = users.remedy.ends_with("range split users");
+            assert_eq!(advises_split, !expected.is_empty());
+            let warns_of_pause = users.problem_summary.contains("pause");
+            assert_eq!(warns_of_pause, expected.contains("seconds"));
+            assert_eq!(users.hot, expected.contains("hot"));
+            assert!(!users.stopped);
         }
     }
 
@@ -196,12 +196,14 @@ mod tests {
         view.map
             .apply(&view.add("users", "u", "v").unwrap().unwrap());
         // All three nodes are alive, so the range may only be holding an election.
-        let users = advised(&view, 3, 0, RangeMetrics::default());
+        let nodes = 3;
+        let no_quota = 0;
+        let users = advised(&view, nodes, no_quota, RangeMetrics::default());
         assert!(users.stopped && users.remedy.starts_with("An election"));
         // Nodes 2 and 3 stop responding.
         view.nodes[1].health = Health::Silent;
         view.nodes[2].health = Health::Dead;
-        let users = advised(&view, 3, 0, RangeMetrics::default());
+        let users = advised(&view, nodes, no_quota, RangeMetrics::default());
         assert!(users.stopped && users.problem_summary.ends_with("from node 2 and node 3."));
         assert!(users.remedy.ends_with("raftwerk range recover users"));
     }

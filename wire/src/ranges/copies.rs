@@ -19,7 +19,7 @@ pub struct CopySearch {
     groups: Vec<u32>,
     queried_count: usize,
     /// Identifies the lease across its copies, once a copy has been found.
-    lease: Option<SharedLease>,
+    shared_id: Option<SharedLease>,
     /// The groups that responded with a copy.
     found: Vec<u32>,
     /// The groups that should have a copy: the client's group, and those that a copy points to.
@@ -35,7 +35,7 @@ impl CopySearch {
         CopySearch {
             groups: vec![group],
             queried_count: 0,
-            lease: None,
+            shared_id: None,
             should_have_copy: vec![group],
             without_copy: Vec::new(),
             found: Vec::new(),
@@ -58,10 +58,11 @@ impl CopySearch {
         let group = self.groups[self.queried_count];
         let is_clients_group = self.queried_count == 0;
         self.queried_count += 1;
-        let is_copy = |lease: &&Lease| match self.lease {
-            Some(known) => lease.shared() == Some(known),
-            // No copy is known yet. The lease in the client's group counts by definition. A lease
-            // in another group counts if it has an anchor in the client's group.
+        let is_copy = |lease: &&Lease| match self.shared_id {
+            Some(shared_id) => lease.shared() == Some(shared_id),
+            // No copy is known yet. The search starts in the group that the client knows, whose
+            // lease is the right one by definition. If that group had none or was unavailable,
+            // another group's lease is a copy if it has an anchor in the client's group.
             None => {
                 is_clients_group
                     || lease
@@ -74,7 +75,7 @@ impl CopySearch {
             self.without_copy.push(group);
             return;
         };
-        self.lease = lease.shared();
+        self.shared_id = lease.shared();
         self.found.push(group);
         let anchored = lease.anchors().iter().map(|key| map.group_of(key));
         self.should_have_copy.extend(anchored.clone());
@@ -97,7 +98,12 @@ impl CopySearch {
     /// groups.
     #[must_use]
     pub fn lease(&self) -> Option<SharedLease> {
-        self.lease
+        self.shared_id
+    }
+
+    /// Whether the lease was found, and a key migration has copied it to another group.
+    fn is_lease_shared(&self) -> bool {
+        self.shared_id.is_some()
     }
 
     /// Queues the groups that the search has not seen yet.
@@ -128,7 +134,7 @@ impl CopySearch {
     /// migration copies leases along with their keys, so the search may have missed a new copy.
     #[must_use]
     pub fn overlaps_migration(&self, map: &RangeMap) -> bool {
-        self.lease.is_some()
+        self.is_lease_shared()
             && map.migration.as_ref().is_some_and(|migration| {
                 self.groups.contains(&migration.source) || self.groups.contains(&migration.target)
             })
@@ -140,7 +146,7 @@ impl CopySearch {
     /// the migrated keys and leases only afterward. A renewal in between misses the target's copy.
     #[must_use]
     pub fn awaits_activation(&self, map: &RangeMap) -> bool {
-        self.lease.is_some()
+        self.is_lease_shared()
             && map.migration.as_ref().is_some_and(|migration| {
                 migration.phase == MigrationPhase::Switched
                     && self.groups.contains(&migration.target)
@@ -221,13 +227,13 @@ mod tests {
     /// every group.
     #[test]
     fn finds_copies_behind_unavailable_group() {
-        let leases = [copy_pointing_to(&[0, 1]), None, copy_pointing_to(&[1, 2])];
+        let lease_by_group = [copy_pointing_to(&[0, 1]), None, copy_pointing_to(&[1, 2])];
         for (start_group, groups_with_copy) in [(0, [0, 2]), (1, [2, 0])] {
             let mut search = CopySearch::new(start_group);
             while let Some(group) = search.next_group() {
                 match group {
                     1 => search.skip(&map()),
-                    _ => search.on_response(&map(), leases[group as usize].as_ref()),
+                    _ => search.on_response(&map(), lease_by_group[group as usize].as_ref()),
                 }
             }
             assert!(search.found() == groups_with_copy && !search.has_gap());
@@ -244,8 +250,8 @@ mod tests {
         assert!(search.has_gap() && search.next_group().is_none());
     }
 
-    /// Group 1 is unavailable and group 2 has no copy. That is a gap only if the first copy points
-    /// to group 2.
+    /// Group 1 is unavailable and group 2 has no copy. A missing copy is a *gap* only if another
+    /// copy, here the one in `main` (group 0), points to it.
     #[test]
     fn an_unavailable_group_neither_hides_a_gap_nor_causes_one() {
         for (pointed_to, has_gap) in [(&[0, 1][..], false), (&[0, 1, 2], true)] {
@@ -261,7 +267,8 @@ mod tests {
     /// migration's target, and the range map already gives the keys to that target.
     #[test]
     fn a_renewal_waits_only_for_a_target_that_has_the_interval() {
-        let search = search_with(None);
+        let lease_in_group_2 = None;
+        let search = search_with(lease_in_group_2);
         let migrating = |source, target, phase| {
             let migration = KeyMigration {
                 source,

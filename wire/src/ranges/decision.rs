@@ -71,7 +71,7 @@ impl RangeMap {
     pub fn apply(&mut self, decision: &Decision) {
         self.generation += 1;
         let generation = self.generation;
-        self.log(&decision.reason);
+        self.record_reason(&decision.reason);
         match decision.action {
             Action::Add(ref new) => {
                 // `last_group`, the highest Raft group ID ever used, is needed only once a range
@@ -153,7 +153,7 @@ impl RangeMap {
 
     /// Records a decision both as an English sentence and in translatable form, and drops the
     /// oldest ones.
-    pub(super) fn log(&mut self, reason: &Reason) {
+    pub(super) fn record_reason(&mut self, reason: &Reason) {
         self.decisions.push(reason.to_string());
         self.reasons.push(reason.clone());
         self.decisions

@@ -101,7 +101,7 @@ impl RangeMap {
         }
         // `main` also owns any keys after the last owner.
         main_owns_some |=
-            covered_until.is_some_and(|covered_until| end.is_none_or(|end| covered_until < end));
+            covered_until.is_some_and(|last_end| end.is_none_or(|end| last_end < end));
         if main_owns_some || owners.is_empty() {
             owners.insert(0, MAIN);
         }

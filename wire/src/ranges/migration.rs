@@ -66,7 +66,7 @@ pub enum MigrationPhase {
 pub enum MigrationEvent {
     /// The migration starts.
     Begin(Box<KeyMigration>),
-    /// The target has some of the keys.
+    /// The target has received some of the keys.
     Copied {
         /// The number of keys copied.
         copied: u64,
@@ -77,7 +77,7 @@ pub enum MigrationEvent {
     Switch {
         /// The total number of keys.
         keys: u64,
-        /// See [`KeyMigration::revision`].
+        /// The lowest revision at which the target's store may continue.
         revision: u64,
     },
     /// The migration is aborted, for this reason.
@@ -119,8 +119,8 @@ impl RangeMap {
         self.group(group).map_or(MAIN, |range| &range.name)
     }
 
-    /// Whether a group was permanently removed. An ID above `last_group` is absent too, but may
-    /// belong to a group that was created after this map was written.
+    /// Whether a group was permanently removed. An ID above `last_group`, the highest one used so
+    /// far, may belong to a group that is newer than this map.
     #[must_use]
     pub fn is_retired(&self, group: u32) -> bool {
         (1..=self.last_group).contains(&group) && self.group(group).is_none()
@@ -192,31 +192,39 @@ impl RangeMap {
 
     /// Records a migration's progress in the map.
     pub(super) fn advance(&mut self, progress: &MigrationEvent) {
+        // Only `Begin` finds no migration in the map, and it overwrites the default value.
         let mut migration = self.migration.take().unwrap_or_default();
         match *progress {
             MigrationEvent::Begin(ref new) => {
                 migration = new.clone();
+                // Migrations are numbered from 1, so the newest ID is also their count.
                 self.migration_count = migration.id;
                 // A migration may remove a range, so remember the highest group ID ever used.
                 let highest_before = self.next_group() - 1;
                 self.last_group = migration.target.max(highest_before);
             }
-            MigrationEvent::Copied { copied, keys } => {
-                migration.copied = copied;
-                migration.keys = keys;
+            MigrationEvent::Copied {
+                copied: copied_count,
+                keys: total_count,
+            } => {
+                migration.copied = copied_count;
+                migration.keys = total_count;
             }
 
             // The commit point: from now on, the map routes the interval to the target.
-            MigrationEvent::Switch { keys, revision } => {
+            MigrationEvent::Switch {
+                keys: total_count,
+                revision,
+            } => {
                 migration.phase = MigrationPhase::Switched;
                 migration.revision = revision;
-                migration.copied = keys;
-                migration.keys = keys;
+                migration.copied = total_count;
+                migration.keys = total_count;
                 self.switch(&mut migration);
             }
             MigrationEvent::Abort(_) => migration.phase = MigrationPhase::Aborting,
-            // Remove the migration from the map. Unless it was aborted, record its ID as the last
-            // migration whose keys the target has received.
+            // The migration is not put back into the map. Unless it was aborted, the target records
+            // its ID as that of the last migration that has brought in keys.
             MigrationEvent::End => {
                 let target = self
                     .ranges
@@ -237,17 +245,18 @@ impl RangeMap {
     /// `migration.unrouted_range` holds a range while it owns no keys: the new range of a split
     /// until now, and the source of a merge from now on.
     fn switch(&mut self, migration: &mut KeyMigration) {
-        let source = self
+        // `None` if the source is the default group, `main`, which is not listed in the map.
+        let source_index = self
             .ranges
             .iter()
             .position(|range| range.group == migration.source);
         // A split: the source shrinks, and the new range enters the map.
         if let Some(new) = migration.unrouted_range.take() {
-            if let Some(at) = source {
+            if let Some(at) = source_index {
                 let source = &mut self.ranges[at];
 
-                // Remember the source's end key, so that it keeps rejecting the keys it gave away.
-                // If it still rejects keys from an earlier split, `former_to` is already higher.
+                // The source keeps rejecting (fences) the keys that it has given away, up to
+                // `former_to`. If an earlier split has fenced keys, `former_to` is already higher.
                 if source.fenced_keys().is_empty() {
                     source.former_to = Some(migration.to.clone());
                 }
@@ -255,10 +264,10 @@ impl RangeMap {
             }
             return self.insert(new);
         }
-        // A merge: the source leaves the map, and the adjacent target grows. If the target is the
-        // default group, `main`, it has no bounds to update.
+        // A merge: the source leaves the map, and the target, which lies just below or above it,
+        // grows. If the target is `main`, it has no bounds to update.
         self.merge_spans(migration.source, migration.target);
-        migration.unrouted_range = source.map(|at| self.ranges.remove(at));
+        migration.unrouted_range = source_index.map(|at| self.ranges.remove(at));
         match self
             .ranges
             .iter_mut()
@@ -297,7 +306,8 @@ impl RangesView {
                 return Err(RangeChangeError::UnexpectedEndKey);
             }
             Some(range) if *range.from < *at && range.keys().contains(at.as_bytes()) => {
-                (range.group, std::mem::replace(&mut range.to, at.into()))
+                let old_end = std::mem::replace(&mut range.to, at.into());
+                (range.group, old_end)
             }
             Some(KeyRange { from, to, .. }) => {
                 return Err(RangeChangeError::SplitKeyOutOfBounds {
@@ -306,8 +316,8 @@ impl RangesView {
                 });
             }
 
-            // `main` (group 0) has no bounds, so by default the new range ends where the next one
-            // starts.
+            // `main` has no bounds, so by default the new range ends where the next one starts. An
+            // empty end key means that there is no upper bound.
             None if name == MAIN => {
                 let next = self.map.ranges.iter().find(|range| *range.from > *at);
                 let end = to.or(next.map(|range| &*range.from)).unwrap_or("");

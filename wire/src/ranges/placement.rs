@@ -23,7 +23,7 @@ pub(super) struct NodeLoad {
     health: Health,
     pub is_voter: bool,
     /// The number of ranges that have a replica on the node.
-    replicas: usize,
+    replica_count: usize,
     /// The number of ranges that the node leads.
     pub leader_count: usize,
 }
@@ -69,8 +69,7 @@ impl RangesView {
             Planner::spread_leaders,
         ];
 
-        // A range is eligible if it is not moving and its leader has reported recently.
-        let is_ready = |range: &&KeyRange| !range.is_moving() && self.report(range.group).is_some();
+        let is_ready = |range: &&KeyRange| !range.is_moving() && self.has_leader(range);
         // Ranges with the most replicas on departing nodes come first. Among equals, the range with
         // the fewest past moves (the lowest `last_replica`) comes first, so that the disruption is
         // spread over all ranges.
@@ -86,25 +85,23 @@ impl RangesView {
             .find_map(|rule| ready.iter().find_map(|range| rule(&planner, range)))
     }
 
-    /// The range whose replica move makes all other moves wait. A range without a leader and with a
-    /// dead replica does not count, because its move may never finish.
+    /// The range that is moving a replica, which makes all other moves wait. If a range has a dead
+    /// replica and no leader, its move may never finish, and so does not count.
     #[must_use]
     pub fn move_in_progress(&self) -> Option<&KeyRange> {
         self.map.ranges.iter().find(|range| {
             let mut replicas = range.replicas.iter();
-            // A range's leader sends reports regularly.
-            let has_leader = self.report(range.group).is_some();
-            range.is_moving()
-                && (has_leader || replicas.all(|replica| self.health(replica.node) != Health::Dead))
+            let has_dead_replica =
+                replicas.any(|replica| self.health(replica.node) == Health::Dead);
+            range.is_moving() && (self.has_leader(range) || !has_dead_replica)
         })
     }
 }
 
 impl KeyRange {
-    /// The decision that makes `node` the range's preferred leader, so that an operator's
-    /// leadership transfer is not undone. Returns `None` if nothing changes, or the node has no
-    /// replica. `pinned` means that the operator chose the node, so load balancing must not replace
-    /// it.
+    /// The decision that makes `node` the range's preferred leader, so that placement does not undo
+    /// an operator's leadership transfer. `pinned` also keeps load balancing from choosing another
+    /// leader. Returns `None` if nothing changes, or the node has no replica.
     #[must_use]
     pub fn prefer_leader_on(&self, node: u64, pinned: bool) -> Option<Decision> {
         let group = self.group;
@@ -130,7 +127,7 @@ impl<'a> Planner<'a> {
             label: view.map.label(node.id),
             health: node.health,
             is_voter: node.voter,
-            replicas: 0,
+            replica_count: 0,
             leader_count: 0,
         });
         let mut planner = Planner {
@@ -140,8 +137,8 @@ impl<'a> Planner<'a> {
         for range in &view.map.ranges {
             let leader = planner.leader(range);
             for replica in &range.replicas {
-                if let Some(at) = view.position(replica.node) {
-                    planner.hosts[at].replicas += 1;
+                if let Some(at) = view.index_of_node(replica.node) {
+                    planner.hosts[at].replica_count += 1;
                     planner.hosts[at].leader_count += usize::from(leader == Some(replica.node));
                 }
             }
@@ -157,7 +154,7 @@ impl<'a> Planner<'a> {
         let report = view.report(range.group).filter(|_| range.is_moving())?;
         // `range.moving` is the version (generation) of the range map in which the move started.
         let leader_knows_of_move = report.generation >= range.moving;
-        if leader_knows_of_move && range.matches(report) {
+        if leader_knows_of_move && range.has_target_members(report) {
             return Action::FinishMove(range.group).with_reason(reason!("placement.moved", name));
         }
         let staying = range.replicas.iter().filter(|replica| !replica.leaving);
@@ -165,11 +162,12 @@ impl<'a> Planner<'a> {
         // Look for a dead node that blocks the move. A new replica always has to be alive. The
         // other replicas that stay matter only if too few of them are alive for a majority.
         let mut must_be_alive =
-            staying.filter(|replica| replica.arriving || !view.has_majority(&nodes));
+            staying.filter(|replica| replica.arriving || !view.has_live_majority(&nodes));
         let dead = must_be_alive
             .find(|replica| view.health(replica.node) == Health::Dead)?
             .node;
-        // If no replica is being added or removed, there is nothing to cancel.
+        // Canceling a move that only removes a replica leaves the range moving, but with no replica
+        // that is being added or removed. There is then nothing more to cancel.
         let mut replicas = range.replicas.iter();
         if !replicas.any(|replica| replica.arriving || replica.leaving) {
             return None;
@@ -219,15 +217,16 @@ impl<'a> Planner<'a> {
             };
             // A dead node that is neither draining nor leaving may come back with its replica.
             let may_return = host.is_some_and(|host| host.label.accepts_replicas());
-            let to = self.best_target(range, Some(from), Health::Alive);
             // Preemptible nodes may be taken away without notice, and a range with replicas on two
             // of them would then lose its quorum. Waiting for the dead node is safer.
-            let to =
-                to.filter(|to| !(may_return && self.is_second_preemptible(range, Some(from), to)));
+            let is_waiting_safer =
+                |to: &NodeLoad| may_return && self.is_second_preemptible(range, Some(from), to);
+            let to = self.best_target(range, Some(from), Health::Alive);
+            let to = to.filter(|to| !is_waiting_safer(to));
             // Without a live target, the replica can only be dropped. Wait instead if its node may
             // come back, or if a briefly unresponsive (`Silent`) node could take the replica later.
-            let unreachable_target = || self.best_target(range, Some(from), Health::Silent);
-            let should_wait = may_return || unreachable_target().is_some();
+            let future_target = || self.best_target(range, Some(from), Health::Silent);
+            let should_wait = may_return || future_target().is_some();
             if to.is_none() && should_wait {
                 return None;
             }
@@ -267,14 +266,14 @@ impl<'a> Planner<'a> {
     }
 
     /// If two of a range's replicas are on preemptible nodes, which may be taken away without
-    /// notice, moves the less healthy one to a permanent node. This overrides an operator's
-    /// placement. Two end up there when no other node was available, or a node became preemptible
-    /// later.
+    /// notice, moves the less healthy one to a permanent node, even if an operator placed it.
     fn move_off_preemptible(&self, range: &KeyRange) -> Option<Decision> {
-        let surplus = self
+        // This happens if no other node was available, or if a node became preemptible later.
+        let on_preemptible = self
             .hosts_of(range)
             .filter(|host| self.is_second_preemptible(range, Some(host.label.node), host));
-        let from = Some(surplus.max_by_key(|host| host.health)?.label.node);
+        let least_healthy = on_preemptible.max_by_key(|host| host.health)?;
+        let from = Some(least_healthy.label.node);
         let to = self.best_target(range, from, Health::Steady);
         let to = to.filter(|to| !to.label.preemptible)?;
         self.plan_move(
@@ -289,12 +288,12 @@ impl<'a> Planner<'a> {
     fn separate_zones(&self, range: &KeyRange) -> Option<Decision> {
         self.movable_hosts(range)?.into_iter().find_map(|host| {
             let from = Some(host.label.node);
-            if self.same_zone_count(range, from, host) == 0 {
+            if self.replicas_in_same_zone(range, from, host) == 0 {
                 return None;
             }
             let to = self.best_target(range, from, Health::Steady);
             let to = to.filter(|to| {
-                self.same_zone_count(range, from, to) == 0
+                self.replicas_in_same_zone(range, from, to) == 0
                     && !self.is_second_preemptible(range, from, to)
             })?;
             let cause = reason!("placement.same_zone", zone = host.label.zone);
@@ -308,18 +307,18 @@ impl<'a> Planner<'a> {
         let pairs = self.movable_hosts(range)?.into_iter().filter_map(|host| {
             let from = Some(host.label.node);
             let to = self.best_target(range, from, Health::Steady)?;
-            let is_as_safe = self.same_zone_count(range, from, to)
-                <= self.same_zone_count(range, from, host)
+            let is_as_safe = self.replicas_in_same_zone(range, from, to)
+                <= self.replicas_in_same_zone(range, from, host)
                 && !self.is_second_preemptible(range, from, to);
-            (is_as_safe && host.replicas >= to.replicas + 2).then_some((host, to))
+            (is_as_safe && host.replica_count >= to.replica_count + 2).then_some((host, to))
         });
-        let (from, to) = pairs.max_by_key(|(from, to)| from.replicas - to.replicas)?;
+        let (from, to) = pairs.max_by_key(|(from, to)| from.replica_count - to.replica_count)?;
         let cause = reason!(
             "placement.replica_load",
             from_node = from.label.node,
-            more = from.replicas,
+            more = from.replica_count,
             to_node = to.label.node,
-            fewer = to.replicas
+            fewer = to.replica_count
         );
         self.plan_move(range, Some(from.label.node), Some(to), cause)
     }
@@ -372,7 +371,7 @@ impl<'a> Planner<'a> {
         let nodes = range.replicas.iter().map(|replica| replica.node);
         let after: Vec<u64> = nodes.filter(|node| Some(*node) != from).chain(to).collect();
         let summary = match (from, to) {
-            _ if !self.view.has_majority(&after) => return None,
+            _ if !self.view.has_live_majority(&after) => return None,
             (Some(from_node), Some(to_node)) => reason!("placement.move", name, from_node, to_node),
             (None, Some(node)) => reason!("placement.grow", name, node),
             (Some(node), None) if after.len() >= REPLICAS => reason!("placement.trim", name, node),
@@ -402,16 +401,15 @@ impl<'a> Planner<'a> {
                 && host.label.accepts_replicas()
                 && range.replica_on(host.label.node).is_none()
         });
-        // Each tuple field is a drawback, the most serious first: a second preemptible node for
-        // this range, a full disk, a shared zone, not being a voter of the default group (`main`)
-        // while nodes are scarce, and many replicas.
+        // Each tuple field is a drawback, the most serious first, and `false` sorts before `true`.
+        // `is_voter` refers to the default group, `main`.
         candidates.min_by_key(|host| {
             (
                 self.is_second_preemptible(range, from, host),
                 host.label.full,
-                self.same_zone_count(range, from, host),
+                self.replicas_in_same_zone(range, from, host),
                 are_nodes_scarce && !host.is_voter,
-                host.replicas,
+                host.replica_count,
             )
         })
     }
@@ -428,7 +426,7 @@ impl<'a> Planner<'a> {
 
     /// The number of the range's replicas in the zone of `host`, not counting the one on node
     /// `from`.
-    fn same_zone_count(&self, range: &KeyRange, from: Option<u64>, host: &NodeLoad) -> usize {
+    fn replicas_in_same_zone(&self, range: &KeyRange, from: Option<u64>, host: &NodeLoad) -> usize {
         if host.label.zone.is_empty() {
             return 0;
         }
@@ -440,9 +438,9 @@ impl<'a> Planner<'a> {
             .count()
     }
 
-    /// The nodes that host a range, or `None` if its replicas must not move merely for a better
-    /// distribution. They may move only if all their nodes have been healthy for a while, no
-    /// operator has placed (pinned) them, and there is more than one.
+    /// The nodes that host a range, if load and zone balancing may move its replicas. That requires
+    /// that there are several, that all of their nodes have been healthy for a while, and that no
+    /// operator has placed (pinned) them.
     fn movable_hosts(&self, range: &KeyRange) -> Option<Vec<&NodeLoad>> {
         let hosts: Vec<&NodeLoad> = self.hosts_of(range).collect();
         let steady = hosts.iter().all(|host| host.health == Health::Steady);
@@ -465,6 +463,6 @@ impl<'a> Planner<'a> {
     }
 
     pub fn host(&self, node: u64) -> Option<&NodeLoad> {
-        self.view.position(node).map(|at| &self.hosts[at])
+        self.view.index_of_node(node).map(|at| &self.hosts[at])
     }
 }

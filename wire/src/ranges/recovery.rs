@@ -45,7 +45,8 @@ impl KeyRange {
         entries
     }
 
-    /// The same range after a recovery: it has new replicas, with unused IDs, on these nodes.
+    /// The same range after a recovery: it has new replicas, with unused IDs, on these nodes. The
+    /// zeros mean that it has no preferred leader, and no move in progress.
     fn with_new_group(&self, nodes: &[u64]) -> KeyRange {
         let replicas = (self.last_replica + 1..).zip(nodes);
         let replicas = replicas.map(|(id, node)| Replica {
@@ -87,6 +88,7 @@ impl RangeMap {
     /// `None` if the range was never recovered, or the cluster has had no migration.
     #[must_use]
     pub fn after_recovery(&self, range: &KeyRange) -> Option<Command> {
+        // Migrations are numbered from 1, so their count is the ID of the last one.
         let id = self.migration_count;
         let moved_away = range.fenced_keys();
         let step = MigrationStep::Recover { moved_away };
@@ -108,7 +110,7 @@ impl RangeMap {
         self.labels.clear();
         self.decisions.clear();
         self.reasons.clear();
-        self.log(&reason!("placement.cluster_recovered", node));
+        self.record_reason(&reason!("placement.cluster_recovered", node));
     }
 }
 
@@ -119,14 +121,13 @@ impl RangesView {
     pub fn has_lost_majority(&self, range: &KeyRange) -> bool {
         let lacks_majority = |is_voter: fn(&Replica) -> bool| {
             let voters = range.replicas.iter().filter(|replica| is_voter(replica));
-            !self.has_majority(&Vec::from_iter(voters.map(|replica| replica.node)))
+            !self.has_live_majority(&Vec::from_iter(voters.map(|replica| replica.node)))
         };
         let is_old_voter = |replica: &Replica| !replica.arriving;
         let is_new_voter = |replica: &Replica| !replica.leaving;
         let are_members_known = !self.nodes.is_empty();
-        let has_leader = self.report(range.group).is_some();
         are_members_known
-            && !has_leader
+            && !self.has_leader(range)
             && (lacks_majority(is_old_voter) || lacks_majority(is_new_voter))
     }
 
@@ -148,7 +149,10 @@ impl RangesView {
         if self.leader.is_none() || !self.has_lost_majority(range) {
             return None;
         }
-        let remedy = match (self.map.migration.as_ref(), self.awaited_target(range)) {
+        let remedy = match (
+            self.map.migration.as_ref(),
+            self.target_still_needing(range),
+        ) {
             // The range owns no keys, so there is nothing to recover. It is the new range of an
             // unfinished split, or the old range of a merge.
             (Some(state), _) if state.is_unrouted(range.group) => match state.phase {
@@ -180,16 +184,18 @@ impl RangesView {
         groups.find_map(|group| self.advice(self.map.group(group)?))
     }
 
-    /// If `source` may hold the only copy of keys that it has migrated away, returns the name of
-    /// the migration's target. That is the case if the target already owns the keys (`Switched`),
-    /// but has no leader or is still empty after its own recovery. Recovering `source` would erase
-    /// them.
-    fn awaited_target(&self, source: &KeyRange) -> Option<&str> {
+    /// The name of the migration's target, if that target may still need keys from `source`.
+    ///
+    /// Once the phase is `Switched`, the target owns the keys. But if the target has no leader, or
+    /// is still empty after its own recovery, `source` may have the only copy. Recovering `source`
+    /// would erase that copy.
+    fn target_still_needing(&self, source: &KeyRange) -> Option<&str> {
         let state = self.map.migration.as_ref()?;
         let target = self.map.group(state.target)?;
-        let is_source = state.phase == MigrationPhase::Switched && state.source == source.group;
-        let lacks_keys = self.report(target.group).is_none() || self.awaits_keys(target);
-        (is_source && lacks_keys).then_some(&target.name)
+        let has_given_keys_away =
+            state.phase == MigrationPhase::Switched && state.source == source.group;
+        let may_lack_keys = !self.has_leader(target) || self.awaits_keys(target);
+        (has_given_keys_away && may_lack_keys).then_some(&target.name)
     }
 
     /// The next map, in which a range has a new group on live nodes.
@@ -198,7 +204,7 @@ impl RangesView {
     ///
     /// There are no live nodes, or a migration still needs the range's surviving replicas.
     pub fn recover(&self, range: &KeyRange) -> Result<RangeMap, RangeChangeError> {
-        if let Some(target) = self.awaited_target(range) {
+        if let Some(target) = self.target_still_needing(range) {
             return Err(RangeChangeError::OnlyCopy {
                 name: range.name.clone(),
                 target: target.into(),

@@ -105,9 +105,9 @@ impl RangesView {
 
         // A range with two replicas stops when either fails, so it normally gets three or one.
         //
-        // The exception is a cluster that has three members, of which one is down or drained.
-        // There, a voter of the default group, `main`, may take a second replica. With a single
-        // replica, the keys would be on fewer disks than they were in `main`.
+        // The exception is a cluster of three members with one down or drained. Until now, the keys
+        // were on the voters of the default group, `main`. A second replica on such a voter keeps
+        // them from ending up on a single disk.
         let labels = self.nodes.iter().map(|node| self.map.label(node.id));
         let has_three_members = labels.filter(|label| !label.leaving).count() >= REPLICAS;
         let may_host_further_replica = |host: &NodeLoad| {
@@ -118,7 +118,7 @@ impl RangesView {
             && let Some(host) = planner.best_target(&range, None, Health::Alive)
             && (range.replicas.is_empty() || may_host_further_replica(host))
         {
-            let id = range.last_initial_replica + 1;
+            let id = range.last_replica + 1;
             range.last_initial_replica = id;
             range.last_replica = id;
             range.replicas.push(Replica {
@@ -182,7 +182,8 @@ impl RangesView {
         let is_preemptible = |node: u64| self.map.label(node).preemptible;
         let nodes = range.replicas.iter().map(|replica| replica.node);
         let permanent = nodes.filter(|node| *node != from && !is_preemptible(*node));
-        if is_preemptible(to) && 2 * permanent.count() <= range.replicas.len() {
+        let has_permanent_majority = 2 * permanent.count() > range.replicas.len();
+        if is_preemptible(to) && !has_permanent_majority {
             return Err(RangeChangeError::NeedsPreemptible(name.into()));
         }
         let planner = Planner::new(self);
@@ -201,7 +202,7 @@ impl RangesView {
 
     /// Starts or stops draining a node, which moves all replicas off it.
     fn drain(&self, node: u64, draining: bool) -> Result<Option<Decision>, RangeChangeError> {
-        self.position(node)
+        self.index_of_node(node)
             .ok_or(RangeChangeError::NoSuchMember(node))?;
         let label = self.map.label(node);
         if label.draining == draining {
@@ -211,9 +212,9 @@ impl RangesView {
             .nodes
             .iter()
             .filter(|other| other.id != node && self.map.label(other.id).accepts_replicas());
-        // Draining must not reduce the number of working replicas. If this node is alive and shares
-        // a range with other nodes, the others must be able to host a full replica set. Otherwise
-        // one other node is enough.
+        // Draining must not reduce the number of working replicas. If this node is alive and hosts
+        // a range with several replicas, the other nodes must be able to host a full replica set.
+        // Otherwise one other node is enough.
         let mut hosted_ranges = self.map.groups_on(node);
         let has_replicated_range =
             self.health(node).is_alive() && hosted_ranges.any(|range| range.replicas.len() > 1);

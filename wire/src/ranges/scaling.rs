@@ -53,7 +53,7 @@ impl RangesView {
     /// write the range map. Does nothing in a cluster without ranges.
     ///
     /// Other disks may be full too, without the map saying so. Leadership therefore goes to the
-    /// next voter by ID, and reaches every voter before it returns to this one.
+    /// next voter by ID, so that repeated transfers try every voter in turn.
     #[must_use]
     pub fn transfer_from_full_disk(&self, full_node: u64) -> Option<Decision> {
         if self.leader != Some(full_node) || self.map.ranges.is_empty() {
@@ -75,9 +75,9 @@ impl RangesView {
             .with_reason(summary.due_to(reason!("placement.disk_full", node = full_node)))
     }
 
-    /// While the quorum depends on preemptible voters, which may be taken away without notice,
-    /// promotes a learner that is not preemptible. This may exceed the wanted voter count, because
-    /// a permanent voter cannot be demoted safely until the others form a majority.
+    /// Promotes a permanent learner if the quorum depends on preemptible voters, which may be taken
+    /// away without notice. The voter count may then be too high for a while, and even one above
+    /// `MAX_VOTERS`, because `may_demote` waits until the reliable voters are a majority.
     fn promote_permanent_learner(&self) -> Option<Decision> {
         let voters = self.voters().len();
         let has_reliable_majority = 2 * self.reliable_voters().count() > voters;
@@ -111,12 +111,12 @@ impl RangesView {
         // voters. For example, 2 permanent and 3 preemptible nodes count as 3 nodes.
         let present = permanent + preemptible.min(permanent.saturating_sub(1));
         // `min_nodes` keeps the number of voters from shrinking while nodes are missing.
-        let possible = present.max(min_nodes).clamp(1, MAX_VOTERS);
+        let unrounded = present.max(min_nodes).clamp(1, MAX_VOTERS);
         // An even number of voters tolerates no more failures than one voter fewer, so round down.
-        let wanted = if possible.is_multiple_of(2) {
-            possible - 1
+        let wanted = if unrounded.is_multiple_of(2) {
+            unrounded - 1
         } else {
-            possible
+            unrounded
         };
         let cause = match wanted {
             1 => reason!("placement.one_voter"),
@@ -131,6 +131,7 @@ impl RangesView {
                 .iter()
                 .filter(|node| node.voter && Some(node.id) != self.leader)
                 .filter(|node| self.may_demote(node.id));
+            // The largest key wins: `true` sorts last, and `Health` is ordered from best to worst.
             let node = others
                 .max_by_key(|node| (!stays(node), node.health, self.is_preemptible(node.id)))?;
             let id = node.id;
@@ -204,8 +205,8 @@ impl RangesView {
             } else {
                 return None;
             };
-            // With a minimum cluster size, `adjust_voters` decides when a voter can be spared, so
-            // wait until it has demoted this node.
+            // With a minimum cluster size, only learners are removed. `adjust_voters` first demotes
+            // a voter, once the cluster can spare it.
             let awaits_demotion = node.voter && min_nodes.is_some();
             let hosts_replica = self.map.groups_on(id).next().is_some();
             let is_needed = awaits_demotion || hosts_replica;
@@ -218,7 +219,7 @@ impl RangesView {
     /// Drops the placement label of a node that is no longer a member.
     fn remove_stale_label(&self) -> Option<Decision> {
         let mut labelled = self.map.labels.iter().map(|label| label.node);
-        let node = labelled.find(|node| self.position(*node).is_none())?;
+        let node = labelled.find(|node| self.index_of_node(*node).is_none())?;
         Action::Label(NodeLabel {
             node,
             ..NodeLabel::default()
@@ -260,6 +261,6 @@ impl RangesView {
     fn keeps_majority_without(&self, id: u64) -> bool {
         let mut voters = self.voters();
         voters.retain(|voter| *voter != id);
-        self.has_majority(&voters)
+        self.has_live_majority(&voters)
     }
 }

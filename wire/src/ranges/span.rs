@@ -42,8 +42,9 @@ impl RangeMap {
         span
     }
 
-    /// Before a merge, extends the target's span by the source's span, if the source has stored
-    /// one. The source's clients will use the target, which must reject the same sibling keys.
+    /// Before a merge, extends the target's *span*, the interval that it was split from, by the
+    /// source's stored span. A range rejects the keys in its span that other ranges own. The
+    /// source's clients will use the target, so the target must reject the same keys.
     pub(super) fn merge_spans(&mut self, source: u32, target: u32) {
         let source = self.group(source).filter(|range| range.span.is_some());
         let at = self.ranges.iter().position(|range| range.group == target);
@@ -67,8 +68,9 @@ impl RangeMap {
 /// The bounds of a range, extended by the keys that it has given away in splits.
 fn bounds_before_splits(range: &KeyRange) -> [String; 2] {
     let up_to = |end: &String| [range.from.clone(), end.clone()];
-    let former = range.former_to.as_ref().unwrap_or(&range.to);
-    enclosing_interval(up_to(&range.to), up_to(former))
+    let end_before_splits = range.former_to.as_ref().unwrap_or(&range.to);
+    // A later merge may have moved `to` beyond that former end.
+    enclosing_interval(up_to(&range.to), up_to(end_before_splits))
 }
 
 /// The smallest interval that contains both. An empty end is unbounded.

@@ -60,12 +60,12 @@ impl LeaderReport {
 
         // Leadership is never transferred to a peer that is behind: its log is corrupt (`suspect`),
         // the leader is probing it or sending it a snapshot, or it lags too far.
-        let min_match = view.commit().0.saturating_sub(MAX_LAG_ENTRIES);
+        let lagging_index = view.commit().0.saturating_sub(MAX_LAG_ENTRIES);
         let peers = view.peers().into_iter();
         // After a failed transfer, the target is in probe mode. Counting it as behind prevents
         // endless transfers to an unreachable node, which would block writes.
         let behind = peers.filter(|peer| {
-            peer.suspect || peer.pace != Pace::Replicate || peer.matched.0 <= min_match
+            peer.suspect || peer.pace != Pace::Replicate || peer.matched.0 <= lagging_index
         });
         Some(LeaderReport {
             group,
@@ -90,8 +90,8 @@ impl KeyRange {
         staying.map(|replica| replica.id).collect()
     }
 
-    /// Whether the reported membership matches the map.
-    pub(super) fn matches(&self, report: &LeaderReport) -> bool {
+    /// Whether the leader reports a committed membership that consists of just the target voters.
+    pub(super) fn has_target_members(&self, report: &LeaderReport) -> bool {
         report.settled && report.learners.is_empty() && report.voters == self.target_voters()
     }
 }
@@ -107,7 +107,8 @@ impl RangesView {
 
         // Wait while a membership change is running, or if the group has a replica that this map
         // does not know yet.
-        if !report.settled || members.any(|id| *id > range.last_replica) {
+        let is_newer_than_map = |id: &u64| *id > range.last_replica;
+        if !report.settled || members.any(is_newer_than_map) {
             return None;
         }
         // From here on, all IDs are replica IDs, and `report.replica` is the leader's.
@@ -117,28 +118,28 @@ impl RangesView {
                 .node_of(id)
                 .map_or(Health::Dead, |node| self.health(node))
         };
-        let may_lead = |id: u64| {
+        let may_take_over = |id: u64| {
             id != report.replica && report.voters.contains(&id) && !report.behind.contains(&id)
         };
         // The membership is right, so at most the leader has to change: away from a full disk, or
         // to the preferred replica.
-        if range.matches(report) {
+        if range.has_target_members(report) {
             let is_leader_disk_full = self.map.label(range.node_of(report.replica)?).full;
             if is_leader_disk_full {
                 let mut others = target.into_iter();
                 return others
-                    .find(|id| may_lead(*id) && health(*id) == Health::Steady)
+                    .find(|id| may_take_over(*id) && health(*id) == Health::Steady)
                     .map(ReconfigureStep::Transfer);
             }
             let to = range.preferred;
-            return (may_lead(to) && health(to) == Health::Steady)
+            return (may_take_over(to) && health(to) == Health::Steady)
                 .then_some(ReconfigureStep::Transfer(to));
         }
         // A leader that the move removes first transfers leadership to a replica that stays.
         if !target.contains(&report.replica)
             && let Some(to) = target
                 .iter()
-                .find(|id| may_lead(**id) && health(**id).is_alive())
+                .find(|id| may_take_over(**id) && health(**id).is_alive())
         {
             return Some(ReconfigureStep::Transfer(*to));
         }

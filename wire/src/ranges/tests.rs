@@ -12,18 +12,22 @@ use raftwerk_kv::Keys;
 /// A cluster of healthy voters with no ranges.
 fn cluster(nodes: u64) -> RangesView {
     let mut view = RangesView::default();
-    (0..nodes).for_each(|_| join(&mut view));
+    (0..nodes).for_each(|_| add_voter(&mut view));
     view
 }
 
 /// Adds a healthy voter with the next node ID.
-fn join(view: &mut RangesView) {
+fn add_voter(view: &mut RangesView) {
     let id = view.nodes.len() as u64 + 1;
     view.nodes.push(NodeState {
         id,
         voter: true,
         health: Health::Steady,
     });
+}
+
+fn member(view: &mut RangesView, id: u64) -> &mut NodeState {
+    view.nodes.iter_mut().find(|node| node.id == id).unwrap()
 }
 
 /// Applies a change unless it is rejected, and checks that repeating it has no effect.
@@ -35,7 +39,7 @@ fn apply_request(view: &mut RangesView, change: &RangeChange) {
 }
 
 /// Adds the range `from..to`, named `r0`, `r1` and so on.
-fn add(view: &mut RangesView, from: &str, to: &str) {
+fn add_range(view: &mut RangesView, from: &str, to: &str) {
     let name = format!("r{}", view.map.ranges.len());
     apply_request(
         view,
@@ -52,7 +56,8 @@ fn add(view: &mut RangesView, from: &str, to: &str) {
 #[test]
 fn the_name_of_a_range_is_not_taken_for_an_abort() {
     let mut view = cluster(3);
-    add(&mut view, "b", "");
+    // The range is named "r0", and an empty end key means that it has no upper bound.
+    add_range(&mut view, "b", "");
     let split = r#"{"do":"split","name":"r0","at":"m","new":"aborted"}"#;
     apply_request(&mut view, &serde_json::from_str(split).unwrap());
     assert_eq!(view.map.last_abort(), None);
@@ -62,8 +67,8 @@ fn the_name_of_a_range_is_not_taken_for_an_abort() {
     view.map.apply(&end);
     // A later decision quotes an error that contains the word. It must not count as an abort.
     let quoted = Reason::from("the transaction is aborted".to_string());
-    view.map
-        .apply(&Action::TransferLeadership(1).with_reason(quoted).unwrap());
+    let any_action = Action::TransferLeadership(1);
+    view.map.apply(&any_action.with_reason(quoted).unwrap());
     assert_eq!(view.map.last_abort(), abort.as_ref());
 }
 
@@ -85,7 +90,7 @@ fn migration_changes_bounds_once_and_retires_groups() {
         let ranges = view.map.ranges.iter();
         Vec::from_iter(ranges.map(|range| format!("{} {}..{}", range.group, range.from, range.to)))
     };
-    add(&mut view, "b", "");
+    add_range(&mut view, "b", "");
     let split = change(r#"{"do":"split","name":"r0","at":"m","new":"top"}"#);
     // Start the split, which blocks other changes, and abort it. The new group 2 is removed for
     // good (retired), and the bounds are unchanged.
@@ -99,7 +104,7 @@ fn migration_changes_bounds_once_and_retires_groups() {
     assert!(view.map.is_retired(2) && bounds(&view) == ["1 b.."]);
 
     // Repeat the split. Once the map has switched the upper half to group 3, it is too late to
-    // abort.
+    // abort. `bounds` lists each range as "GROUP FROM..TO".
     apply_request(&mut view, &split);
     record(&mut view, switch.clone());
     assert!(view.request(&RangeChange::Abort {}).is_err());
@@ -115,13 +120,15 @@ fn migration_changes_bounds_once_and_retires_groups() {
     assert!(!view.map.is_retired(1) && bounds(&view) == ["3 b.."]);
     record(&mut view, MigrationEvent::End);
     assert!(view.map.is_retired(1));
-    add(&mut view, "", "b");
+    // A new range does not reuse the ID of a retired group.
+    add_range(&mut view, "", "b");
     assert_eq!(bounds(&view), ["4 ..b", "3 b.."]);
 }
 
 /// Applies placement decisions until there are none, with at most one move at a time.
 fn run_placement(view: &mut RangesView) {
     for _ in 0..1_000 {
+        // Each group follows the map instantly, and its first voter reports as the leader.
         let report = |range: &KeyRange| LeaderReport {
             group: range.group,
             replica: range.target_voters()[0],
@@ -134,14 +141,8 @@ fn run_placement(view: &mut RangesView) {
         view.reports.sort_by_key(|report| report.group);
         let Some(decision) = view.place() else { return };
         view.map.apply(&decision);
-        assert!(
-            view.map
-                .ranges
-                .iter()
-                .filter(|range| range.is_moving())
-                .count()
-                <= 1
-        );
+        let moving = view.map.ranges.iter().filter(|range| range.is_moving());
+        assert!(moving.count() <= 1);
     }
     panic!("placement does not converge: {:?}", view.map.decisions);
 }
@@ -153,7 +154,7 @@ fn only_pinned_leaders_resist_balancing() {
     for (pinned, leaders_kept) in [(true, 3), (false, 1)] {
         let mut view = cluster(3);
         for (at, (from, to)) in [("a", "b"), ("b", "c"), ("c", "d")].into_iter().enumerate() {
-            add(&mut view, from, to);
+            add_range(&mut view, from, to);
             if let Some(decision) = view.map.ranges[at].prefer_leader_on(2, pinned) {
                 view.map.apply(&decision);
             }
@@ -168,7 +169,7 @@ fn only_pinned_leaders_resist_balancing() {
 fn the_last_replica_of_a_leaving_node_goes_to_a_drained_one() {
     let mut view = cluster(2);
     apply_request(&mut view, &RangeChange::Drain { node: 1 });
-    add(&mut view, "a", "b");
+    add_range(&mut view, "a", "b");
     // Node 2 hosts the only replica and leaves.
     let min_nodes = 1;
     view.map.apply(&view.leave(2, min_nodes).unwrap());
@@ -177,8 +178,8 @@ fn the_last_replica_of_a_leaving_node_goes_to_a_drained_one() {
     assert_eq!(view.map.groups_on(2).count(), 0);
 }
 
-/// With only a drained node to take over, a leader that is leaving still transfers leadership. A
-/// leader that is merely drained does not.
+/// Node 1 is drained (it must host no replicas), and node 2 is leaving the cluster. As the leader,
+/// node 2 hands over even to the drained node, but node 1 does not hand over to the leaving one.
 #[test]
 fn only_leaving_leader_transfers_to_drained_node() {
     let mut view = cluster(2);
@@ -190,7 +191,7 @@ fn only_leaving_leader_transfers_to_drained_node() {
         view.decide(Some(min_nodes)).unwrap().action,
         Action::TransferLeadership(1)
     );
-    // As the leader, the drained node 1 stays in office, and goes on to demote node 2.
+    // Node 1 stays the leader, and goes on to demote node 2.
     view.leader = Some(1);
     assert!(matches!(
         view.decide(Some(min_nodes)).unwrap().action,
@@ -207,17 +208,17 @@ fn replica_counts(view: &RangesView) -> Vec<usize> {
 fn a_range_keeps_one_replica_until_there_are_three_nodes() {
     for voter in [false, true] {
         let mut view = cluster(1);
-        add(&mut view, "a", "b");
-        add(&mut view, "b", "c");
-        join(&mut view);
-        view.nodes[1].voter = voter;
-        add(&mut view, "c", "d");
+        add_range(&mut view, "a", "b");
+        add_range(&mut view, "b", "c");
+        add_voter(&mut view);
+        member(&mut view, 2).voter = voter;
+        add_range(&mut view, "c", "d");
         run_placement(&mut view);
         assert_eq!(replica_counts(&view), [1, 1, 1]);
         // The second node gets the new range only if it is a voter of `main`, the default group.
         assert_eq!(view.map.groups_on(2).count(), usize::from(voter));
-        join(&mut view);
-        view.nodes[2].voter = voter;
+        add_voter(&mut view);
+        member(&mut view, 3).voter = voter;
         run_placement(&mut view);
         assert_eq!(replica_counts(&view), [3, 3, 3]);
     }
@@ -226,8 +227,8 @@ fn a_range_keeps_one_replica_until_there_are_three_nodes() {
 #[test]
 fn a_drained_node_gives_the_only_replica_to_the_second_node() {
     let mut view = cluster(2);
-    add(&mut view, "a", "b");
-    add(&mut view, "b", "c");
+    add_range(&mut view, "a", "b");
+    add_range(&mut view, "b", "c");
     apply_request(&mut view, &RangeChange::Drain { node: 1 });
     run_placement(&mut view);
     assert_eq!(view.map.groups_on(1).count(), 0);
@@ -239,9 +240,9 @@ fn a_drained_node_gives_the_only_replica_to_the_second_node() {
 fn new_range_has_two_replicas_if_third_node_is_down() {
     for (is_node_2_voter, replica_count) in [(true, 2), (false, 1)] {
         let mut view = cluster(3);
-        view.nodes[1].voter = is_node_2_voter;
-        view.nodes[2].health = Health::Dead;
-        add(&mut view, "a", "b");
+        member(&mut view, 2).voter = is_node_2_voter;
+        member(&mut view, 3).health = Health::Dead;
+        add_range(&mut view, "a", "b");
         assert_eq!(replica_counts(&view), [replica_count]);
     }
 }
@@ -250,7 +251,7 @@ fn new_range_has_two_replicas_if_third_node_is_down() {
 fn new_range_has_two_replicas_if_third_node_is_drained() {
     let mut view = cluster(3);
     apply_request(&mut view, &RangeChange::Drain { node: 1 });
-    add(&mut view, "a", "b");
+    add_range(&mut view, "a", "b");
     assert_eq!(replica_counts(&view), [2]);
 }
 
@@ -259,9 +260,9 @@ fn new_range_has_two_replicas_if_third_node_is_drained() {
 fn ranges_take_turns_in_moving() {
     let mut view = cluster(3);
     for from in ["a", "b", "c", "d"] {
-        add(&mut view, from, &format!("{from}~"));
+        add_range(&mut view, from, &format!("{from}~"));
     }
-    (0..2).for_each(|_| join(&mut view));
+    (0..2).for_each(|_| add_voter(&mut view));
     run_placement(&mut view);
     // A range starts with replica IDs 1 to 3, and each move uses a new ID. So each range moved
     // once.
@@ -273,11 +274,12 @@ fn ranges_take_turns_in_moving() {
 fn leaders_are_spread_over_the_nodes() {
     let mut view = cluster(3);
     for from in ["a", "b", "c", "d", "e", "f"] {
-        add(&mut view, from, &format!("{from}~"));
+        add_range(&mut view, from, &format!("{from}~"));
     }
     let report = |range: &KeyRange| LeaderReport {
         group: range.group,
         replica: range.replica_on(1).unwrap().id,
+        // The leader knows every version of the map.
         generation: u64::MAX,
         voters: range.target_voters(),
         settled: true,
@@ -296,11 +298,7 @@ fn leaders_are_spread_over_the_nodes() {
         if let Action::PreferLeader { group, replica, .. } = decision.action {
             // Carry out the transfer from node 1 to the preferred replica. IDs start at 1.
             let at = group as usize - 1;
-            let mut replicas = view.map.ranges[at].replicas.iter();
-            let node = replicas
-                .find(|candidate| candidate.id == replica)
-                .unwrap()
-                .node;
+            let node = view.map.ranges[at].node_of(replica).unwrap();
             view.reports[at].replica = replica;
             leaders_per_node[0] -= 1;
             leaders_per_node[node as usize - 1] += 1;
@@ -315,7 +313,7 @@ fn leaders_are_spread_over_the_nodes() {
 #[test]
 fn twice_cancelled_move_leaves_three_replicas() {
     let mut view = cluster(4);
-    add(&mut view, "a", "b");
+    add_range(&mut view, "a", "b");
     let name = "r0".to_string();
     apply_request(
         &mut view,
@@ -332,22 +330,27 @@ fn twice_cancelled_move_leaves_three_replicas() {
         .unwrap();
     (0..2).for_each(|_| view.map.apply(&cancel));
     // Node 2 stops responding, so its replica is the one to remove.
-    view.nodes[1].health = Health::Silent;
+    member(&mut view, 2).health = Health::Silent;
     run_placement(&mut view);
     assert_eq!(view.map.ranges[0].target_voters(), [1, 3, 4]);
 }
 
 proptest! {
-    /// After `more` nodes join the `first` ones, each range has three replicas in as many zones as
-    /// possible. With at most one zone, the load is even.
+    /// After more nodes have joined, each range has three replicas in as many zones as possible.
+    /// With at most one zone, the load is even.
     #[test]
-    fn placement_converges_to_separate_zones_or_even_load(first in 1..5u64, more in 0..5u64, ranges in 1..12, zones in 0..4u64) {
-        let mut view = cluster(first);
+    fn placement_converges_to_separate_zones_or_even_load(
+        initial_nodes in 1..5u64,
+        joining_nodes in 0..5u64,
+        ranges in 1..12,
+        zones in 0..4u64,
+    ) {
+        let mut view = cluster(initial_nodes);
         for number in 0..ranges {
-            add(&mut view, &format!("{number:02}"), &format!("{number:02}~"));
+            add_range(&mut view, &format!("{number:02}"), &format!("{number:02}~"));
         }
-        (0..more).for_each(|_| join(&mut view));
-        let nodes = first + more;
+        (0..joining_nodes).for_each(|_| add_voter(&mut view));
+        let nodes = initial_nodes + joining_nodes;
         for node in (1..=nodes).filter(|_| zones > 0) {
             let zone = (node % zones).to_string();
             view.map.labels.push(NodeLabel { node, zone, ..NodeLabel::default() });
@@ -359,9 +362,10 @@ proptest! {
         }
         for range in &view.map.ranges {
             prop_assert_eq!(range.replicas.len(), REPLICAS);
-            let is_used = |zone: &u64| range.replicas.iter().any(|candidate| candidate.node % zones == *zone);
+            let has_replica =
+                |zone: &u64| range.replicas.iter().any(|replica| replica.node % zones == *zone);
             // There are at most three zones, so every zone that has a node must have a replica.
-            prop_assert_eq!((0..zones).filter(is_used).count() as u64, zones.min(nodes));
+            prop_assert_eq!((0..zones).filter(has_replica).count() as u64, zones.min(nodes));
         }
         let loads = || (1..=nodes).map(|node| view.map.groups_on(node).count());
         prop_assert!(zones > 1 || loads().max().unwrap() <= loads().min().unwrap() + 1);
@@ -375,7 +379,8 @@ proptest! {
         to in "[d-g]",
     ) {
         let mut view = cluster(1);
-        bounds.iter().for_each(|(from, to)| add(&mut view, from, to));
+        // Invalid or overlapping bounds are rejected, and add no range.
+        bounds.iter().for_each(|(from, to)| add_range(&mut view, from, to));
         // Compute the expected owners from sample keys, which include every possible start of a
         // range.
         let keys = ["", DNS_PREFIX, "a", "b", "c", "d", "e", "f"].into_iter();

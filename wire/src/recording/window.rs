@@ -42,11 +42,16 @@ impl Window {
                 ReportKind::View(_) => nodes_with_state.insert(report.node),
                 ReportKind::Cuts { .. } => nodes_with_cuts.insert(report.node),
                 ReportKind::Event(view) => {
-                    !nodes_with_state.contains(&report.node) && !is_heartbeat(&view.event.kind)
+                    let is_newer_than_last_state = !nodes_with_state.contains(&report.node);
+                    is_newer_than_last_state && !is_heartbeat(&view.event.kind)
                 }
                 _ => false,
             },
-            SupervisorEvent::Processes { .. } => !std::mem::replace(&mut has_processes, true),
+            SupervisorEvent::Processes { .. } => {
+                let is_newest = !has_processes;
+                has_processes = true;
+                is_newest
+            }
             _ => false,
         });
         items.reverse();

@@ -65,12 +65,14 @@ impl RunSettings {
 impl fmt::Display for LinkQuality {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&range(self.delay_min, self.delay_max))?;
+        let per_million_in_one_percent = 10_000;
         for (rate, label) in [
             (self.loss_per_million, t!("view.lost")),
             (self.duplicate_per_million, t!("view.doubled")),
         ] {
             if rate > 0 {
-                write!(f, ", {} % {label}", decimal(rate.into(), 10_000))?;
+                let percent = decimal(rate.into(), per_million_in_one_percent);
+                write!(f, ", {percent} % {label}")?;
             }
         }
         Ok(())
@@ -88,6 +90,7 @@ impl fmt::Display for Timeouts {
     }
 }
 
+/// Formats an interval of microseconds in milliseconds, such as "150–300 ms".
 fn range(min: u64, max: u64) -> String {
     if min == max {
         return ms(min);

@@ -74,6 +74,7 @@ impl CommandView {
             // A `value` of `None` is a conditional delete, which has no short form.
             Command::CompareAndSet { key, value, .. } => pair(key, value.as_ref()?) + "?",
             Command::Transaction(transaction) if transaction.compares.is_empty() => {
+                // A put without a value keeps the key's old value, and has no short form.
                 match &transaction.success[..] {
                     [Operation::Put(put)] => pair(&put.key, put.value.as_ref()?),
                     _ => return None,
@@ -85,7 +86,7 @@ impl CommandView {
     }
 }
 
-/// A key as a write's label shows it: `app/config/mode` becomes `mode`.
+/// Shortens a long key to its last segment for a label: `app/config/mode` becomes `mode`.
 fn short_key(key: &[u8]) -> String {
     let mut segments = key.rsplit(|byte| *byte == b'/');
     match segments.find(|segment| !segment.is_empty()) {
@@ -188,7 +189,7 @@ impl EntryView {
                 index: entry.id.index.0,
                 term: entry.id.term.0,
                 kind: "command".to_string(),
-                text: t!("view.large_command", size = bytes.len() >> 10),
+                text: t!("view.large_command", size = bytes.len() / 1024),
                 command: None,
             },
             _ => EntryView::from(entry),
@@ -239,6 +240,7 @@ mod tests {
         assert_eq!(CommandView::of(&Command::put("x", "1")), write("x=1"));
         assert_eq!(CommandView::of(&Command::delete("x")), write("del x"));
         assert_eq!(CommandView::of(&Command::put("a/b", "1")), write("a/b=1"));
+        // A long key is shortened to its last segment.
         let nested = Command::put("app/config/mode", "on");
         assert_eq!(CommandView::of(&nested), write("mode=on"));
         assert_eq!(
@@ -246,10 +248,8 @@ mod tests {
             Some(CommandView::Session)
         );
         let long = Command::put("k", "v".repeat(500));
-        assert_eq!(
-            CommandView::of(&long),
-            write(&format!("k={}…", "v".repeat(21)))
-        );
+        let shown_value = "v".repeat(LABEL_CHARS - "k=…".chars().count());
+        assert_eq!(CommandView::of(&long), write(&format!("k={shown_value}…")));
     }
 
     #[test]

@@ -104,7 +104,7 @@ pub async fn targets(text: &str, tls: bool) -> Result<Vec<Target>, SeedError> {
 /// Sends a query over UDP, and retries over TCP if the response is truncated.
 async fn exchange(server: SocketAddr, query: &Message) -> io::Result<Message> {
     let bytes = query.to_vec().map_err(io::Error::other)?;
-    let read = |bytes: &[u8]| {
+    let parse_response = |bytes: &[u8]| {
         let response = Message::from_vec(bytes).map_err(io::Error::other)?;
         if response.id != query.id || response.queries != query.queries {
             return Err(io::Error::other("the response does not match the query"));
@@ -117,7 +117,7 @@ async fn exchange(server: SocketAddr, query: &Message) -> io::Result<Message> {
     socket.send(&bytes).await?;
     let length = socket.recv(&mut buffer).await?;
     // Some servers truncate in the middle of a record, so an unparsable response is retried too.
-    if let Some(response) = read(&buffer[..length])
+    if let Some(response) = parse_response(&buffer[..length])
         .ok()
         .filter(|response| !response.truncation)
     {
@@ -125,7 +125,7 @@ async fn exchange(server: SocketAddr, query: &Message) -> io::Result<Message> {
     }
     let mut stream = TcpStream::connect(server).await?;
     write_frame(&mut stream, &bytes).await?;
-    read(&read_frame(&mut stream).await?)
+    parse_response(&read_frame(&mut stream).await?)
 }
 
 fn read_targets(response: &Message, tls: bool) -> Vec<Target> {

@@ -18,7 +18,7 @@ use raftwerk_wire::snapshot::set_length_and_hash;
 const COMPLETE: bool = true;
 const INCOMPLETE: bool = false;
 
-// Values for the second result of `Harness::end`.
+// Values for the second result of `Harness::outcome`.
 const FILE_CORRUPT: bool = true;
 const NOT_CORRUPT: bool = false;
 
@@ -77,7 +77,7 @@ fn lane() -> Lane {
 impl Harness {
     /// Writes a snapshot file with `length` bytes of state. Returns its metadata, the state, and
     /// the two paths at which a transfer looks for it. Only the second path exists.
-    fn file(&self, length: usize) -> (SnapshotMeta, Vec<u8>, [PathBuf; 2]) {
+    fn write_snapshot(&self, length: usize) -> (SnapshotMeta, Vec<u8>, [PathBuf; 2]) {
         let state: Vec<u8> = (0..length).map(|index| (index / 7) as u8).collect();
         let mut meta = SnapshotMeta {
             last: LogId::new(2, 90),
@@ -90,8 +90,14 @@ impl Harness {
         (meta, state, [self.temp.path().join("90-2.snap"), path])
     }
 
+    /// Starts sending a snapshot of the default group to node 2.
+    fn start_transfer(&self, meta: SnapshotMeta, paths: [PathBuf; 2]) {
+        let transfers = &self.peers.transfers;
+        transfers.start(MAIN, NodeId(2), lane(), meta, paths);
+    }
+
     /// Waits for the next chunk that is queued for node 2.
-    async fn next(&self) -> Chunk {
+    async fn next_chunk(&self) -> Chunk {
         let link = self.peers.links.find(2).unwrap();
         let end = Instant::now() + Duration::from_secs(20);
         loop {
@@ -120,7 +126,7 @@ impl Harness {
     }
 
     /// Waits for the transfer's outcome, and whether the local file was corrupt.
-    async fn end(&self) -> (Streamed, bool) {
+    async fn outcome(&self) -> (Streamed, bool) {
         let filled = tokio::time::timeout(Duration::from_secs(20), async {
             while !self.inbox.has_input() {
                 self.inbox.filled().await;
@@ -145,13 +151,11 @@ impl Harness {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn s7_transfer_resumes_and_retransmits() {
     let harness = harness();
-    let (meta, state, paths) = harness.file(500_000);
+    let (meta, state, paths) = harness.write_snapshot(500_000);
+    // An earlier transfer has delivered the first 200,000 bytes.
     let mut received = state[..200_000].to_vec();
-    harness
-        .peers
-        .transfers
-        .start(MAIN, NodeId(2), lane(), meta.clone(), paths);
-    let first = harness.next().await;
+    harness.start_transfer(meta.clone(), paths);
+    let first = harness.next_chunk().await;
     assert_eq!(
         (first.offset, first.bytes.len()),
         (0, 0),
@@ -161,11 +165,13 @@ async fn s7_transfer_resumes_and_retransmits() {
     harness.acknowledge(meta.last, received.len() as u64, INCOMPLETE);
     let mut chunks = 0;
     while received.len() < state.len() {
-        let chunk = harness.next().await;
+        let chunk = harness.next_chunk().await;
         chunks += 1;
         if chunks == 2 {
             // Drop this chunk, and repeat the previous acknowledgment.
-            harness.acknowledge(meta.last, 200_000 + SNAPSHOT_CHUNK_BYTES as u64, INCOMPLETE);
+            let resumed_at = 200_000;
+            let end_of_first_chunk = resumed_at + SNAPSHOT_CHUNK_BYTES as u64;
+            harness.acknowledge(meta.last, end_of_first_chunk, INCOMPLETE);
             continue;
         }
         assert!(chunk.bytes.len() <= SNAPSHOT_CHUNK_BYTES);
@@ -175,63 +181,53 @@ async fn s7_transfer_resumes_and_retransmits() {
         }
         let is_complete = received.len() == state.len();
         // An acknowledgment for another snapshot must be ignored.
-        harness.acknowledge(LogId::new(2, 89), 7, COMPLETE);
+        let other_snapshot = LogId::new(2, 89);
+        harness.acknowledge(other_snapshot, 7, COMPLETE);
         harness.acknowledge(meta.last, received.len() as u64, is_complete);
     }
     assert_eq!(received, state);
-    assert_eq!(harness.end().await, (Streamed::Delivered, NOT_CORRUPT));
+    assert_eq!(harness.outcome().await, (Streamed::Delivered, NOT_CORRUPT));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transfer_fails_after_too_many_restarts() {
     let harness = harness();
-    let (meta, _, paths) = harness.file(1_000);
-    harness
-        .peers
-        .transfers
-        .start(MAIN, NodeId(2), lane(), meta.clone(), paths);
-    harness.next().await;
+    let (meta, _, paths) = harness.write_snapshot(1_000);
+    harness.start_transfer(meta.clone(), paths);
+    harness.next_chunk().await;
     harness.acknowledge(meta.last, 0, INCOMPLETE);
     // In each round, the peer acknowledges 500 bytes and then reports that it has discarded them.
     for _ in 0..=SNAPSHOT_MAX_RESTARTS {
-        harness.next().await;
+        harness.next_chunk().await;
         harness.acknowledge(meta.last, 500, INCOMPLETE);
-        harness.next().await;
+        harness.next_chunk().await;
         harness.acknowledge(meta.last, 0, INCOMPLETE);
     }
-    assert_eq!(harness.end().await, (Streamed::Failed, NOT_CORRUPT));
+    assert_eq!(harness.outcome().await, (Streamed::Failed, NOT_CORRUPT));
 }
 
 /// The outcome reports a corrupt file, so that the node takes a new snapshot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn corrupt_snapshot_is_not_sent() {
     let harness = harness();
-    let (meta, _, paths) = harness.file(300_000);
-    let mut bytes = std::fs::read(&paths[1]).unwrap();
+    let (meta, _, paths) = harness.write_snapshot(300_000);
+    let [_, file] = paths.clone();
+    let mut bytes = std::fs::read(&file).unwrap();
     bytes[250_000] ^= 1;
-    std::fs::write(&paths[1], bytes).unwrap();
-    harness
-        .peers
-        .transfers
-        .start(MAIN, NodeId(2), lane(), meta.clone(), paths.clone());
-    assert_eq!(harness.end().await, (Streamed::Failed, FILE_CORRUPT));
+    std::fs::write(&file, bytes).unwrap();
+    harness.start_transfer(meta.clone(), paths.clone());
+    assert_eq!(harness.outcome().await, (Streamed::Failed, FILE_CORRUPT));
     // A file that does not match the requested snapshot also counts as corrupt.
     let other = SnapshotMeta {
         last: LogId::new(2, 91),
         ..meta
     };
-    harness
-        .peers
-        .transfers
-        .start(MAIN, NodeId(2), lane(), other.clone(), paths.clone());
-    assert_eq!(harness.end().await, (Streamed::Failed, FILE_CORRUPT));
-    // A file that a newer snapshot has replaced is not corrupt.
-    std::fs::remove_file(&paths[1]).unwrap();
-    harness
-        .peers
-        .transfers
-        .start(MAIN, NodeId(2), lane(), other, paths);
-    assert_eq!(harness.end().await, (Streamed::Failed, NOT_CORRUPT));
+    harness.start_transfer(other.clone(), paths.clone());
+    assert_eq!(harness.outcome().await, (Streamed::Failed, FILE_CORRUPT));
+    // A missing file is not corrupt: a newer snapshot has replaced it.
+    std::fs::remove_file(&file).unwrap();
+    harness.start_transfer(other, paths);
+    assert_eq!(harness.outcome().await, (Streamed::Failed, NOT_CORRUPT));
     let link = harness.peers.links.find(2).unwrap();
     assert!(link.bulk().is_empty());
 }

@@ -19,15 +19,15 @@ pub(super) struct Window {
     /// The number of bytes that the peer has acknowledged, or `None` before its first response.
     acked: Option<u64>,
     /// The offset of the next chunk.
-    next: u64,
+    next_offset: u64,
     /// The end offset and send time of each chunk in flight.
     in_flight: VecDeque<(u64, Instant)>,
     /// How many chunks may be in flight.
     size: usize,
     /// The number of consecutive fast acknowledgments.
     fast_acks: usize,
-    /// The shortest round trip so far.
-    min_rtt: Duration,
+    /// The shortest round trip so far, or `None` before the first one.
+    min_rtt: Option<Duration>,
 }
 
 /// The effect of an acknowledgment.
@@ -45,11 +45,11 @@ impl Window {
     pub fn new() -> Window {
         Window {
             acked: None,
-            next: 0,
+            next_offset: 0,
             in_flight: VecDeque::new(),
             size: 1,
             fast_acks: 0,
-            min_rtt: Duration::MAX,
+            min_rtt: None,
         }
     }
 
@@ -58,18 +58,18 @@ impl Window {
     pub fn next_chunk(&self, total: u64) -> Option<(u64, usize)> {
         // Data is sent only once the peer has reported its offset. Before that, and after the last
         // chunk, send a probe whenever nothing is in flight.
-        let has_more = self.acked.is_some() && self.next < total;
+        let has_more = self.acked.is_some() && self.next_offset < total;
         if has_more {
-            (self.in_flight.len() < self.size).then_some((self.next, SNAPSHOT_CHUNK_BYTES))
+            (self.in_flight.len() < self.size).then_some((self.next_offset, SNAPSHOT_CHUNK_BYTES))
         } else {
-            self.in_flight.is_empty().then_some((self.next, 0))
+            self.in_flight.is_empty().then_some((self.next_offset, 0))
         }
     }
 
     /// Records that a chunk of this size was sent.
     pub fn on_sent(&mut self, bytes: usize, now: Instant) {
-        self.next += bytes as u64;
-        self.in_flight.push_back((self.next, now));
+        self.next_offset += bytes as u64;
+        self.in_flight.push_back((self.next_offset, now));
     }
 
     /// Processes an acknowledgment of the first `received_bytes` bytes.
@@ -89,7 +89,8 @@ impl Window {
             .position(|(end, _)| *end == received_bytes)
         {
             Some(position) if received_bytes > acked => {
-                let rtt = now.saturating_duration_since(self.in_flight[position].1);
+                let (_, sent_at) = self.in_flight[position];
+                let rtt = now.saturating_duration_since(sent_at);
                 self.in_flight.drain(..=position);
                 self.acked = Some(received_bytes);
                 self.adapt(rtt);
@@ -107,10 +108,13 @@ impl Window {
     /// Grows the window after a full window of fast round trips, and shrinks it after a very slow
     /// one. A round trip well above the minimum means that chunks are queuing in the network.
     fn adapt(&mut self, rtt: Duration) {
-        self.min_rtt = self.min_rtt.min(rtt);
-        if rtt > self.min_rtt * 3 / 2 + RTT_NOISE {
+        let min_rtt = self.min_rtt.map_or(rtt, |shortest| shortest.min(rtt));
+        self.min_rtt = Some(min_rtt);
+        let is_slow = rtt > min_rtt * 3 / 2 + RTT_NOISE;
+        if is_slow {
             self.fast_acks = 0;
-            if rtt > self.min_rtt * 2 + RTT_NOISE {
+            let is_very_slow = rtt > min_rtt * 2 + RTT_NOISE;
+            if is_very_slow {
                 self.size = (self.size - 1).max(1);
             }
             return;
@@ -126,21 +130,21 @@ impl Window {
     /// acknowledgment.
     pub fn on_timeout(&mut self) {
         self.size = 1;
-        self.next = self.acked.unwrap_or_default();
+        self.next_offset = self.acked.unwrap_or_default();
         self.in_flight.clear();
     }
 
     fn resume_at(&mut self, received_bytes: u64) {
         self.acked = Some(received_bytes);
-        self.next = received_bytes;
+        self.next_offset = received_bytes;
         self.in_flight.clear();
     }
 
     /// How long to wait for an acknowledgment.
     pub fn ack_timeout(&self) -> Duration {
         match self.min_rtt {
-            Duration::MAX => SNAPSHOT_MIN_ACK_TIMEOUT,
-            min_rtt => SNAPSHOT_MIN_ACK_TIMEOUT.max(min_rtt * 4),
+            None => SNAPSHOT_MIN_ACK_TIMEOUT,
+            Some(min_rtt) => SNAPSHOT_MIN_ACK_TIMEOUT.max(min_rtt * 4),
         }
     }
 }
@@ -149,9 +153,9 @@ impl Window {
 mod tests {
     use super::*;
 
-    /// Simulates a transfer over a link with the round-trip time `delay`, on which each chunk takes
-    /// `chunk_time` to send. Returns the total time, and the peak number of chunks in flight.
-    fn send(chunks: u64, delay: Duration, chunk_time: Duration) -> (Duration, usize) {
+    /// Simulates a transfer over a link on which each chunk takes `chunk_time` to send. Returns the
+    /// total time, and the peak number of chunks in flight.
+    fn simulate(chunks: u64, round_trip: Duration, chunk_time: Duration) -> (Duration, usize) {
         let start = Instant::now();
         let total = chunks * SNAPSHOT_CHUNK_BYTES as u64;
         let mut window = Window::new();
@@ -162,13 +166,14 @@ mod tests {
         loop {
             while let Some((offset, length)) = window.next_chunk(total) {
                 window.on_sent(length, now);
-                link_free_at = link_free_at.max(now)
-                    + if length > 0 {
-                        chunk_time
-                    } else {
-                        Duration::ZERO
-                    };
-                acks.push_back((link_free_at + delay, offset + length as u64));
+                // The link sends one chunk at a time. An empty chunk takes no time.
+                let send_time = if length > 0 {
+                    chunk_time
+                } else {
+                    Duration::ZERO
+                };
+                link_free_at = link_free_at.max(now) + send_time;
+                acks.push_back((link_free_at + round_trip, offset + length as u64));
             }
             peak = peak.max(acks.len());
             let (arrival, received_bytes) = acks.pop_front().expect("a chunk should be in flight");
@@ -183,12 +188,19 @@ mod tests {
     #[test]
     fn window_grows_on_high_latency_but_not_low_bandwidth() {
         let ms = Duration::from_millis;
+        let chunks = 100;
         // On a fast link with a long round trip, the window grows to its maximum.
-        let (took, peak) = send(100, ms(160), ms(1));
+        let round_trip = ms(160);
+        let chunk_time = ms(1);
+        let (took, peak) = simulate(chunks, round_trip, chunk_time);
         assert_eq!(peak, SNAPSHOT_MAX_CHUNKS_IN_FLIGHT);
-        assert!(took < ms(100 * 160 / 4), "{took:?}");
+        let time_with_one_in_flight = round_trip * chunks as u32;
+        assert!(took < time_with_one_in_flight / 4, "{took:?}");
+
         // On a slow link with a short round trip, it stays small.
-        let (_, peak) = send(100, ms(1), ms(130));
+        let round_trip = ms(1);
+        let chunk_time = ms(130);
+        let (_, peak) = simulate(chunks, round_trip, chunk_time);
         assert!(peak <= 2, "heartbeats wait behind {peak} chunks");
     }
 
@@ -227,12 +239,12 @@ mod tests {
         }
         window.on_timeout();
         assert_eq!(
-            window.next_chunk(total).map(|chunk| chunk.0),
+            window.next_chunk(total).map(|(offset, _)| offset),
             Some(2 * chunk)
         );
 
         // The peer discards what it had, so sending starts over.
         assert_eq!(window.on_ack(0, now), Progress::Back);
-        assert_eq!(window.next_chunk(total).map(|chunk| chunk.0), Some(0));
+        assert_eq!(window.next_chunk(total).map(|(offset, _)| offset), Some(0));
     }
 }

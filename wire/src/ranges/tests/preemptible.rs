@@ -33,10 +33,6 @@ fn move_replica(from: u64, to: u64) -> RangeChange {
     RangeChange::Move { name, from, to }
 }
 
-fn member(view: &mut RangesView, id: u64) -> &mut NodeState {
-    view.nodes.iter_mut().find(|node| node.id == id).unwrap()
-}
-
 /// The minimum cluster size (`--expect`) in most tests.
 const MIN_NODES: usize = 3;
 
@@ -59,7 +55,7 @@ fn settled_voters(view: &mut RangesView, min_nodes: usize) -> Vec<u64> {
 /// taken away without notice, so at most one of three voters may be such a node.
 #[test]
 fn dead_voter_is_demoted_only_after_a_preemptible_one() {
-    let voters_after = |leader: u64, dead: &[u64]| {
+    let voters_with_leader_and_dead = |leader: u64, dead: &[u64]| {
         let mut view = mixed_cluster(5);
         view.leader = Some(leader);
         for id in dead {
@@ -68,13 +64,13 @@ fn dead_voter_is_demoted_only_after_a_preemptible_one() {
         settled_voters(&mut view, MIN_NODES)
     };
     // Node 2 is dead. One preemptible node is demoted with it, but never the leader (node 1 or 5).
-    assert_eq!(voters_after(1, &[2]), [1, 3, 4]);
-    assert_eq!(voters_after(5, &[2]), [1, 3, 5]);
+    assert_eq!(voters_with_leader_and_dead(1, &[2]), [1, 3, 4]);
+    assert_eq!(voters_with_leader_and_dead(5, &[2]), [1, 3, 5]);
     // Dead preemptible nodes are demoted first.
-    assert_eq!(voters_after(1, &[2, 5]), [1, 3, 4]);
-    assert_eq!(voters_after(1, &[4, 5]), [1, 2, 3]);
+    assert_eq!(voters_with_leader_and_dead(1, &[2, 5]), [1, 3, 4]);
+    assert_eq!(voters_with_leader_and_dead(1, &[4, 5]), [1, 2, 3]);
     // With two permanent nodes dead, no demotion is safe.
-    assert_eq!(voters_after(4, &[2, 3]), [1, 2, 3, 4, 5]);
+    assert_eq!(voters_with_leader_and_dead(4, &[2, 3]), [1, 2, 3, 4, 5]);
 }
 
 #[test]
@@ -96,7 +92,7 @@ fn zone_name_does_not_make_a_node_preemptible() {
 }
 
 #[test]
-fn label_without_the_flag_keeps_its_released_form() {
+fn json_of_a_permanent_node_label_is_unchanged() {
     let json = r#"{"node":4,"zone":"a","draining":false,"leaving":false,"full":false}"#;
     let label: NodeLabel = serde_json::from_str(json).unwrap();
     assert!(!label.preemptible);
@@ -132,9 +128,10 @@ fn surplus_preemptible_nodes_stay_learners() {
     assert_eq!(settled_voters(&mut view, MIN_NODES), [1, 2, 3, 4, 5]);
 }
 
-/// Node 3 is down, and the machine of node 2 is wiped and rejoins as node 6. The leader cannot tell
-/// whether node 2 or node 3 is gone for good, so both stay voters. Node 6 replaces a preemptible
-/// voter instead, so that nodes 1, 3 and 6 will have a quorum without nodes 4 and 5.
+/// Nodes 1 to 5 are voters, and nodes 4 and 5 are preemptible. Node 3 is down, and the machine of
+/// node 2 is wiped and rejoins as node 6. The leader cannot tell whether node 2 or node 3 is gone
+/// for good, so both stay voters. Node 6 replaces a preemptible voter instead, so that nodes 1, 3
+/// and 6 will have a quorum without nodes 4 and 5.
 #[test]
 fn wiped_node_is_replaced_while_another_is_down() {
     for min_nodes in [3, 5] {
@@ -142,7 +139,7 @@ fn wiped_node_is_replaced_while_another_is_down() {
             let mut view = mixed_cluster(5);
             member(&mut view, 3).health = Health::Dead;
             member(&mut view, 2).health = wiped_health;
-            join(&mut view);
+            add_voter(&mut view);
             member(&mut view, 6).voter = false;
             assert_eq!(settled_voters(&mut view, min_nodes), [1, 2, 3, 4, 6]);
             member(&mut view, 2).health = Health::Dead;
@@ -166,7 +163,7 @@ fn wiped_node_is_replaced_while_another_is_down() {
 #[test]
 fn range_gets_at_most_one_preemptible_replica() {
     let mut view = mixed_cluster(5);
-    add(&mut view, "a", "b");
+    add_range(&mut view, "a", "b");
     for id in [2, 3] {
         member(&mut view, id).health = Health::Dead;
         run_placement(&mut view);
@@ -187,13 +184,13 @@ fn spreading_and_balancing_use_one_preemptible_node_per_range() {
         });
     }
     for (from, to) in [("a", "b"), ("b", "c"), ("c", "d"), ("d", "e")] {
-        add(&mut view, from, to);
+        add_range(&mut view, from, to);
     }
     for node in [4, 5] {
-        join(&mut view);
+        add_voter(&mut view);
         mark_preemptible(&mut view, node);
     }
-    add(&mut view, "e", "f");
+    add_range(&mut view, "e", "f");
     run_placement(&mut view);
     for range in &view.map.ranges {
         let preemptible = range.replicas.iter().filter(|replica| replica.node > 3);
@@ -201,10 +198,12 @@ fn spreading_and_balancing_use_one_preemptible_node_per_range() {
     }
 }
 
+/// The range starts on nodes 1 to 3, and node 2's replica moves to the preemptible node 4. The
+/// preemptible node 5 may then take over the replica of node 4, but not that of node 3.
 #[test]
 fn manual_move_to_a_second_preemptible_node_is_rejected() {
     let mut view = mixed_cluster(5);
-    add(&mut view, "a", "b");
+    add_range(&mut view, "a", "b");
     apply_request(&mut view, &move_replica(2, 4));
     run_placement(&mut view);
     assert_eq!(
@@ -219,7 +218,7 @@ fn manual_move_to_a_second_preemptible_node_is_rejected() {
 #[test]
 fn pinned_range_moves_off_a_second_preemptible_node() {
     let mut view = cluster(5);
-    add(&mut view, "a", "b");
+    add_range(&mut view, "a", "b");
     for (from, to) in [(2, 4), (3, 5)] {
         apply_request(&mut view, &move_replica(from, to));
         run_placement(&mut view);

@@ -10,7 +10,7 @@ const MERGE: &str = r#"{"do":"merge","name":"top","into":"r0"}"#;
 fn view_after(changes: &[&str]) -> RangesView {
     let mut view = cluster(5);
     view.leader = Some(1);
-    add(&mut view, "b", "x");
+    add_range(&mut view, "b", "x");
     for change in changes {
         if view.map.migration.is_some() {
             switch(&mut view);
@@ -44,7 +44,7 @@ fn advice_without_majority(view: &RangesView, name: &str) -> Option<String> {
     let range = range(view, name);
     let mut view = view.clone();
     for replica in &range.replicas[..2] {
-        view.nodes[replica.node as usize - 1].health = Health::Dead;
+        member(&mut view, replica.node).health = Health::Dead;
     }
     view.advice(&range)
 }
@@ -74,7 +74,8 @@ fn before_the_switch_the_keys_stay_with_the_source() {
     );
 
     let mut merge = view_after(&[SPLIT, MERGE]);
-    // In a merge, either range can be recovered, both before and after the migration is aborted.
+    // In a merge, either range can be recovered. The first pass ends by aborting the migration, so
+    // the second pass checks the same in the `Aborting` phase.
     for _phase in ["copying", "aborting"] {
         for name in ["r0", "top"] {
             assert_eq!(
@@ -108,16 +109,17 @@ fn after_the_switch_the_source_is_kept_until_the_target_works() {
             .ends_with("once top is available")
     );
     view.map = view.recover(&range(&view, "top")).unwrap();
-    // The new leader of `top` reports its store revision. An empty store is at revision 1.
-    for (revision, is_possible) in [(1, false), (99, true)] {
+    // `r0` can be recovered once the new leader of `top` reports a store that has keys. An empty
+    // store is at revision 1.
+    for (revision, may_recover_r0) in [(1, false), (99, true)] {
         view.reports = vec![LeaderReport {
             group: range(&view, "top").group,
             revision,
             ..LeaderReport::default()
         }];
         match phase_after_recovery(&view, "r0") {
-            Ok(phase) => assert!(is_possible && phase == MigrationPhase::Switched),
-            Err(err) => assert!(!is_possible && err.to_string().contains("range recover top")),
+            Ok(phase) => assert!(may_recover_r0 && phase == MigrationPhase::Switched),
+            Err(err) => assert!(!may_recover_r0 && err.to_string().contains("range recover top")),
         }
     }
 
@@ -142,8 +144,8 @@ fn map_tracks_fenced_and_missing_keys() {
     let changes = [SPLIT, lower_split, merge_back, MERGE];
     // `r0` starts as `b..x`, shrinks twice, and grows twice. After each change, it ends at `to`,
     // and rejects (fences) the keys from there to "x".
-    for (count, to) in (1..).zip(["m", "g", "m", "x"]) {
-        let mut view = view_after(&changes[..count]);
+    for (change_count, to) in [(1, "m"), (2, "g"), (3, "m"), (4, "x")] {
+        let mut view = view_after(&changes[..change_count]);
         switch(&mut view);
         record(&mut view, MigrationEvent::End);
         let recovered = view.recover(&range(&view, "r0")).unwrap();
