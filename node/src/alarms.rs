@@ -136,47 +136,63 @@ mod tests {
             keys: Keys::all(),
             previous: false,
         });
-        // Returns the rejections of the put and the delete. The flags are "above quota" and "memory
-        // full".
-        let check_both = |alarm: Option<Alarm>, is_above_quota, is_memory_full| {
-            let mut settings = Settings::default();
-            settings.alarms.extend(alarm.map(|alarm| (2, alarm)));
-            let space = SpaceStatus {
-                is_above_quota,
-                is_memory_full,
-            };
-            [&put, &delete].map(|write| check(&settings, space, write).err())
+        let has_space = SpaceStatus {
+            is_above_quota: false,
+            is_memory_full: false,
         };
-        let no_space = |must_raise| [Some(WriteRejection::NoSpace { must_raise }), None];
-        assert_eq!(check_both(None, false, false), [None, None]);
-        assert_eq!(check_both(None, true, false), no_space(true));
-        assert_eq!(check_both(None, false, true), no_space(false));
-        assert_eq!(
-            check_both(Some(Alarm::NoSpace), true, false),
-            no_space(false)
-        );
-        assert_eq!(
-            check_both(Some(Alarm::NoSpace), false, false),
-            no_space(false)
-        );
-        let corrupt = check_both(Some(Alarm::Corrupt), false, false);
-        assert_eq!(corrupt, [Some(WriteRejection::Corrupt); 2]);
+        let above_quota = SpaceStatus {
+            is_above_quota: true,
+            ..has_space
+        };
+        let memory_full = SpaceStatus {
+            is_memory_full: true,
+            ..has_space
+        };
+        let rejection = |write: &[u8], alarm: Option<Alarm>, space| {
+            let mut settings = Settings::default();
+            let member = 2;
+            settings.alarms.extend(alarm.map(|alarm| (member, alarm)));
+            check(&settings, space, write).err()
+        };
+        let no_space = Some(WriteRejection::NoSpace { must_raise: false });
+        let no_space_and_raise = Some(WriteRejection::NoSpace { must_raise: true });
+        for (alarm, space, put_rejection) in [
+            (None, has_space, None),
+            (None, above_quota, no_space_and_raise),
+            (None, memory_full, no_space),
+            (Some(Alarm::NoSpace), above_quota, no_space),
+            (Some(Alarm::NoSpace), has_space, no_space),
+        ] {
+            assert_eq!(rejection(&put, alarm, space), put_rejection);
+            assert_eq!(rejection(&delete, alarm, space), None);
+        }
+        for write in [&put, &delete] {
+            assert_eq!(
+                rejection(write, Some(Alarm::Corrupt), has_space),
+                Some(WriteRejection::Corrupt)
+            );
+        }
     }
 
     #[test]
     fn node_disarms_only_its_own_memory_alarm() {
-        // The arguments are (memory is full, alarm is raised). At first someone else has raised the
-        // alarm, so this node leaves it alone.
+        const MEMORY_FULL: bool = true;
+        const MEMORY_FREE: bool = false;
+        const RAISED: bool = true;
+        const NOT_RAISED: bool = false;
+        // Someone else has raised the alarm, so this node leaves it alone.
         let mut alarm = MemoryAlarm::default();
-        assert_eq!(alarm.next_action(true, true), None);
-        assert_eq!(alarm.next_action(false, true), None);
+        assert_eq!(alarm.next_action(MEMORY_FULL, RAISED), None);
+        assert_eq!(alarm.next_action(MEMORY_FREE, RAISED), None);
         // The memory fills up while no alarm is raised, so this node raises it.
-        assert_eq!(alarm.next_action(true, false), Some(AlarmChange::Raise));
+        let raise = Some(AlarmChange::Raise);
+        assert_eq!(alarm.next_action(MEMORY_FULL, NOT_RAISED), raise);
         // Memory is free again. The node disarms the alarm even before it sees the alarm raised,
         // and repeats that until it succeeds.
-        assert_eq!(alarm.next_action(false, false), Some(AlarmChange::Disarm));
-        assert_eq!(alarm.next_action(false, true), Some(AlarmChange::Disarm));
+        let disarm = Some(AlarmChange::Disarm);
+        assert_eq!(alarm.next_action(MEMORY_FREE, NOT_RAISED), disarm);
+        assert_eq!(alarm.next_action(MEMORY_FREE, RAISED), disarm);
         alarm.disarmed();
-        assert_eq!(alarm.next_action(false, true), None);
+        assert_eq!(alarm.next_action(MEMORY_FREE, RAISED), None);
     }
 }

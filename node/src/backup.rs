@@ -41,7 +41,7 @@ pub enum RoundStep {
     Round {
         /// The delay before the round.
         pause: Span,
-        /// Each leader first begins to hold writes back.
+        /// Whether this round starts a hold: each leader holds back new writes before it reads.
         pauses_writes: bool,
     },
     /// Two rounds agree. Resume writes, and read the current range map from `main`. The copies are
@@ -101,7 +101,7 @@ impl BackupRounds {
         self.last = revisions;
         // Another round is needed. Leaders hold back new writes, so that the revisions stop
         // changing.
-        let (pause, starts_hold) = match self.hold {
+        let (delay, starts_hold) = match self.hold {
             None => (Span(0), true),
             // The hold has expired although it had two rounds. Let clients write for twice its
             // maximum duration, and then start another hold.
@@ -121,21 +121,21 @@ impl BackupRounds {
         };
         if starts_hold {
             self.hold = Some(WriteHold {
-                started: now + pause,
+                started: now + delay,
                 has_second_round: false,
             });
         }
-        if now + pause >= self.deadline {
+        if now + delay >= self.deadline {
             return RoundStep::TimedOut;
         }
         RoundStep::Round {
-            pause,
+            pause: delay,
             pauses_writes: starts_hold,
         }
     }
 
-    /// Whether the groups that were read covered all keys, according to a map confirmed after the
-    /// rounds.
+    /// Whether the groups that were read covered all keys. `confirmed` is the range map after the
+    /// rounds. It must have the same ranges as the initial map, and no migration may have begun.
     #[must_use]
     pub fn is_valid_for(&self, confirmed: &RangeMap) -> bool {
         let [old, new] = [&self.map, confirmed].map(|map| map.ranges.iter().map(bounds));

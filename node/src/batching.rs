@@ -141,61 +141,76 @@ impl<W> Batcher<W> {
 mod tests {
     use super::*;
 
-    /// Returns a function of (new writes, round in flight, time in µs) that returns the number of
-    /// writes flushed.
-    fn batcher() -> impl FnMut(usize, bool, u64) -> usize {
+    const ROUND_IN_FLIGHT: bool = true;
+    const NO_ROUND: bool = false;
+
+    struct NewWrites(usize);
+
+    /// Returns a function that adds writes to a batcher at a time in µs, lets the batcher decide,
+    /// and returns the number of flushed writes.
+    fn batcher() -> impl FnMut(Time, NewWrites, bool) -> usize {
         let mut batcher = Batcher::new();
-        move |count, is_round_in_flight, micros| {
+        move |now, NewWrites(count), is_round_in_flight| {
             (0..count).for_each(|write| batcher.add(write));
-            batcher.decide(is_round_in_flight, Time(micros));
+            batcher.decide(is_round_in_flight, now);
             std::iter::from_fn(|| batcher.pop()).count()
         }
     }
 
     #[test]
     fn small_batch_waits_briefly_for_round_in_flight() {
-        let mut flush = batcher();
-        assert_eq!(flush(1, false, 0), 1);
-        assert_eq!([flush(2, true, 0), flush(0, false, 5)], [0, 2]);
-        assert_eq!(
-            [
-                flush(1, true, 10),
-                flush(1, true, 2_009),
-                flush(0, true, 2_010)
-            ],
-            [0, 0, 2]
-        );
-        assert_eq!(flush(FULL_BATCH, true, 3_000), FULL_BATCH);
+        let mut flushed = batcher();
+        assert_eq!(flushed(Time(0), NewWrites(1), NO_ROUND), 1);
+        // Two writes wait until the round ends.
+        assert_eq!(flushed(Time(0), NewWrites(2), ROUND_IN_FLIGHT), 0);
+        assert_eq!(flushed(Time(5), NewWrites(0), NO_ROUND), 2);
+        // If the round does not end, the first write waits for `MAX_DELAY` (2,000 µs).
+        assert_eq!(flushed(Time(10), NewWrites(1), ROUND_IN_FLIGHT), 0);
+        assert_eq!(flushed(Time(2_009), NewWrites(1), ROUND_IN_FLIGHT), 0);
+        assert_eq!(flushed(Time(2_010), NewWrites(0), ROUND_IN_FLIGHT), 2);
+        // A full batch does not wait.
+        let full = NewWrites(FULL_BATCH);
+        assert_eq!(flushed(Time(3_000), full, ROUND_IN_FLIGHT), FULL_BATCH);
     }
 
-    /// Two groups of eight clients write in alternating rounds, until the batcher waits for both.
-    /// `flush` takes (new writes, round in flight, time in µs), and returns the batch size.
+    /// Two groups of eight clients would write in alternating rounds, but the batcher merges them.
     #[test]
     fn alternating_client_groups_merge() {
-        let mut flush = batcher();
-        assert_eq!([flush(8, false, 0), flush(8, true, 300)], [8, 0]);
-        assert_eq!([flush(0, false, 500), flush(7, false, 800)], [0, 0]);
-        assert_eq!(flush(1, false, 900), 16);
-        assert_eq!([flush(0, false, 1_500), flush(16, false, 1_900)], [0, 16]);
+        let mut flushed = batcher();
+        assert_eq!(flushed(Time(0), NewWrites(8), NO_ROUND), 8);
+        assert_eq!(flushed(Time(300), NewWrites(8), ROUND_IN_FLIGHT), 0);
+        // The first group's round ends. The second group waits until all eight have written again.
+        assert_eq!(flushed(Time(500), NewWrites(0), NO_ROUND), 0);
+        assert_eq!(flushed(Time(800), NewWrites(7), NO_ROUND), 0);
+        assert_eq!(flushed(Time(900), NewWrites(1), NO_ROUND), 16);
+        // The groups stay together.
+        assert_eq!(flushed(Time(1_500), NewWrites(0), NO_ROUND), 0);
+        assert_eq!(flushed(Time(1_900), NewWrites(16), NO_ROUND), 16);
     }
 
-    /// Only four of eight clients write again, so the next three rounds do not wait.
     #[test]
     fn futile_wait_causes_backoff() {
-        let mut flush = batcher();
-        assert_eq!([flush(8, false, 0), flush(4, false, 500)], [8, 0]);
-        assert_eq!([flush(0, false, 1_499), flush(0, false, 1_500)], [0, 4]);
-        let next = [2_000, 2_500, 3_000, 3_500].map(|micros| flush(4, false, micros));
-        assert_eq!(next[..3], [4, 4, 4]);
-        assert_eq!(next[3], 0);
+        let mut flushed = batcher();
+        assert_eq!(flushed(Time(0), NewWrites(8), NO_ROUND), 8);
+        // The round took 500 µs. The batcher waits twice that long for more writes, but none come.
+        assert_eq!(flushed(Time(500), NewWrites(4), NO_ROUND), 0);
+        assert_eq!(flushed(Time(1_499), NewWrites(0), NO_ROUND), 0);
+        assert_eq!(flushed(Time(1_500), NewWrites(0), NO_ROUND), 4);
+        // The next three rounds start at once, and the fourth waits again.
+        for micros in [2_000, 2_500, 3_000] {
+            assert_eq!(flushed(Time(micros), NewWrites(4), NO_ROUND), 4);
+        }
+        assert_eq!(flushed(Time(3_500), NewWrites(4), NO_ROUND), 0);
     }
 
     /// A write that arrives at 100 µs is flushed 2 ms later, although the round in flight ends in
     /// between and starts another wait.
     #[test]
     fn max_delay_is_not_restarted() {
-        let mut flush = batcher();
-        assert_eq!([flush(8, false, 0), flush(1, true, 100)], [8, 0]);
-        assert_eq!([flush(0, false, 1_900), flush(0, false, 2_100)], [0, 1]);
+        let mut flushed = batcher();
+        assert_eq!(flushed(Time(0), NewWrites(8), NO_ROUND), 8);
+        assert_eq!(flushed(Time(100), NewWrites(1), ROUND_IN_FLIGHT), 0);
+        assert_eq!(flushed(Time(1_900), NewWrites(0), NO_ROUND), 0);
+        assert_eq!(flushed(Time(2_100), NewWrites(0), NO_ROUND), 1);
     }
 }

@@ -24,25 +24,30 @@ pub const COMPARISON_LEVEL: u8 = 8;
 
 /// A pending request for a replica's store at a log index. `R` delivers the reply.
 #[derive(Debug)]
-pub struct Capture<R>(Option<(u64, R)>);
+pub struct Capture<R> {
+    /// The requested log index, and the reply.
+    pending: Option<(u64, R)>,
+}
 
 impl<R> Default for Capture<R> {
     fn default() -> Self {
-        Capture(None)
+        Capture { pending: None }
     }
 }
 
 impl<R> Capture<R> {
     /// Replaces any earlier request.
     pub fn request(&mut self, index: u64, reply: R) {
-        self.0 = Some((index, reply));
+        self.pending = Some((index, reply));
     }
 
-    /// Returns the request if `store` is the one that it wants, and drops it if the store is newer.
+    /// Once the requested index is applied, ends the request and returns its reply handle. Returns
+    /// `None` instead if `store` has already executed a later command, and so is too new.
     ///
-    /// `applied` is the last applied log index. Call this before each command, and after each batch.
+    /// `applied` is the last applied log index, which unlike `store.applied()` also counts entries
+    /// without a command. Call this before each command, and after each batch.
     pub fn poll(&mut self, store: &Store, applied: u64) -> Option<R> {
-        let (index, reply) = self.0.take_if(|(index, _)| applied >= *index)?;
+        let (index, reply) = self.pending.take_if(|(index, _)| applied >= *index)?;
         (store.applied() <= index).then_some(reply)
     }
 }
@@ -70,7 +75,8 @@ pub struct Divergence {
 
 impl Divergence {
     /// Applies the result of a comparison. A replica is cleared only by agreeing with a majority of the
-    /// voters, or by leaving the group. `digests` has the members that responded.
+    /// voters, or by leaving the group. `digests` has the digest of each member that
+    /// responded, by member ID.
     ///
     /// The digest of a replica that is known to be wrong counts toward a majority only if all
     /// voters agree. That replica may have sent its snapshot to a second one, and the two would
@@ -89,6 +95,7 @@ impl Divergence {
         let total = voters().count();
         let is_majority =
             |digest: &u64| 2 * votes(&trusted, *digest) > total || votes(digests, *digest) == total;
+        let trusted_digests_differ = trusted.values().min() != trusted.values().max();
         // With a majority, every responding replica is classified again. Without one, differing
         // replicas are only marked as undecided.
         if let Some(majority) = digests.values().copied().find(is_majority) {
@@ -97,7 +104,7 @@ impl Divergence {
             }
             let differing = digests.iter().filter(|(_, digest)| **digest != majority);
             self.replicas.extend(differing.map(|(id, _)| *id));
-        } else if trusted.values().min() != trusted.values().max() {
+        } else if trusted_digests_differ {
             self.undecided.extend(trusted.into_keys());
         }
     }
@@ -192,14 +199,16 @@ mod tests {
     fn a_capture_gets_the_store_at_its_index_or_nothing() {
         let mut store = Store::new();
         let mut capture = Capture::default();
+        // The store at index 3 is requested. Only entry 1 is a command, so the store is still the
+        // same when index 4 is applied.
         capture.request(3, ());
         apply(&mut store, 1, Command::put("a", "1"));
         assert_eq!(capture.poll(&store, 2), None);
-        // Entries 2 to 4 hold no commands.
         assert_eq!(capture.poll(&store, 4), Some(()));
+        // The store at index 4 is requested, but command 5 is applied before the next poll.
         capture.request(4, ());
         apply(&mut store, 5, Command::put("a", "2"));
         assert_eq!(capture.poll(&store, 5), None);
-        assert!(capture.0.is_none());
+        assert!(capture.pending.is_none());
     }
 }

@@ -16,13 +16,15 @@
 //! - *Try again*: at once when a leader of a later term is known, and after [`RETRY_DELAY`] in any case,
 //!   since the same leader may accept the request now: a transfer of leadership was abandoned, or a
 //!   connection works again. [`RetryWindow`] says for how long.
-//! - A request that was forwarded is tried once, at this node, so that two nodes that take each other
-//!   for the leader cannot send it in circles.
+//! - A request that a peer has forwarded to this node gets one attempt, at the local replica. Two
+//!   nodes that each think the other is the leader would otherwise send it back and forth.
 //!
-//! **Reads that any replica serves** stay local. The core abandons one if it loses the leader or no
-//! quorum responds. It is retried immediately, because a quorum read needs no leader, and a node
-//! that missed a few heartbeats finds the same leader again. If the core knows no leader, the read
-//! waits for one.
+//! **Reads that any replica serves** stay at this node. There are two kinds: a ReadIndex read asks
+//! the leader for its commit index, and a quorum read asks a majority and needs no leader.
+//!
+//! - If the leader is lost during the read or no quorum responds, the read is retried at once. A
+//!   node that has only missed a few heartbeats finds the same leader again.
+//! - If the core rejects a ReadIndex read because it knows no leader, the read waits for a leader.
 
 mod outcome;
 mod pending;
@@ -52,13 +54,17 @@ pub const RETRY_DELAY: Span = Span::millis(200);
 
 /// How long a forwarded request queues at an overloaded leader before its sender has to resend it.
 pub const FORWARDED_QUEUE_WAIT: Span = Span::millis(1_000);
+
 /// The pause while a replica or peer catches up.
 const CATCH_UP_DELAY: Span = Span::millis(20);
 
-/// The term for a wait that no new leader ends early, because no term is higher.
+// `RetryStep::Wait { term, .. }` ends early once a leader is known whose term is higher than
+// `term`. The next two constants are special values of that field.
+
+/// No leader has a higher term, so the wait never ends early.
 const IGNORE_NEW_LEADERS: u64 = u64::MAX;
 
-/// The term for a wait that ends as soon as any leader is known.
+/// Every leader has a higher term, so the wait ends as soon as any leader is known.
 const UNTIL_ANY_LEADER: u64 = 0;
 
 /// How long to wait for an in-flight response from a deposed leader.
@@ -141,8 +147,9 @@ pub(crate) enum RetryStep<E> {
         /// Without a reply by then, the outcome is unknown.
         until: Time,
     },
-    /// Forward the request. The outcome is also unknown [`DEPOSED_LEADER_GRACE`] after a leader of a later term is
-    /// known: a frozen or disconnected leader would keep the client waiting for nothing.
+    /// Forward the request. Once a leader of a later term is known, wait only for
+    /// [`DEPOSED_LEADER_GRACE`], and then treat the outcome as unknown. The old leader may be
+    /// frozen or disconnected, and would keep the client waiting for nothing.
     Forward {
         /// The leader.
         node: u64,
@@ -169,7 +176,8 @@ pub enum RequestError<E> {
     Failed(E),
     /// No leader is known. The request had no effect.
     NoLeader,
-    /// A forwarded request reached a non-leader, and had no effect. Includes the leader, if known.
+    /// A peer has forwarded the request to this node, which does not lead. The request had no
+    /// effect. Includes the leader, if known.
     NotLeader(Option<u64>),
 }
 
@@ -184,8 +192,8 @@ pub(crate) struct Retry<E> {
     timeout_start: Time,
     /// Whether the last attempt was forwarded.
     was_forwarded: bool,
-    /// The latest term with a known leader.
-    term: u64,
+    /// The latest term with a known leader, or 0 if there was none.
+    last_leader_term: u64,
     /// Whether any leader was known since the request arrived.
     had_leader: bool,
     /// The error to report if no further attempt is made.
@@ -204,7 +212,7 @@ impl<E> Retry<E> {
             arrived: now,
             timeout_start: now,
             was_forwarded: false,
-            term: 0,
+            last_leader_term: 0,
             had_leader: false,
             final_error: None,
             may_be_executed: false,
@@ -213,7 +221,8 @@ impl<E> Retry<E> {
 
     /// The first step, or the step after a wait.
     pub fn next(&mut self, now: Time, leadership: Leadership) -> RetryStep<E> {
-        if self.final_error.is_some() && now >= self.retry_deadline(leadership) {
+        let is_retry = self.final_error.is_some();
+        if is_retry && now >= self.retry_deadline(leadership) {
             return self.give_up();
         }
         // A request that may wait through an election gets a full timeout for each attempt, until
@@ -221,7 +230,7 @@ impl<E> Retry<E> {
         if self.policy.retry_window != RetryWindow::Short && !self.may_be_executed {
             self.timeout_start = now;
         }
-        self.observe(leadership);
+        self.record_leader(leadership);
         let is_remote = leadership.leader.is_some() && leadership.leader != self.local_id;
         // Forward at once if another node is known to lead. Trying the local replica first would
         // only return the same leader as a hint, one loop iteration later.
@@ -324,9 +333,9 @@ impl<E> Retry<E> {
             }
             None => self.retry_later(now, leadership, RequestError::NoLeader),
             Some(node) => {
-                self.observe(leadership);
+                self.record_leader(leadership);
                 self.was_forwarded = true;
-                let term = self.term;
+                let term = self.last_leader_term;
                 let until = self.timeout_start + FORWARD_TIMEOUT;
                 RetryStep::Forward { node, term, until }
             }
@@ -349,7 +358,7 @@ impl<E> Retry<E> {
     fn pause(&mut self, now: Time, leadership: Leadership) -> RetryStep<E> {
         match self.policy.executor {
             Executor::LocalLeader => self.give_up(),
-            _ => self.wait(now, leadership, RETRY_DELAY, self.term),
+            _ => self.wait(now, leadership, RETRY_DELAY, self.last_leader_term),
         }
     }
 
@@ -403,9 +412,9 @@ impl<E> Retry<E> {
         }
     }
 
-    fn observe(&mut self, leadership: Leadership) {
+    fn record_leader(&mut self, leadership: Leadership) {
         if leadership.leader.is_some() {
-            self.term = self.term.max(leadership.term);
+            self.last_leader_term = self.last_leader_term.max(leadership.term);
             self.had_leader = true;
         }
     }

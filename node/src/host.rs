@@ -138,7 +138,9 @@ pub trait Host {
 
     /// Executes a command, or swaps in the clone that has executed it.
     fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> CommandResult {
-        store.apply_decoded(index, 0, entry)
+        // Raft's log entries have no timestamp.
+        let timestamp = 0;
+        store.apply_decoded(index, timestamp, entry)
     }
 
     /// Called after the store has executed a command.

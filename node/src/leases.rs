@@ -59,14 +59,14 @@ pub(crate) struct LeaseDeadlines {
 #[derive(Clone, Copy, Debug, Default)]
 struct LeaseClock {
     /// When this member last led or heard from a leader.
-    contact: Option<Time>,
-    /// The total time without a leader, in microseconds.
-    paused: u64,
+    last_contact: Option<Time>,
+    /// The total time without a leader.
+    paused_micros: u64,
 }
 
 impl LeaseClock {
     fn at(self, now: Time) -> u64 {
-        now.0.saturating_sub(self.paused)
+        now.0.saturating_sub(self.paused_micros)
     }
 }
 
@@ -124,17 +124,18 @@ impl LeaseDeadlines {
         contact: Option<Time>,
         election_timeout: Span,
     ) {
+        // In `self.leader`, term 0 stands for "not the leader".
         let term = leader_term.unwrap_or(0);
-        let is_still_leader = term > 0 && term == self.leader.term;
+        let is_still_leader = self.is_leader() && term == self.leader.term;
         // A gap in leader contact that exceeds the election timeout means that the group may have
         // had no leader. Clients could not renew then, so the gap does not count toward TTLs.
-        if let Some((before, now)) = self.clock.contact.zip(contact)
+        if let Some((before, now)) = self.clock.last_contact.zip(contact)
             && !is_still_leader
             && now.since(before) > election_timeout
         {
-            self.clock.paused += now.since(before).0;
+            self.clock.paused_micros += now.since(before).0;
         }
-        self.clock.contact = self.clock.contact.max(contact);
+        self.clock.last_contact = self.clock.last_contact.max(contact);
         if term == self.leader.term {
             return;
         }
@@ -149,11 +150,15 @@ impl LeaseDeadlines {
     /// Refills the expiry queue from `deadlines`. Only a leader has a queue.
     fn rebuild_expiry_queue(&mut self) {
         self.leader.expiry_queue.clear();
-        if self.leader.term > 0 {
+        if self.is_leader() {
             for (lease, deadline) in &self.deadlines {
                 self.leader.expiry_queue.insert((*deadline, *lease));
             }
         }
+    }
+
+    fn is_leader(&self) -> bool {
+        self.leader.term > 0
     }
 
     /// Whether this member leads `term` and has begun to apply that term's entries. Until then it
@@ -212,7 +217,7 @@ impl LeaseDeadlines {
             }
             // The store rejects the expiry of a lease that a key migration has meanwhile copied to
             // another group. None of the entry's leases was revoked, so queue them again.
-            CommandResult::Rejected(StoreError::Sealed) if self.leader.term > 0 => {
+            CommandResult::Rejected(StoreError::Sealed) if self.is_leader() => {
                 self.requeue(Request::revoked_leases(command));
             }
             _ => {}
@@ -351,7 +356,7 @@ impl LeaseDeadlines {
     pub fn pending_checkpoint(&self) -> Option<LeaseCheckpoint> {
         let leader = &self.leader;
         let is_first_of_term =
-            leader.term > 0 && !leader.has_proposed_checkpoint && !self.deadlines.is_empty();
+            self.is_leader() && !leader.has_proposed_checkpoint && !self.deadlines.is_empty();
         let unproposed = &leader.unproposed_renewals;
         let leases = &unproposed[..unproposed.len().min(MAX_LEASES_PER_CHECKPOINT)];
         (is_first_of_term || !leases.is_empty()).then(|| LeaseCheckpoint::Renewed(leases.to_vec()))
@@ -457,8 +462,8 @@ impl LeaseDeadlines {
         // A new lease is queued if this member leads. An existing lease is queued again only if it
         // is in the queue now, and not if its expiry is already proposed.
         let is_queued = match self.deadlines.insert(lease, deadline) {
-            Some(before) => self.leader.expiry_queue.remove(&(before, lease)),
-            None => self.leader.term > 0,
+            Some(old_deadline) => self.leader.expiry_queue.remove(&(old_deadline, lease)),
+            None => self.is_leader(),
         };
         if is_queued {
             self.leader.expiry_queue.insert((deadline, lease));

@@ -11,7 +11,7 @@
 //! | `node`      | the node: its groups, calls and placement tasks                    |
 //! | `replica`   | one member of one group: writes, reads, admin requests, snapshots  |
 //! | `placement` | which replicas a node has, and where they move                     |
-//! | `waiting`   | the callers that wait, by ticket                                   |
+//! | `waiting`   | the callers whose requests the core has yet to complete            |
 //! | `forward`   | request routing and retries                                        |
 //! | `batching`  | batching of writes into replication rounds                         |
 //! | `apply_budget` | the limit on store work per loop iteration                      |
@@ -21,13 +21,13 @@
 //! | `snapshot_schedule` | when a member takes a snapshot that is due                 |
 //! | `members`   | membership changes and their safety checks                         |
 //! | `watches`   | which watches a change concerns, and the store that each one reads |
-//! | `settings`  | replicated cluster settings, and the entries that they admit       |
+//! | `settings`  | the replicated cluster settings: users, alarms and the range map   |
 //! | `alarms`    | which writes the quota and the alarms forbid                       |
 //! | `access`    | users and roles, and what a caller may do                          |
 //! | `admission` | which nodes form a cluster, and which may take part in it          |
 //! | `backup`    | consistent backups across groups                                   |
 //! | `comparison` | which replicas of a group have different stores                   |
-//! | `unapplied` | the entries that a backup without a leader may have to include     |
+//! | `unapplied` | entries that may be committed, for a backup taken without a leader |
 
 #[cfg(not(feature = "mutants"))]
 pub mod access;

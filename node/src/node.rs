@@ -68,7 +68,7 @@ pub struct Node<C> {
     groups: Vec<Group>,
     calls: Calls<C>,
     /// Requests that wait to be routed again, for example until a key migration ends.
-    paused: rerouting::Paused<C>,
+    awaiting_reroute: rerouting::Paused<C>,
     locks: Locks<C>,
     placement: Placement,
     tasks: Tasks<C>,
@@ -78,13 +78,13 @@ pub struct Node<C> {
     /// Whether this node may take part in Raft, and which peers it accepts.
     admission: Admission,
     /// The core of `main` has been stopped because this node lost its data.
-    is_excluded: bool,
+    has_stopped_main: bool,
     peer_set: PeerSet,
     /// The revision of the settings whose range map was last passed to `placement`.
     settings_revision: u64,
     replica_steps: ReplicaSteps,
     /// There is work for [`advance`](Self::advance).
-    is_dirty: bool,
+    has_work: bool,
     view_has_changed: bool,
     /// Callers of [`Input::RefreshView`].
     view_waiters: Vec<C>,
@@ -116,17 +116,17 @@ impl<C: Caller> Node<C> {
             id: options.placement.id,
             groups: vec![Group::default()],
             calls: Calls::default(),
-            paused: VecDeque::new(),
+            awaiting_reroute: VecDeque::new(),
             locks: Locks::default(),
             tasks: Tasks::new(&options),
             member_changes: Vec::new(),
             confirmation: Confirmation::new(options.confirmation_ttl),
             peer_set: PeerSet::new(options.admission.is_removed()),
             admission: options.admission,
-            is_excluded: false,
+            has_stopped_main: false,
             settings_revision: 0,
             replica_steps: ReplicaSteps::Done,
-            is_dirty: false,
+            has_work: false,
             view_has_changed: false,
             view_waiters: Vec::new(),
             outputs: VecDeque::new(),
@@ -137,7 +137,7 @@ impl<C: Caller> Node<C> {
     /// Handles the completion of the last [`Output::Replica`].
     fn replica_step_done(&mut self) {
         self.replica_steps = ReplicaSteps::Due;
-        self.is_dirty = true;
+        self.has_work = true;
         self.propagate_confirmation();
     }
 
@@ -150,7 +150,7 @@ impl<C: Caller> Node<C> {
         }
         // Each step may create work for earlier ones.
         while self.deadline() <= now {
-            self.is_dirty = false;
+            self.has_work = false;
             self.next_replica_step(now);
             self.announce_leaders(now);
             self.advance_locks(now);
@@ -161,7 +161,7 @@ impl<C: Caller> Node<C> {
             self.advance_placement(now, env);
             // `now` is fixed in this loop, so a timer that is due again at once would keep it
             // running forever. Repeat only if a step has created new work.
-            if !self.is_dirty {
+            if !self.has_work {
                 break;
             }
         }
@@ -180,13 +180,16 @@ impl<C: Caller> Node<C> {
     /// When to call [`advance`](Self::advance) next. An idle cluster without ranges needs no timer.
     #[must_use]
     pub fn deadline(&self) -> Time {
-        if self.is_dirty {
+        if self.has_work {
             return Time(0);
         }
         let member_checks = self.member_changes.iter().map(PendingMemberChange::due);
         let due = self.calls.deadline().min(self.placement.deadline());
-        let paused = self.paused.front().map_or(Time::NEVER, |(due, _)| *due);
-        let due = due.min(paused).min(self.locks_deadline());
+        let reroute = self
+            .awaiting_reroute
+            .front()
+            .map_or(Time::NEVER, |(due, _)| *due);
+        let due = due.min(reroute).min(self.locks_deadline());
         member_checks.fold(due.min(self.confirmation.due()), Time::min)
     }
 
@@ -241,17 +244,21 @@ impl<C: Caller> Node<C> {
         let settings = self.settings();
         self.placement.set_map(&settings.ranges);
         // Requests that wait for a newer map become due immediately.
-        self.paused.iter_mut().for_each(|(due, _)| *due = Time(0));
+        self.awaiting_reroute
+            .iter_mut()
+            .for_each(|(due, _)| *due = Time(0));
+        // Once the cluster has a range map, this node keeps checking that its copy is current.
         if !settings.ranges.is_unused() {
             self.confirmation.begin();
         }
         if self.replica_steps == ReplicaSteps::Done {
             self.replica_steps = ReplicaSteps::Due;
         }
-        self.is_dirty = true;
+        self.has_work = true;
         self.view_has_changed = true;
     }
 
+    /// Asks the driver to create, start or destroy the next local replica, if the map requires it.
     fn next_replica_step(&mut self, now: Time) {
         if self.replica_steps != ReplicaSteps::Due {
             return;

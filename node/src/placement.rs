@@ -77,7 +77,7 @@ impl Placement {
     pub fn restore(&mut self, group: u32, replica: Replica) {
         let local = group_entry(&mut self.local_replicas, group);
         local.id = replica.id;
-        local.is_live = !replica.destroyed;
+        local.exists = !replica.destroyed;
     }
 
     /// When to call [`advance`](Self::advance) next. A cluster without ranges needs no timer.

@@ -83,7 +83,7 @@ pub struct Replica<C> {
     raft: Raft,
     store: Store,
     applied: Index,
-    /// The last index that the core has released for applying.
+    /// The last committed index that the core has released for applying.
     applicable: Index,
     /// The core identifies each request by a ticket. This is the number of the latest ticket.
     last_ticket: u64,
@@ -92,7 +92,7 @@ pub struct Replica<C> {
     /// Committed writes that the store has yet to apply, in the order of the log.
     committed: VecDeque<(Index, Ticket)>,
     /// Requests that complete once an index is applied, in ticket order.
-    due: Vec<(Ticket, Index)>,
+    awaiting_apply: Vec<(Ticket, Index)>,
     /// Lease renewals that cannot be acknowledged until another entry commits, as (caller, lease
     /// ID, permit).
     waiting_renewals: Vec<(C, i64, ReadPermit)>,
@@ -144,7 +144,7 @@ impl<C> Replica<C> {
             batcher: Batcher::new(),
             waiting: Waiting::new(),
             committed: VecDeque::new(),
-            due: Vec::new(),
+            awaiting_apply: Vec::new(),
             waiting_renewals: Vec::new(),
             replies: VecDeque::new(),
             pending_changes: PendingChanges::default(),
@@ -156,6 +156,7 @@ impl<C> Replica<C> {
             sent: applying::LastSent::default(),
             snapshots: snapshots::SnapshotState::default(),
             settings: None,
+            // A replica that needs a confirmed range map starts paused, and others never pause.
             confirmed_until: if options.needs_confirmed_map {
                 Time(0)
             } else {
@@ -178,7 +179,7 @@ impl<C> Replica<C> {
         match input {
             Input::Message(_) if self.is_paused(now) => {}
             Input::Message(message) => self.raft.receive(now, message),
-            Input::Deadline => self.expire(now),
+            Input::Deadline => self.fire_due_timers(now),
             Input::Fire(timer) => self.raft.fire(now, timer),
             Input::Link(peer, up) => self.raft.link(now, peer, up),
             Input::PeerStopped(peer) => self.raft.peer_stopped(now, peer),
@@ -200,7 +201,7 @@ impl<C> Replica<C> {
 
     /// Fires the core's due timers. A range's heartbeat fires a little early, so that all ranges on
     /// this node send their heartbeats together.
-    fn expire(&mut self, now: Time) {
+    fn fire_due_timers(&mut self, now: Time) {
         let is_heartbeat_due = now >= self.aligned_heartbeat();
         if is_heartbeat_due {
             self.raft.fire(now, Timer::Heartbeat);
@@ -244,12 +245,13 @@ impl<C> Replica<C> {
     fn begin(&mut self, now: Time, request: Request, caller: C, host: &mut impl Host) {
         match request {
             Request::Write(command) => self.write(now, command, caller, host),
+            // A read without a `path` is a stale read, which needs no confirmation.
             Request::Read { path, subject } => match path {
                 Some(path) => self.read(now, path, subject, caller, host),
                 None => self.read_stale(now, subject, caller),
             },
             Request::Admin(kind) => self.handle_admin(now, kind, caller, host),
-            Request::Guarded(guard, request) => match self.rejection(&guard, &request) {
+            Request::Guarded(guard, request) => match self.guard_rejection(&guard, &request) {
                 Some(reply) => self.reply(caller, reply),
                 None => self.begin(now, *request, caller, host),
             },
@@ -285,7 +287,7 @@ impl<C> Replica<C> {
                 ticket,
                 index,
                 until,
-            } => self.confirm(*ticket, *index, *until),
+            } => self.on_read_confirmed(*ticket, *index, *until),
             Output::ReadFailed { ticket, why } => {
                 self.finish(*ticket, Reply::Read(Err(ReadError::Rejected(*why))));
             }
@@ -314,15 +316,15 @@ impl<C> Replica<C> {
         self.tick_leases(now);
         self.retry_waiting_renewals(now);
         let last_ticket = self.last_ticket;
-        let mut due = std::mem::take(&mut self.due);
-        due.retain(|(ticket, index)| {
+        let mut awaiting = std::mem::take(&mut self.awaiting_apply);
+        awaiting.retain(|(ticket, index)| {
             let reached = *index <= self.applied;
             if reached && let Some((caller, state)) = self.waiting.remove(*ticket) {
                 self.serve_one(now, caller, state, host);
             }
             !reached
         });
-        self.due = due;
+        self.awaiting_apply = awaiting;
         self.checkpoint_renewals(now, host);
         self.resume_transfer(now, host);
         // A new ticket means that the core has accepted a request, such as a repeated read.
@@ -413,12 +415,14 @@ impl<C> Replica<C> {
 
     // Tickets.
 
+    /// The number (ticket) under which the next request is submitted to the core.
     fn next_ticket(&self) -> Ticket {
         Ticket(self.last_ticket + 1)
     }
 
-    /// Consumes the next ticket, which the core has just accepted.
-    fn accepted(&mut self, kind: Accepted, host: &mut impl Host) -> Ticket {
+    /// Call after the core has accepted a request with the next ticket. Consumes and returns that
+    /// ticket, and notifies the host.
+    fn on_accepted(&mut self, kind: Accepted, host: &mut impl Host) -> Ticket {
         let ticket = self.next_ticket();
         self.last_ticket = ticket.0;
         host.accepted(&self.raft, ticket, kind);
@@ -427,8 +431,10 @@ impl<C> Replica<C> {
 
     /// Schedules a request to complete once `index` is applied.
     fn complete_at(&mut self, ticket: Ticket, index: Index) {
-        let position = self.due.partition_point(|(other, _)| *other < ticket);
-        self.due.insert(position, (ticket, index));
+        let position = self
+            .awaiting_apply
+            .partition_point(|(other, _)| *other < ticket);
+        self.awaiting_apply.insert(position, (ticket, index));
     }
 
     fn finish(&mut self, ticket: Ticket, reply: Reply) {

@@ -14,11 +14,11 @@ use std::collections::VecDeque;
 const SAMPLES_PER_PERIOD: u64 = 60;
 
 /// A compaction for memory frees an extra 1/16 of the limit, so that not every write triggers one.
-const HEADROOM_DIVISOR: u64 = 16;
+const EXTRA_FREED_DIVISOR: u64 = 16;
 
 /// The history may always use 1/32 of the ceiling, up to [`MAX_KEPT_BYTES`], so that clients of a
 /// nearly full store can still list and then watch.
-const RESERVE_DIVISOR: u64 = 32;
+const MIN_HISTORY_DIVISOR: u64 = 32;
 
 /// How much history a group keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub struct Retention {
     /// The limit on [`Store::history_bytes`]. It takes precedence over `time`.
     pub bytes: u64,
     /// The size that keys and history must not reach together, such as a quota or the limit of a
-    /// snapshot. The history shrinks to fit, down to a small reserve.
+    /// snapshot. The history shrinks to fit, down to a small minimum.
     pub ceiling: u64,
 }
 
@@ -36,10 +36,10 @@ impl Retention {
     /// The history limit, given the size of the current keys. History gets only half of the free
     /// space, because writes continue until a compaction is applied, and a snapshot stores a
     /// deleted key twice.
-    fn history_limit(self, present_bytes: u64) -> u64 {
-        let free = self.ceiling.saturating_sub(present_bytes);
-        let reserve = MAX_KEPT_BYTES.min(self.ceiling / RESERVE_DIVISOR);
-        self.bytes.min((free / 2).max(reserve))
+    fn history_limit(self, key_bytes: u64) -> u64 {
+        let free = self.ceiling.saturating_sub(key_bytes);
+        let minimum = MAX_KEPT_BYTES.min(self.ceiling / MIN_HISTORY_DIVISOR);
+        self.bytes.min((free / 2).max(minimum))
     }
 }
 
@@ -87,9 +87,10 @@ impl Compactor {
         {
             self.expired_revision = revision_then;
         }
+        let sample_interval = Span(retention_time.0 / SAMPLES_PER_PERIOD);
         let is_due = match self.samples.back() {
-            Some((at, last)) => {
-                revision > *last && now.since(*at).0 > retention_time.0 / SAMPLES_PER_PERIOD
+            Some((at, sampled_revision)) => {
+                revision > *sampled_revision && now.since(*at) > sample_interval
             }
             None => revision > self.expired_revision,
         };
@@ -120,7 +121,8 @@ impl Compactor {
         let (max_revision, bytes_to_free, cause) = if self.expired_revision > oldest.max(1) {
             (self.expired_revision, u64::MAX, CompactionCause::Time)
         } else if history_bytes > history_limit {
-            let excess = history_bytes - history_limit + history_limit / HEADROOM_DIVISOR;
+            // Free a little extra, so that the next write does not cause another compaction.
+            let excess = history_bytes - history_limit + history_limit / EXTRA_FREED_DIVISOR;
             // A client recovers from a full quota by deleting keys and then compacting at the
             // newest revision. That request fails if the revision is already compacted, so stop one
             // revision earlier while memory allows.

@@ -94,8 +94,8 @@ impl Member {
         !self.name.is_empty()
     }
 
-    /// What the leader must do for this member. `is_connected` is `None` if it is not in the Raft
-    /// membership.
+    /// What the leader must do for this member. `is_connected` says whether the leader has a
+    /// connection to the member, and is `None` if the member is not in the Raft membership.
     #[must_use]
     pub fn pending_action(&self, is_connected: Option<bool>) -> Option<MemberAction> {
         match is_connected {
@@ -120,6 +120,7 @@ impl Settings {
     #[must_use]
     pub fn of(store: &Store) -> Settings {
         match store.settings() {
+            // Revision 0 means that no settings were ever written.
             None | Some((0, _)) => Settings::default(),
             Some((revision, json)) => Settings::read(*revision, json),
         }
@@ -178,7 +179,8 @@ impl Settings {
         let map = &self.ranges;
         match command {
             Command::SetSettings { value, .. } => {
-                let next = Settings::read(0, value).ranges;
+                let unused_revision = 0;
+                let next = Settings::read(unused_revision, value).ranges;
                 hides_keys(map, &next, store).then_some(Conflict::RangeOverKeys)
             }
             _ if map.ranges.is_empty() => None,

@@ -34,7 +34,7 @@ pub(crate) fn is_log_large_enough(log_bytes: u64, store_bytes: u64) -> bool {
 #[derive(Clone, Debug)]
 pub(crate) struct SnapshotSchedule {
     /// Snapshot at this index.
-    at: u64,
+    at_index: u64,
     /// Or after this long without a write.
     idle_delay: Span,
     /// The last applied index, and since when it has not changed.
@@ -44,14 +44,15 @@ pub(crate) struct SnapshotSchedule {
 impl SnapshotSchedule {
     /// Schedules a requested snapshot that must cover `at_least`.
     pub fn new(view: View, at_least: Index) -> SnapshotSchedule {
-        let covered = view.snapshot().map_or(0, |meta| meta.last.index.0);
+        let last_snapshot_index = view.snapshot().map_or(0, |meta| meta.last.index.0);
         let limit = view.config().limits.snapshot_entries;
-        let entries = (at_least.0 - covered).min(limit);
+        // The number of entries between two snapshots.
+        let entries = (at_least.0 - last_snapshot_index).min(limit);
         let members = view.membership().map(|membership| membership.members.all());
         let members = members.unwrap_or_default();
         let position = members.iter().position(|member| *member == view.id());
         // Each member waits for its own slice of the log, by its position in the membership.
-        let at = position
+        let at_index = position
             .filter(|_| members.len() > 1)
             .map_or(at_least.0, |position| {
                 staggered_index(at_least.0, entries, position as u64, members.len() as u64)
@@ -60,7 +61,7 @@ impl SnapshotSchedule {
         // snapshots too.
         let rank = position.unwrap_or_default() as u64;
         SnapshotSchedule {
-            at,
+            at_index,
             idle_delay: Span(IDLE_DELAY.0 * (rank + 1)),
             idle_since: None,
         }
@@ -68,14 +69,19 @@ impl SnapshotSchedule {
 
     /// Whether to take the snapshot now.
     pub fn is_due(&mut self, applied: Index, now: Time) -> bool {
+        // A newly applied entry restarts the idle time.
         self.idle_since.take_if(|(index, _)| *index != applied);
         let (_, since) = *self.idle_since.get_or_insert((applied, now));
-        applied.0 >= self.at || now.since(since) >= self.idle_delay
+        applied.0 >= self.at_index || now.since(since) >= self.idle_delay
     }
 }
 
-/// The start of this member's next slice at or after `due`, for a snapshot interval of `entries`.
-/// If its slice has only just begun, returns `due`.
+/// The log index at which the member at `position` takes a snapshot that is due at index `due`:
+/// the start of that member's next slice, or `due` itself if it is in the first quarter of one.
+/// `entries` is the snapshot interval.
+///
+/// For example, with 3 members and an interval of 100, a slice has 16 entries. The slices of the
+/// member at position 1 start at 16, 64, 112 and so on, so a snapshot due at 100 is taken at 112.
 fn staggered_index(due: u64, entries: u64, position: u64, members: u64) -> u64 {
     let max_slice = (entries / (2 * members)).max(1);
     // Rounding to a power of two makes members agree although their intervals differ slightly.
@@ -97,6 +103,7 @@ mod tests {
     #[test]
     fn the_log_grows_with_the_store_up_to_a_bound() {
         // Each case has a store size and the smallest log that justifies a snapshot, both in bytes.
+        // That is a quarter of what the store has above 64 MiB, but at most 1 GiB.
         for (store, log) in [
             (65 << 20, 1 << 18),
             (2_112 << 20, 512 << 20),

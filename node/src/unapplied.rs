@@ -69,15 +69,19 @@ impl Unapplied {
         if let Some(newer) = first_from_newer_version(&self.entries) {
             return Err(ApplyError::NewerVersion(newer));
         }
+        // As on a replica, `main` skips the entries that its settings do not admit. A range has no
+        // settings, and applies every entry.
         let mut settings = is_main.then(|| Settings::of(store));
+        let timestamp = 0;
         for entry in self.entries.drain(..) {
             if let EntryBody::Command(bytes) = &entry.body
                 && settings
                     .as_ref()
                     .is_none_or(|settings| settings.admit(bytes, store))
-                && let CommandResult::Compared { .. } = store.apply(entry.id.index.0, 0, bytes)
+                && let CommandResult::Compared { .. } =
+                    store.apply(entry.id.index.0, timestamp, bytes)
             {
-                // The entry may have replaced the settings, which decide what `main` admits next.
+                // `SetSettings` is among the commands with this result, so reload the settings.
                 settings = is_main.then(|| Settings::of(store));
             }
         }

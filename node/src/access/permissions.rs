@@ -57,6 +57,7 @@ impl Access {
     /// the same name.
     fn user_of(&self, name: &str, since: u64) -> Option<(&String, &User)> {
         let (name, user) = self.users.get_key_value(name)?;
+        // The user was added at `first_since`, and its password was last set at `user.since`.
         let lifetime = user.first_since.unwrap_or(user.since)..=user.since;
         lifetime.contains(&since).then_some((name, user))
     }
@@ -108,10 +109,22 @@ impl Access {
     }
 }
 
+/// The first key after the keys that a permission covers, or `None` if it is unbounded.
+fn exclusive_end(permission: &Permission) -> Option<Vec<u8>> {
+    // As in etcd, an empty end covers one key, and a single zero byte is unbounded.
+    match permission.end[..] {
+        [] => Some([&permission.key[..], &[0]].concat()),
+        [0] => None,
+        _ => Some(permission.end.clone()),
+    }
+}
+
 impl Permissions<'_> {
     /// Requires the `root` role.
     pub fn root(&self) -> CheckResult {
-        self.require(false, "the root role")
+        // No key permission grants this, so only an unrestricted caller passes.
+        let is_granted = false;
+        self.require(is_granted, "the root role")
     }
 
     /// Fails with the missing permission, unless it is granted or the caller is unrestricted.
@@ -158,12 +171,9 @@ impl Permissions<'_> {
                 break;
             }
             if [right, PermissionType::ReadWrite].contains(&permission.right) {
-                // As in etcd, an empty end covers one key, and a single zero byte is unbounded.
-                cursor = cursor.max(match permission.end[..] {
-                    [] => [&permission.key[..], &[0]].concat(),
-                    [0] => return None,
-                    _ => permission.end.clone(),
-                });
+                // An unbounded permission covers all remaining keys, so `?` returns that none is
+                // denied.
+                cursor = cursor.max(exclusive_end(permission)?);
             }
         }
         Some(cursor)
@@ -183,13 +193,9 @@ impl Permissions<'_> {
             .filter(|permission| permission.right != PermissionType::Write)
         {
             let first = Payload::from(permission.key.as_slice().max(&cursor));
-            let end = match permission.end[..] {
-                [] => [&permission.key[..], &[0]].concat(),
-                [0] => {
-                    parts.extend(Keys::From(first).overlap(keys));
-                    break;
-                }
-                _ => permission.end.clone(),
+            let Some(end) = exclusive_end(permission) else {
+                parts.extend(Keys::From(first).overlap(keys));
+                break;
             };
             parts.extend(Keys::Between(first, end[..].into()).overlap(keys));
             cursor = cursor.max(end);
@@ -271,8 +277,8 @@ impl Permissions<'_> {
 
     /// Checks the comparisons and both branches of a transaction.
     fn transaction(&self, transaction: &Transaction) -> CheckResult {
-        let right_for_write = |previous| {
-            if previous {
+        let right_for_write = |returns_previous_value| {
+            if returns_previous_value {
                 PermissionType::ReadWrite
             } else {
                 PermissionType::Write
@@ -321,6 +327,7 @@ mod tests {
         ]) {
             store.apply(index, 0, &Request::from(command).encode());
         }
+        // The migration has set the key aside, but Ada, who has no permissions, is still rejected.
         assert_eq!(store.keys_of_lease(lease).count(), 0);
         let ada = Permissions::Only("ada", Vec::new());
         assert!(ada.change_lease(lease, &store).is_err());

@@ -43,10 +43,10 @@ impl KnownSettings {
     /// Whether authentication is enabled in the applied settings, or in newer ones.
     #[must_use]
     pub fn may_require_auth(self) -> bool {
-        // `self.enabled` is the newest revision that is known to enable authentication. If a later
-        // revision is applied, that one has disabled it. `max(1)` excludes the case that it was
-        // never enabled, in which `self.enabled` is 0.
-        self.applied.max(1) <= self.enabled
+        // Both fields are settings revisions. `enabled` is the newest that is known to enable
+        // authentication, so an applied revision above it has disabled authentication again.
+        let was_ever_enabled = self.enabled > 0;
+        was_ever_enabled && self.applied <= self.enabled
     }
 
     /// Whether this node must read `main`, which stores the users, before it lets `caller` change
@@ -96,6 +96,7 @@ pub fn enabling_revision(entry: &[u8]) -> Option<u64> {
         && let Command::SetSettings { expect, value } = Request::decode(entry).ok()?.command
         && Settings::read(0, &value).access.enabled
     {
+        // The command replaces the settings of revision `expect`.
         return Some(expect.saturating_add(1));
     }
     None

@@ -83,11 +83,13 @@ impl LeaseTicket {
     }
 }
 
-/// The reservations that a leader has accepted in its term: the user, by (lease ID, attempt ID). A
-/// canceled reservation stays as `None`, so that a delayed duplicate of its request cannot restore
-/// it.
+/// The reservations that a leader has accepted in its term.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Reservations(BTreeMap<(i64, u64), Option<Caller>>);
+pub(super) struct Reservations {
+    /// The user of each reservation, by (lease ID, attempt ID). A canceled reservation stays as
+    /// `None`, so that a delayed duplicate of its request cannot restore it.
+    users: BTreeMap<(i64, u64), Option<Caller>>,
+}
 
 impl Reservations {
     /// Performs the ticket's step for one lease: reserves the lease, cancels the reservations of
@@ -104,7 +106,7 @@ impl Reservations {
             TicketStep::Reserve => self.reserve(ticket, lease),
             TicketStep::Check => self.cancel_others(ticket, lease),
             TicketStep::Attach { term } | TicketStep::Revoke { term } => {
-                let user = self.0.remove(&(lease, ticket.id)).flatten();
+                let user = self.users.remove(&(lease, ticket.id)).flatten();
                 let is_reserved = user.is_some() && term == leader_term;
                 return is_reserved || !ticket.needs_reservation(lease, store);
             }
@@ -113,15 +115,17 @@ impl Reservations {
     }
 
     fn reserve(&mut self, ticket: &LeaseTicket, lease: i64) {
-        if self.0.len() >= MAX_RESERVATIONS {
-            self.0.clear();
+        // Abandoned reservations pile up. Dropping all is safe, because it only causes retries.
+        if self.users.len() >= MAX_RESERVATIONS {
+            self.users.clear();
         }
-        let entry = self.0.entry((lease, ticket.id));
+        let entry = self.users.entry((lease, ticket.id));
         entry.or_insert_with(|| Some(ticket.user.clone()));
     }
 
+    /// Sets the reservations that other users have for `lease` to `None` (canceled).
     fn cancel_others(&mut self, ticket: &LeaseTicket, lease: i64) {
-        for (_, user) in self.0.range_mut((lease, 0)..=(lease, u64::MAX)) {
+        for (_, user) in self.users.range_mut((lease, 0)..=(lease, u64::MAX)) {
             user.take_if(|user| *user != ticket.user);
         }
     }

@@ -51,12 +51,15 @@ pub struct UnassignedNode {
     pub plan: Option<BootstrapPlan>,
 }
 
+/// Every plan lists its proposer first, which gives that node this ID.
+const PROPOSER_ID: u64 = 1;
+
 impl UnassignedNode {
-    /// Its plan, if it is the proposer, which every plan lists first.
+    /// This node's plan, if this node has proposed it.
     fn proposal(&self) -> Option<&BootstrapPlan> {
         self.plan
             .as_ref()
-            .filter(|plan| plan.id_of(self.token) == Some(1))
+            .filter(|plan| plan.id_of(self.token) == Some(PROPOSER_ID))
     }
 }
 
@@ -65,7 +68,7 @@ impl UnassignedNode {
 pub enum BootstrapStep {
     /// Do nothing, for this reason.
     Wait(String),
-    /// Propose these initial members.
+    /// Propose the nodes with these tokens as the initial members.
     Propose(Vec<u64>),
     /// Persist another node's plan.
     Accept(BootstrapPlan),
@@ -96,7 +99,7 @@ pub fn step(
     if let Some(plan) = local.plan.as_ref().filter(|_| local.proposal().is_none()) {
         return match others
             .iter()
-            .find(|other| plan.id_of(other.token) == Some(1))
+            .find(|other| plan.id_of(other.token) == Some(PROPOSER_ID))
         {
             Some(proposer) if proposer.plan != local.plan => BootstrapStep::DropPlan,
             Some(_) => wait(AGREED),

@@ -49,32 +49,36 @@ pub const MIN_PEER_LEVEL: u8 = 6;
 /// which formats a version can read: level N reads request formats up to N.
 #[derive(Clone, Debug)]
 pub struct Levels {
-    me: u64,
-    /// The level of this node.
-    local: u8,
+    local_id: u64,
+    local_level: u8,
     /// The last known level of each peer.
     peers: BTreeMap<u64, u8>,
     /// The minimum level for peers, because the log may contain entries of that level.
-    required: u8,
+    required_level: u8,
 }
 
 impl Levels {
-    /// Restores the levels of node `me`, of its `peers`, and of its log (`required`).
+    /// Restores the levels of this node, its peers and its log.
     #[must_use]
-    pub fn new(me: u64, local: u8, peers: BTreeMap<u64, u8>, required: u8) -> Levels {
+    pub fn new(
+        local_id: u64,
+        local_level: u8,
+        peers: BTreeMap<u64, u8>,
+        required_level: u8,
+    ) -> Levels {
         Levels {
-            me,
-            local,
+            local_id,
+            local_level,
             peers,
-            required: required.max(FIRST_LEVEL),
+            required_level: required_level.max(FIRST_LEVEL),
         }
     }
 
     /// The level of this node or the last known level of a peer, or `None` if it never connected.
     #[must_use]
     pub fn of(&self, node: u64) -> Option<u8> {
-        if node == self.me {
-            return Some(self.local);
+        if node == self.local_id {
+            return Some(self.local_level);
         }
         self.peers.get(&node).copied()
     }
@@ -103,10 +107,10 @@ impl Levels {
     /// The peer is too old.
     pub fn check(&self, node: u64) -> Result<(), HandshakeError> {
         match self.peers.get(&node) {
-            Some(&level) if level < self.required => Err(HandshakeError::TooOld {
+            Some(&level) if level < self.required_level => Err(HandshakeError::TooOld {
                 node,
                 level,
-                needed: self.required,
+                needed: self.required_level,
             }),
             _ => Ok(()),
         }
@@ -115,7 +119,7 @@ impl Levels {
     /// Records that the log has entries of this level. The driver persists this before it reports
     /// those entries as written.
     pub fn require(&mut self, level: u8) {
-        self.required = self.required.max(level);
+        self.required_level = self.required_level.max(level);
     }
 
     /// Raises the required level to what a snapshot of the store needs.
@@ -136,12 +140,12 @@ impl Levels {
     fn require_if_supported(&mut self, level: u8, members: &Members) -> bool {
         // If the log already requires this level, there is no need to wait for a member whose level
         // is unknown: that member is rejected if it turns out to be older.
-        let all = level <= self.required
+        let is_supported = level <= self.required_level
             || level <= self.oldest(members).map_or(FIRST_LEVEL, |(level, _)| level);
-        if all {
+        if is_supported {
             self.require(level);
         }
-        all
+        is_supported
     }
 
     /// Checks that all members can read a request, and returns the request to propose.
@@ -169,7 +173,7 @@ impl Levels {
                 || (format == LEASE_LOG_VERSION && Request::is_compaction(&request));
             // The local level is checked too: a leader that is removing itself is not a member.
             if format > store_format
-                && format <= self.local
+                && format <= self.local_level
                 && request_may_enable
                 && self.require_if_supported(format, members)
                 && let Some(upgraded) = Request::upgrade_format(&request, format)
@@ -181,7 +185,9 @@ impl Levels {
         if self.require_if_supported(level, members) {
             return Ok(request);
         }
-        Err(self.oldest(members).map_or(self.me, |(_, member)| member))
+        Err(self
+            .oldest(members)
+            .map_or(self.local_id, |(_, member)| member))
     }
 }
 
@@ -209,7 +215,12 @@ mod tests {
 
     /// Node 1 at feature level 6, with no known peers. Level N can read request formats up to N.
     fn levels() -> Levels {
-        Levels::new(1, 6, BTreeMap::new(), FIRST_LEVEL)
+        levels_at(6)
+    }
+
+    fn levels_at(local_level: u8) -> Levels {
+        let local_id = 1;
+        Levels::new(local_id, local_level, BTreeMap::new(), FIRST_LEVEL)
     }
 
     /// The format in which node 1 proposes a request, or the ID of a member that cannot read it.
@@ -238,6 +249,7 @@ mod tests {
             Err(PEER)
         );
         assert_eq!(levels.of(PEER), None, "never connected");
+        // Only the first report of a level changes the stored levels.
         assert!(levels.record_peer(PEER, 2) && !levels.record_peer(PEER, 2));
         assert_eq!(
             proposed_format(&mut levels, format_3_request(), &[1, PEER], STORE_FORMAT),
@@ -287,7 +299,7 @@ mod tests {
     /// format 7, and a key migration may enable 7 or 8, as far as the peer's level allows.
     #[test]
     fn migrations_and_compactions_use_newer_formats() {
-        let mut levels = Levels::new(1, 8, BTreeMap::new(), FIRST_LEVEL);
+        let mut levels = levels_at(8);
         let put = Command::put("x", "1");
         // `void` is a key migration step that has no effect.
         let migration = Command::void();

@@ -322,10 +322,14 @@ mod tests {
     fn full_table_evicts_lowest_unneeded_peer() {
         let max = MAX_KNOWN_PEERS as u64;
         let disk_ids = (1..=max).map(|id| (id, format!("{:016x}", 5))).collect();
-        let mut admission = Admission::new(disk_ids, Vec::new(), false);
+        let reporters = Vec::new();
+        let is_removed = false;
+        let mut admission = Admission::new(disk_ids, reporters, is_removed);
         let new = hello(max + 1, 7);
-        let all_needed = admission.check_peer(&hello(2, 0), &new, |_| true);
-        assert_eq!(all_needed, Err(HandshakeError::TooManyPeers));
+        let ours = hello(2, 0);
+        let all_are_needed = |_| true;
+        let result = admission.check_peer(&ours, &new, all_are_needed);
+        assert_eq!(result, Err(HandshakeError::TooManyPeers));
         assert_eq!(handshake(&mut admission, &new), Ok(()));
         assert!(
             admission
@@ -348,7 +352,9 @@ mod tests {
         );
         assert!(!admission.on_handshake_accepted(1) && !admission.is_open());
 
-        let restarted = Admission::new(PeerDiskIds::new(), admission.data_loss_reporters(), false);
+        let reporters = admission.data_loss_reporters();
+        let is_removed = false;
+        let restarted = Admission::new(PeerDiskIds::new(), reporters, is_removed);
         let mut restarted = started(restarted, &[], Log::Used);
         assert!(!restarted.on_handshake_accepted(1) && !restarted.is_open());
         assert!(

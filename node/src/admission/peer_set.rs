@@ -13,9 +13,11 @@ pub struct PeerSet {
     is_removed: bool,
     /// When a removed node closes its connections.
     leave_at: Option<Time>,
+    /// `update` has yet to compute the peers for the latest committed membership.
+    has_new_members: bool,
     /// Whether this node, as the leader, was notifying removed nodes when `update` last computed
-    /// the peers. `None` forces the next `update` to compute them again.
-    was_notifying_removed: Option<bool>,
+    /// the peers.
+    was_notifying_removed: bool,
 }
 
 impl PeerSet {
@@ -25,7 +27,8 @@ impl PeerSet {
         PeerSet {
             is_removed,
             leave_at: None,
-            was_notifying_removed: None,
+            has_new_members: true,
+            was_notifying_removed: false,
         }
     }
 
@@ -44,10 +47,7 @@ impl PeerSet {
                 membership,
                 committed,
             } => {
-                if *committed {
-                    // Make the next `update` compute the peers again.
-                    self.was_notifying_removed = None;
-                }
+                self.has_new_members |= *committed;
                 // If a removed node is a member again, a new leader has dropped the entry that
                 // removed it.
                 let is_removal_undone = self.is_removed && membership.members.contains(view.id());
@@ -71,15 +71,16 @@ impl PeerSet {
         }
         let is_notifying_removed = view.sends_removal_notices();
         let membership = view.membership()?;
-        // A committed membership resets `was_notifying_removed` to `None`. If it still has the same
-        // value, neither the members nor the removal notices have changed since the last update.
-        let is_unchanged = self.was_notifying_removed == Some(is_notifying_removed);
+        let is_unchanged =
+            !self.has_new_members && self.was_notifying_removed == is_notifying_removed;
         let is_uncommitted = membership.index() > view.commit();
         if is_unchanged || is_uncommitted || !membership.members.contains(view.id()) {
             return None;
         }
-        self.was_notifying_removed = Some(is_notifying_removed);
+        self.has_new_members = false;
+        self.was_notifying_removed = is_notifying_removed;
         let members = membership.members.all().into_iter();
+        // The core's peers include the removed nodes that it still notifies.
         let peers = view.peers().into_iter().map(|peer| peer.id);
         Some(members.chain(peers).map(|node| node.0).collect())
     }

@@ -44,9 +44,10 @@ impl UsedIds {
         }
         // Over the limit, the lowest remaining range grows down to cover the dropped ones.
         let excess = merged.len().saturating_sub(MAX_RANGES);
-        if let Some([first, _]) = merged.first().copied() {
+        if let Some([lowest_id, _]) = merged.first().copied() {
             merged.drain(..excess);
-            merged[0][0] = first;
+            let [first, _] = &mut merged[0];
+            *first = lowest_id;
         }
         let changed = merged != self.0;
         self.0 = merged;
@@ -59,7 +60,8 @@ impl UsedIds {
     pub(crate) fn next_free(mut self, known: impl Iterator<Item = u64>, last_reserved: u64) -> u64 {
         self.add(known.map(|id| [id, id]).chain([[0, last_reserved]]));
         // The first range now starts at 0, so the ID after its end is the lowest free one.
-        self.0[0][1].saturating_add(1)
+        let [_, last] = self.0[0];
+        last.saturating_add(1)
     }
 }
 
@@ -70,7 +72,9 @@ mod tests {
     #[test]
     fn ids_are_kept_as_ranges() {
         let mut used = UsedIds::default();
-        assert!(used.add([[3, 3], [1, 1], [7, 9]]) && !used.add([[8, 8], [5, 4]]));
+        assert!(used.add([[3, 3], [1, 1], [7, 9]]));
+        // 8 is already used, and the range from 5 to 4 is empty, so nothing changes.
+        assert!(!used.add([[8, 8], [5, 4]]));
         assert_eq!(used.0, [[1, 1], [3, 3], [7, 9]]);
         assert!(used.add([[2, 2]]) && used.add([[u64::MAX, u64::MAX]]));
         assert_eq!(used.0, [[1, 3], [7, 9], [u64::MAX, u64::MAX]]);
@@ -95,6 +99,7 @@ mod tests {
         assert!(used.add(ids.clone().map(|id| [id, id])));
         assert_eq!(used.0.len(), MAX_RANGES);
         assert!(ids.clone().all(|id| used.contains(id)));
+        // Only the lowest gaps were filled, so the highest gap and the IDs below `base` stay free.
         assert!(!used.contains(base + 3_997) && !used.contains(base - 1));
     }
 }

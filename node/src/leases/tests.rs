@@ -223,6 +223,7 @@ fn snapshot_resets_leader_deadlines() {
 fn an_import_rereads_the_lease_log() {
     let mut member = Member::new();
     member.elect(Term(2), at(0));
+    // The lease log gets its first record, about a lease that this group does not have.
     let end_of_lease_8 = Request::from(Command::SharedLeases {
         step: LeaseStep::Expire { seen: 0 },
         leases: vec![SharedLease { id: 8, mark: 1 }],

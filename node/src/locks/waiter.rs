@@ -117,6 +117,7 @@ impl Waiter {
     /// Starts a call. `owns_lease` means that the lease was granted only for this call.
     #[must_use]
     pub fn new(name: &[u8], lease: i64, value: &[u8], owns_lease: bool) -> Waiter {
+        // As in etcd, the key is `NAME/LEASE`, with the lease ID in signed hexadecimal.
         let sign = if lease < 0 { "-" } else { "" };
         let suffix = format!("/{sign}{:x}", lease.unsigned_abs());
         Waiter {

@@ -187,6 +187,10 @@ mod tests {
         }
     }
 
+    /// Only responses from this time on count.
+    const SINCE: u64 = 100;
+
+    /// IDs 1 to 4 are or were members.
     fn used() -> UsedIds {
         UsedIds(vec![[1, 4]])
     }
@@ -196,7 +200,7 @@ mod tests {
     #[test]
     fn change_needs_responsive_majority() {
         // Nodes 1 to 3 vote, and 4 and 5 are learners. Each pair is a peer and the time of its last
-        // response. Only responses from time 100 on count, so nodes 3 and 5 are unresponsive.
+        // response. Nodes 3 and 5 last responded before `SINCE`, so they are unresponsive.
         let view = leader(&[1, 2, 3], &[4, 5], &[(2, 101), (3, 50), (4, 102), (5, 50)]);
         let no_majority = |voters: &[u64]| {
             let voters = voters.to_vec();
@@ -225,19 +229,20 @@ mod tests {
             ),
         ] {
             assert_eq!(
-                check_change(&view, &change, &used(), 100),
+                check_change(&view, &change, &used(), SINCE),
                 expected,
                 "{change:?}"
             );
         }
-        let all = leader(&[1, 2, 3], &[], &[(2, 99), (3, 99)]);
+        // Both peers last responded just before `SINCE`.
+        let stale = leader(&[1, 2, 3], &[], &[(2, SINCE - 1), (3, SINCE - 1)]);
         let remove = MemberChange::Remove { id: 2 };
         assert!(
-            check_change(&all, &remove, &used(), 100).is_err(),
+            check_change(&stale, &remove, &used(), SINCE).is_err(),
             "the last responses are too old"
         );
-        assert_eq!(check_change(&all, &remove, &used(), 99), Ok(()));
-        // Without a majority, no change can commit.
+        assert_eq!(check_change(&stale, &remove, &used(), SINCE - 1), Ok(()));
+        // Voters 2 and 3 last responded at time 50. Without a majority, no change can commit.
         let no_quorum = leader(&[1, 2, 3], &[4], &[(2, 50), (3, 50), (4, 101)]);
         let url = "http://h:1".to_string();
         for change in [
@@ -245,7 +250,7 @@ mod tests {
             MemberChange::Promote { id: 4 },
             MemberChange::Remove { id: 4 },
         ] {
-            let result = check_change(&no_quorum, &change, &used(), 100);
+            let result = check_change(&no_quorum, &change, &used(), SINCE);
             let Err(MembershipError::NoMajority { unreachable, .. }) = result else {
                 panic!("{result:?}");
             };
@@ -270,15 +275,16 @@ mod tests {
             "{text}"
         );
         // While that change is pending, only changes that do nothing or cancel it are allowed.
+        let any_time = 0;
         let promote_voter = MemberChange::Promote { id: 2 };
         assert_eq!(
-            check_change(&view, &promote_voter, &used(), 0),
+            check_change(&view, &promote_voter, &used(), any_time),
             Ok(()),
             "nothing to do"
         );
-        let other = check_change(&view, &MemberChange::Remove { id: 2 }, &used(), 0);
+        let other = check_change(&view, &MemberChange::Remove { id: 2 }, &used(), any_time);
         assert_eq!(other, Err(MembershipError::Pending(text)));
-        let cancelled = check_change(&view, &MemberChange::Remove { id: 4 }, &used(), 0);
+        let cancelled = check_change(&view, &MemberChange::Remove { id: 4 }, &used(), any_time);
         assert_eq!(cancelled, Ok(()), "it waits for node 4");
     }
 }

@@ -21,7 +21,8 @@ impl<C: Caller> Node<C> {
         if let Input::Message(message) = &input
             && !self.admission.is_open()
         {
-            if self.admission.on_message_dropped(message.term) {
+            let is_first_sign_of_election = self.admission.on_message_dropped(message.term);
+            if is_first_sign_of_election {
                 self.outputs.push_back(Output::AdmissionChanged);
             }
             return;
@@ -37,10 +38,12 @@ impl<C: Caller> Node<C> {
 
     /// A peer has completed this node's handshake.
     pub(super) fn on_handshake_accepted(&mut self, node: u64) {
+        // A node that already accepts Raft messages waits for no handshake.
         if self.admission.is_open() {
             return;
         }
-        if self.admission.on_handshake_accepted(node) {
+        let has_joined = self.admission.on_handshake_accepted(node);
+        if has_joined {
             let message = "joined the cluster: the required initial members have connected";
             self.outputs.push_back(Output::Info(message.to_string()));
         }
@@ -49,10 +52,10 @@ impl<C: Caller> Node<C> {
 
     /// Handles a peer's report that it knows this node with a different disk.
     pub(super) fn on_data_loss_reported(&mut self, now: Time, peer: u64, peer_is_leader: bool) {
-        if self
+        let is_new_and_trusted = self
             .admission
-            .on_data_loss_reported(now, peer, peer_is_leader)
-        {
+            .on_data_loss_reported(now, peer, peer_is_leader);
+        if is_new_and_trusted {
             self.outputs
                 .extend([Output::AdmissionChanged, Output::DataLossDetected]);
             self.update_peers(now);
@@ -76,7 +79,8 @@ impl<C: Caller> Node<C> {
         if !self.admission.has_lost_data() {
             let nodes = self.peer_set.update(now, main.raft().view());
             self.outputs.extend(nodes.map(Output::Peers));
-        } else if !std::mem::replace(&mut self.is_excluded, true) {
+        } else if !self.has_stopped_main {
+            self.has_stopped_main = true;
             main.input(now, Input::DataLost);
             self.outputs.push_back(Output::Run(MAIN));
         }

@@ -91,13 +91,13 @@ impl<C: Caller> Node<C> {
             },
         };
         self.calls.ready.push_back((open, step_result));
-        self.is_dirty = true;
+        self.has_work = true;
         None
     }
 
     pub(super) fn begin_call(&mut self, call: Call, owner: CallOwner<C>) {
         self.calls.new.push_back((call, owner));
-        self.is_dirty = true;
+        self.has_work = true;
     }
 
     fn fail(&mut self, attempt: AttemptId, outcome: AttemptOutcome, failure: AttemptError) {
@@ -107,11 +107,12 @@ impl<C: Caller> Node<C> {
     fn end_step(&mut self, id: AttemptId, result: StepResult) {
         if let Some(open) = self.calls.remove(id) {
             self.calls.ready.push_back((open, result));
-            self.is_dirty = true;
+            self.has_work = true;
         }
     }
 
-    /// Fails an attempt whose local replica is not running. Another replica may be the leader.
+    /// Fails an attempt whose local replica is not running. That is final for a call that only the
+    /// local replica may execute. Other calls can be retried, because another replica may lead.
     pub(super) fn fail_unstarted(&mut self, attempt: AttemptId) {
         let open = self.calls.open.get(&attempt);
         let outcome = match open.map(|open| open.call.policy.executor) {
@@ -168,7 +169,7 @@ impl<C: Caller> Node<C> {
         }
         while let Some((_, id)) = self.calls.throttle.next().filter(|(due, _)| *due <= now) {
             let open = self.calls.remove(id).expect("a throttled call is open");
-            self.resume_call(now, open, StepResult::BackoffElapsed, env);
+            self.resume_call(now, open, StepResult::QueuingEnded, env);
         }
         while let Some((open, step_result)) = self.calls.ready.pop_front() {
             self.resume_call(now, open, step_result, env);
@@ -199,7 +200,7 @@ impl<C: Caller> Node<C> {
         let mut retry = Retry::new(now, local_id, call.policy);
         let step = retry.next(now, self.target_of(&call, env));
         let open = OpenCall {
-            attempted: now,
+            attempt_started: now,
             queue_until: now + call.queue_for,
             call,
             owner,
@@ -214,7 +215,7 @@ impl<C: Caller> Node<C> {
     fn time_out(&mut self, id: AttemptId) {
         let failure = match self.calls.open[&id].state {
             CallState::Waiting { .. } => return self.end_step(id, StepResult::WaitElapsed),
-            CallState::Backoff => return self.end_step(id, StepResult::BackoffElapsed),
+            CallState::Backoff => return self.end_step(id, StepResult::QueuingEnded),
             CallState::Throttled => {
                 let overloaded = Reply::Write(WriteOutcome::Rejected(Refusal::Overloaded));
                 return self.fail(
@@ -248,9 +249,9 @@ impl<C: Caller> Node<C> {
         let step = match result {
             StepResult::Succeeded(reply) => return self.end_call(now, open.owner, Ok(*reply), env),
             StepResult::WaitElapsed => open.retry.next(now, leadership),
-            StepResult::BackoffElapsed => {
+            StepResult::QueuingEnded => {
                 open.retry
-                    .after_queuing(now, leadership, now.since(open.attempted))
+                    .after_queuing(now, leadership, now.since(open.attempt_started))
             }
             StepResult::Failed(_, failure) if open.backs_off(now, &failure) => {
                 return self.calls.back_off(now, open);
@@ -321,7 +322,7 @@ impl<C: Caller> Node<C> {
         };
         let id = self.calls.next_id();
         open.state = state;
-        open.attempted = now;
+        open.attempt_started = now;
         open.deadline = until;
         if let CallState::Forwarded { node, .. } = state {
             self.outputs.push_back(open.forward(id, node));
@@ -330,7 +331,7 @@ impl<C: Caller> Node<C> {
         match state {
             CallState::Local => self.attempt_locally(now, id, env),
             // The next leader may have been elected during the previous attempt.
-            CallState::Waiting { term } if self.group(group).leader.is_after(term) => {
+            CallState::Waiting { term } if self.group(group).leadership.is_after(term) => {
                 self.end_step(id, StepResult::WaitElapsed)
             }
             _ => {}
@@ -421,7 +422,7 @@ impl<C: Caller> Node<C> {
     /// The node to send a call to: the leader, or for [`Executor::Any`], the best reachable
     /// replica.
     fn target_of(&mut self, call: &Call, env: &impl Environment) -> Leadership {
-        let mut leadership = self.group(call.group).leader;
+        let mut leadership = self.group(call.group).leadership;
         if call.policy.executor == Executor::Any {
             let is_reachable = |node| node == self.id || env.is_reachable(node);
             let range = self.view().map.group(call.group);

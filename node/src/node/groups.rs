@@ -39,8 +39,8 @@ pub(super) struct Group {
     /// The replica is the preferred leader of a new range, and should start an election.
     pub should_campaign: bool,
     pub phase: Phase,
-    /// The known leader, and whether it has yet to be announced to calls and the driver.
-    pub leader: Leadership,
+    pub leadership: Leadership,
+    /// `leadership` has yet to be announced to calls and the driver.
     has_new_leader: bool,
     /// The earliest time at which this group may ask `main` to expire shared leases again. It is
     /// `Time::NEVER` while such a request is in progress.
@@ -54,7 +54,7 @@ impl Default for Group {
             requests: VecDeque::new(),
             should_campaign: false,
             phase: Phase::Idle,
-            leader: Leadership::default(),
+            leadership: Leadership::default(),
             has_new_leader: false,
             next_expiry: Time(0),
         }
@@ -112,11 +112,13 @@ impl<C: Caller> Node<C> {
         let group = report.group;
         let term = report.term;
         let leader = Some(node);
-        if self.placement.on_leader_report(now, node, report) {
+        let is_latest_term = self.placement.on_leader_report(now, node, report);
+        if is_latest_term {
             self.set_leader(group, Leadership { term, leader });
         }
     }
 
+    /// The state of a group, which is created on first use.
     pub(super) fn group(&mut self, group: u32) -> &mut Group {
         while self.groups.len() <= group as usize {
             self.groups.push(Group::default());
@@ -168,9 +170,11 @@ impl<C: Caller> Node<C> {
 
     /// Gives placement fresh reports of the ranges that this node leads.
     pub(super) fn report_own_ranges(&mut self, now: Time) {
-        (1..self.groups.len() as u32).for_each(|group| self.report(now, group));
+        (MAIN + 1..self.groups.len() as u32).for_each(|group| self.report(now, group));
     }
 
+    /// Updates placement's report of a range if the local replica leads, and otherwise stops
+    /// sending that report.
     fn report(&mut self, now: Time, group: u32) {
         let Some(replica) = &self.groups[group as usize].replica else {
             return;
@@ -209,10 +213,12 @@ impl<C: Caller> Node<C> {
     /// leader's reports, which may be ahead of the local replica, so an older term is ignored.
     fn set_leader(&mut self, group: u32, leadership: Leadership) {
         let state = self.group(group);
-        if (group == MAIN || leadership.term >= state.leader.term) && leadership != state.leader {
-            state.leader = leadership;
+        if (group == MAIN || leadership.term >= state.leadership.term)
+            && leadership != state.leadership
+        {
+            state.leadership = leadership;
             state.has_new_leader = true;
-            self.is_dirty = true;
+            self.has_work = true;
             self.calls.has_new_leaders = true;
         }
     }
@@ -226,14 +232,14 @@ impl<C: Caller> Node<C> {
             if !std::mem::take(&mut self.group(group).has_new_leader) {
                 continue;
             }
-            let leader = self.group(group).leader;
-            self.outputs.push_back(Output::Leader(group, leader));
+            let leadership = self.group(group).leadership;
+            self.outputs.push_back(Output::Leader(group, leadership));
             if group != MAIN {
                 // Report immediately: other nodes are waiting for a leader to forward requests to.
                 self.report(now, group);
                 self.view_has_changed = true;
             }
-            self.wake_calls(now, group, leader);
+            self.wake_calls(now, group, leadership);
         }
     }
 }

@@ -78,7 +78,9 @@ impl<C: Caller> Node<C> {
     pub fn handle(&mut self, now: Time, input: Input<C>) {
         match input {
             Input::Call(call, caller) if call.policy.executor == Executor::Direct => {
-                self.start_call(now, call, CallOwner::Caller(caller), &())
+                // A direct call starts at once, and assumes a healthy cluster.
+                let healthy_cluster = &();
+                self.start_call(now, call, CallOwner::Caller(caller), healthy_cluster)
             }
             Input::Call(call, caller) => self.begin_call(call, CallOwner::Caller(caller)),
             Input::Reroute(rerouting, caller) => self.reroute(now, rerouting, caller),

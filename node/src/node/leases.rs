@@ -17,7 +17,7 @@ impl<C: Caller> Node<C> {
     /// `main` to end the leases whose deadline has passed.
     pub(super) fn advance_shared_leases(&mut self, now: Time, group: u32, host: &mut impl Host) {
         let main = self.group(MAIN);
-        let main_has_leader = main.leader.leader.is_some();
+        let main_has_leader = main.leadership.leader.is_some();
         let main_replica = main.replica.as_ref().filter(|_| main_has_leader);
         let outage_end =
             main_replica.and_then(|main| main.leases.availability.last_outage_end(now));
@@ -44,7 +44,8 @@ impl<C: Caller> Node<C> {
     /// otherwise be retried at the next leader of `main`, before clients had a chance to renew.
     fn cancel_expiry(&mut self, now: Time, group: u32) {
         let is_expiry = |owner: &CallOwner<C>| matches!(owner, CallOwner::Expiry(expiring) if *expiring == group);
-        if self.group(group).next_expiry == Time::NEVER && self.calls.cancel(is_expiry) {
+        let is_in_progress = self.group(group).next_expiry == Time::NEVER;
+        if is_in_progress && self.calls.cancel(is_expiry) {
             self.group(group).next_expiry = now;
         }
     }

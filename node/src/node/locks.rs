@@ -40,8 +40,7 @@ struct LockCall<C> {
 enum State {
     /// The driver is performing the waiter's step.
     Running(Waiter),
-    /// The call is queued behind another. It watches its own key and the key ahead of it, with the
-    /// watch IDs `2 * number` and `2 * number + 1`.
+    /// The call is queued behind another. It watches its own key and the key ahead of it.
     Sleeping(Waiter, Box<[Watch; 2]>),
     /// The call has ended without the lock, and `removal` is deleting its key. `group` has that
     /// key, and changes if the key migrates.
@@ -90,6 +89,7 @@ impl<C: Caller> Node<C> {
             state,
         };
         self.locks.calls.insert(number, Box::new(call));
+        // The first step follows no earlier step, so there is no result to report.
         self.next_lock_step(number, |_| {});
     }
 
@@ -163,10 +163,9 @@ impl<C: Caller> Node<C> {
             let store = replica.expect("stopping a replica wakes its calls").store();
             waiters.revision = store.revision();
             waiters.watchers.observe(store);
-            // Lock call `n` has the watch IDs `2n` and `2n + 1`, so halving a watch ID gives its
-            // call.
-            due.extend(waiters.watchers.take_due().into_iter().map(|id| id / 2));
+            due.extend(waiters.watchers.take_due().into_iter().map(call_of_watch));
         }
+        // Both watches of a call may be due.
         due.dedup();
         for number in due {
             // `sleep` reads the watches again, and wakes the call if one has a change.
@@ -174,9 +173,8 @@ impl<C: Caller> Node<C> {
                 self.sleep(number, watches);
             }
         }
-        self.locks
-            .waiters
-            .retain(|waiters| waiters.watchers.idle_count() > 0);
+        let has_sleeping_call = |waiters: &GroupWaiters| waiters.watchers.idle_count() > 0;
+        self.locks.waiters.retain(has_sleeping_call);
         while let Some((_, number)) = self.locks.retries.pop_front_if(|(due, _)| *due <= now) {
             self.clean_up(number);
         }
@@ -218,7 +216,7 @@ impl<C: Caller> Node<C> {
             WaiterStep::Expired => (LockStep::Expired, None),
         };
         self.outputs.push_back(Output::Lock(number, Box::new(step)));
-        self.is_dirty = true;
+        self.has_work = true;
         if let Some(watches) = watches {
             self.sleep(number, watches);
         }
@@ -259,13 +257,13 @@ impl<C: Caller> Node<C> {
                 watchers,
             });
         }
-        // Lock call `n` has watch ID `2n` for its own key, and `2n + 1` for the key ahead of it.
         for waiters in waiters_by_group
             .iter_mut()
             .filter(|waiters| waiters.group == group)
         {
-            waiters.watchers.wait(2 * number, &watches[0]);
-            waiters.watchers.wait(2 * number + 1, &watches[1]);
+            for (id, watch) in watch_ids(number).into_iter().zip(&watches) {
+                waiters.watchers.wait(id, watch);
+            }
         }
         let call = self.locks.calls.get_mut(&number).expect("the call exists");
         if let State::Running(waiter) = &call.state {
@@ -281,15 +279,15 @@ impl<C: Caller> Node<C> {
         };
         let mut watches = (**watches).clone();
         call.state = State::Running(waiter.clone());
-        // Lock call `n` has watch ID `2n` for its own key, and `2n + 1` for the key ahead of it.
         for waiters in self
             .locks
             .waiters
             .iter_mut()
             .filter(|waiters| waiters.group == call.group)
         {
-            waiters.watchers.resume(2 * number, &mut watches[0]);
-            waiters.watchers.resume(2 * number + 1, &mut watches[1]);
+            for (id, watch) in watch_ids(number).into_iter().zip(&mut watches) {
+                waiters.watchers.resume(id, watch);
+            }
         }
         Some(watches)
     }
@@ -346,8 +344,8 @@ impl<C: Caller> Node<C> {
             // but only if the conditional removal succeeded. Otherwise another call has written the
             // key, or the key is gone.
             (State::Removing { revocation, .. }, Some(applied)) => {
-                let Some(revocation) = revocation.take().filter(|_| revision_of(applied).is_some())
-                else {
+                let was_removed = revision_of(applied).is_some();
+                let Some(revocation) = revocation.take().filter(|_| was_removed) else {
                     return drop(self.locks.calls.remove(&number));
                 };
                 call.state = State::Revoking(revocation);
@@ -367,6 +365,16 @@ impl<C: Caller> Node<C> {
         }
         self.locks.retries.push_back((now + RETRY_DELAY, number));
     }
+}
+
+/// The IDs of a lock call's two watches: for its own key, and for the key ahead of it.
+fn watch_ids(number: u64) -> [u64; 2] {
+    [2 * number, 2 * number + 1]
+}
+
+/// The number of the lock call that owns a watch. This is the inverse of [`watch_ids`].
+fn call_of_watch(watch_id: u64) -> u64 {
+    watch_id / 2
 }
 
 /// Checks whether a watched key has changed. Returns `None` if it has not, and `Some(Some(change))`

@@ -58,6 +58,7 @@ impl<C> PendingMemberChange<C> {
     pub fn due(&self) -> Time {
         match (&self.state, &self.requester) {
             (State::Due(due), _) => *due,
+            // The outcome is reported at once.
             (State::Ended(_), _) => Time(0),
             // A placement task has no timeout of its own.
             (State::Submitted, ChangeRequester::Task(_)) => self.requested_at + REQUEST_TIMEOUT,
@@ -71,6 +72,7 @@ impl<C> PendingMemberChange<C> {
     /// How long after the request a failed safety check is repeated before the change is rejected.
     /// Returns `None` if the operator's `force` flag overrides the check.
     fn max_wait(&self, err: &MembershipError, leader: &NodeView) -> Option<Span> {
+        // The leader sets its CheckQuorum timer one period before the timer is due.
         let timer = leader.check_quorum.unwrap_or_default();
         let check_quorum_period = Span(timer.due.saturating_sub(timer.set));
         Some(match err {
@@ -103,6 +105,7 @@ impl<C: Caller> Node<C> {
         requester: ChangeRequester<C>,
     ) {
         self.member_changes.push(PendingMemberChange {
+            // Any unique number will do, so take one from the counter of task IDs.
             number: self.tasks.new_id().0,
             request,
             requester,
@@ -110,7 +113,7 @@ impl<C: Caller> Node<C> {
             responsive_since: now,
             state: State::Due(now),
         });
-        self.is_dirty = true;
+        self.has_work = true;
     }
 
     /// Handles the reply from the replica of `main`.
@@ -158,7 +161,7 @@ impl<C: Caller> Node<C> {
                 // A submitted change is due only when its timeout has passed without a reply.
                 State::Submitted => State::Ended(AdminOutcome::Rejected(Refusal::TimedOut)),
             };
-            self.is_dirty |= change.due() <= now;
+            self.has_work |= change.due() <= now;
             self.member_changes.push(change);
         }
     }
@@ -174,16 +177,13 @@ impl<C: Caller> Node<C> {
     ) -> State {
         let main = &self[MAIN];
         let requested = &change.request.change;
+        // The checks do not look at log entries, so the view lists none.
         let shown_entries = 0;
-        let leader = NodeView::of(main.raft(), main.store(), now.0, shown_entries);
-        if leader.role == Role::Leader
-            && let Err(err) = safety::check_change(
-                &leader,
-                requested,
-                &env.used_ids(),
-                change.responsive_since.0,
-            )
-            && let Some(timeout) = change.max_wait(&err, &leader)
+        let view = NodeView::of(main.raft(), main.store(), now.0, shown_entries);
+        if view.role == Role::Leader
+            && let Err(err) =
+                safety::check_change(&view, requested, &env.used_ids(), change.responsive_since.0)
+            && let Some(timeout) = change.max_wait(&err, &view)
         {
             return match now.since(change.requested_at) < timeout {
                 true => State::Due(now + RECHECK_DELAY),

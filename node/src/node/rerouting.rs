@@ -31,7 +31,8 @@ pub struct Rerouting {
 }
 
 impl Rerouting {
-    /// For a request that has just failed for the first time, with `remaining` until its deadline.
+    /// For a request that has just failed for the first time. `remaining` is the time until its
+    /// client's deadline, if the client has set one.
     #[must_use]
     pub fn new(now: Time, remaining: Option<Span>) -> Rerouting {
         let remaining =
@@ -116,14 +117,16 @@ impl<C: Caller> Node<C> {
     }
 
     fn pause(&mut self, until: Time, rerouted: Box<Rerouted<C>>) {
-        let at = self.paused.partition_point(|(due, _)| *due <= until);
-        self.paused.insert(at, (until, rerouted));
+        let at = self
+            .awaiting_reroute
+            .partition_point(|(due, _)| *due <= until);
+        self.awaiting_reroute.insert(at, (until, rerouted));
     }
 
     /// Returns the requests whose pause has elapsed to the driver: with their retry state if they
     /// may be routed again, and with `None` if they have run out of attempts or time.
     pub(super) fn resume_paused(&mut self, now: Time) {
-        while let Some((_, rerouted)) = self.paused.pop_front_if(|(due, _)| *due <= now) {
+        while let Some((_, rerouted)) = self.awaiting_reroute.pop_front_if(|(due, _)| *due <= now) {
             let can_retry = |rerouting: &Rerouting| {
                 rerouting.attempts < MAX_ATTEMPTS && now < rerouting.give_up_at
             };
@@ -138,15 +141,16 @@ impl<C: Caller> Node<C> {
 mod tests {
     use super::*;
 
+    /// A request is rerouted until one second before its deadline, but for at least 5 seconds
+    /// (`REQUEST_TIMEOUT`) and at most 120 (`MAX_WAIT`).
     #[test]
     fn a_longer_deadline_lets_a_request_wait_longer() {
-        let seconds = |remaining: Option<u64>| {
-            let remaining = remaining.map(|seconds| Span::millis(seconds * 1_000));
-            Rerouting::new(Time(0), remaining).give_up_at.0 / 1_000_000
-        };
-        assert_eq!(
-            [None, Some(2), Some(60), Some(3_600)].map(seconds),
-            [5, 5, 59, 120]
-        );
+        let seconds = |seconds: u64| Span::millis(seconds * 1_000);
+        for (deadline, give_up_after) in
+            [(None, 5), (Some(2), 5), (Some(60), 59), (Some(3_600), 120)]
+        {
+            let rerouting = Rerouting::new(Time(0), deadline.map(seconds));
+            assert_eq!(rerouting.give_up_at, Time(0) + seconds(give_up_after));
+        }
     }
 }

@@ -27,7 +27,7 @@ pub(super) struct TaskId(pub u64);
 pub(super) struct Tasks<C> {
     running: Vec<RunningTask<C>>,
     /// The caller of each placement job that an operator requested.
-    operators: Vec<(JobId, C)>,
+    operator_requests: Vec<(JobId, C)>,
     last_id: u64,
     chunk_bytes: u64,
     migrates_new_ranges: bool,
@@ -50,7 +50,9 @@ enum Purpose<C> {
 /// What a task waits for.
 #[derive(Clone)]
 enum TaskState {
-    Confirming,
+    /// A [`main_read_barrier`], after which the view is refreshed.
+    ReadBarrier,
+    /// The write of a key migration step.
     Writing,
     /// A membership change or leadership transfer.
     Administering,
@@ -65,7 +67,7 @@ struct Proposal {
     map: RangeMap,
     step: ProposalStep,
     /// No retry starts after this time.
-    until: Time,
+    retry_until: Time,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -83,7 +85,7 @@ impl<C> Tasks<C> {
     pub fn new(options: &NodeConfig) -> Tasks<C> {
         Tasks {
             running: Vec::new(),
-            operators: Vec::new(),
+            operator_requests: Vec::new(),
             last_id: 0,
             chunk_bytes: options.chunk_bytes,
             migrates_new_ranges: options.placement.migrates_new_ranges,
@@ -107,25 +109,25 @@ pub(super) fn main_read_barrier() -> Call {
 impl<C: Caller> Node<C> {
     /// Starts an operator's range change. Ends with [`Output::RangesChanged`].
     pub(super) fn change_ranges(&mut self, now: Time, change: RangeChange, caller: C) {
-        if self.tasks.operators.len() >= MAX_CHANGES {
+        if self.tasks.operator_requests.len() >= MAX_CHANGES {
             let rejected = Output::RangesChanged(caller, Err(ChangeError::Overloaded));
             return self.outputs.push_back(rejected);
         }
         let job = self.placement.request(now, change);
-        self.tasks.operators.push((job, caller));
-        self.is_dirty = true;
+        self.tasks.operator_requests.push((job, caller));
+        self.has_work = true;
     }
 
     /// Starts leaving the cluster. The caller gets a reply only on failure; on success the node is
     /// removed.
     pub(super) fn leave(&mut self, now: Time, caller: C) {
         let job = self.placement.leave(now);
-        self.tasks.operators.push((job, caller));
+        self.tasks.operator_requests.push((job, caller));
     }
 
     /// Proposes a range map, which must be the next generation.
     pub(super) fn propose_map(&mut self, now: Time, map: RangeMap, caller: C) {
-        let id = self.add_task(Purpose::Caller(caller), proposal(now, map));
+        let id = self.add_task(Purpose::Caller(caller), new_proposal(now, map));
         self.begin_call(main_read_barrier(), CallOwner::Task(id));
     }
 
@@ -143,7 +145,7 @@ impl<C: Caller> Node<C> {
     fn end_request(&mut self, job: JobId, outcome: Result<(), ChangeError>) {
         if let Some((_, caller)) = self
             .tasks
-            .operators
+            .operator_requests
             .extract_if(.., |(requested_job, _)| *requested_job == job)
             .next()
         {
@@ -185,13 +187,13 @@ impl<C: Caller> Node<C> {
                     chunk.map_or(TaskOutcome::Failed, TaskOutcome::Chunk),
                 );
             }
-            Task::Confirm => {
-                let id = self.add_task(purpose, TaskState::Confirming);
+            Task::ReadBarrier => {
+                let id = self.add_task(purpose, TaskState::ReadBarrier);
                 self.begin_call(main_read_barrier(), CallOwner::Task(id));
             }
             // The job has just read `main`, so the local settings are current.
             Task::Propose(map) => {
-                let id = self.add_task(purpose, proposal(now, map));
+                let id = self.add_task(purpose, new_proposal(now, map));
                 self.propose(now, id);
             }
             Task::Write(group, command) => {
@@ -258,10 +260,12 @@ impl<C: Caller> Node<C> {
     ) {
         let outcome = match (self.state(task), result) {
             (TaskState::Proposing(_), result) => return self.proposal_replied(now, task, result),
-            (TaskState::Confirming, Ok(_)) => Ok(done_if(self.refresh_view(now, env))),
-            (TaskState::Confirming, Err(err)) => Err(ChangeError::ReadFailed(err)),
+            (TaskState::ReadBarrier, Ok(_)) => Ok(done_if(self.refresh_view(now, env))),
+            (TaskState::ReadBarrier, Err(err)) => Err(ChangeError::ReadFailed(err)),
+            // The map is committed, so the task has succeeded even if this last read failed.
             (TaskState::CatchingUp, _) => Ok(TaskOutcome::Done),
             (TaskState::Writing, result) => Ok(migration_step_outcome(result)),
+            // This is a leadership transfer. A membership change ends in `end_change` instead.
             (TaskState::Administering, result) => Ok(done_if(matches!(
                 result,
                 Ok(Reply::Admin(AdminOutcome::Completed(transfer)))
@@ -292,7 +296,7 @@ impl<C: Caller> Node<C> {
                     TaskOutcome::Failed
                 });
                 self.placement.on_task_end(now, job, outcome);
-                self.is_dirty = true;
+                self.has_work = true;
             }
             Purpose::Caller(caller) => {
                 let outcome = outcome.and_then(|outcome| match outcome {
@@ -330,13 +334,13 @@ impl<C: Caller> Node<C> {
             .iter()
             .any(|range| current.group(range.group).is_none());
         if has_new_group && store.revision() > 1 && self.tasks.migrates_new_ranges {
-            return self.end_task(now, task, Ok(TaskOutcome::HasHistory));
+            return self.end_task(now, task, Ok(TaskOutcome::MainHasHistory));
         }
         if !next.follows(current) {
             return self.end_task(now, task, Ok(TaskOutcome::StaleMap));
         }
-        let needs_newer_format =
-            next.migration_count > 0 && store.request_version() < IMPORT_VERSION;
+        let has_migrations = next.migration_count > 0;
+        let needs_newer_format = has_migrations && store.request_version() < IMPORT_VERSION;
         let proposal = self.proposal(task);
         if needs_newer_format && proposal.step != ProposalStep::CheckingVersions {
             // An older member would misread a map with migrations. So first write a migration step
@@ -385,7 +389,7 @@ impl<C: Caller> Node<C> {
                 {
                     // The read below waits until this node has applied the new map.
                     *self.state(task) = TaskState::CatchingUp;
-                } else if now < proposal.until {
+                } else if now < proposal.retry_until {
                     // Another settings change came first. Read the new settings, and try again.
                     proposal.step = ProposalStep::Reading;
                 } else {
@@ -398,11 +402,11 @@ impl<C: Caller> Node<C> {
     }
 }
 
-fn proposal(now: Time, map: RangeMap) -> TaskState {
+fn new_proposal(now: Time, map: RangeMap) -> TaskState {
     TaskState::Proposing(Box::new(Proposal {
         map,
         step: ProposalStep::Reading,
-        until: now + REQUEST_TIMEOUT,
+        retry_until: now + REQUEST_TIMEOUT,
     }))
 }
 

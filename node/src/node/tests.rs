@@ -66,19 +66,22 @@ struct Cluster {
     /// Messages in flight, as (sender index, group, message).
     messages: Vec<(usize, u32, Message)>,
     results: Vec<Result<Reply, RequestError<Box<AttemptError>>>>,
+    /// The outcomes of range changes.
     changes: Vec<Result<(), ChangeError>>,
+    /// The steps of lock calls, each with the call's number.
     lock_steps: Vec<(u64, LockStep)>,
     rerouted: Vec<Option<Rerouting>>,
 }
 
 impl Cluster {
     fn new() -> Cluster {
-        let mut cluster = Cluster::boot(false);
+        let is_starting = false;
+        let mut cluster = Cluster::boot(is_starting);
         cluster.run_until(|cluster| {
             cluster
                 .nodes
                 .iter()
-                .all(|node| node.groups[MAIN as usize].leader.leader.is_some())
+                .all(|node| node.groups[MAIN as usize].leadership.leader.is_some())
         });
         cluster
     }
@@ -113,7 +116,8 @@ impl Cluster {
     }
 
     fn start(&mut self, node_index: usize, group: u32, id: u64, durable: Durable) {
-        let config = Config::demo(NodeId(id), ClusterId(u128::from(group) + 1), id);
+        let seed = id;
+        let config = Config::demo(NodeId(id), ClusterId(u128::from(group) + 1), seed);
         let options = crate::ReplicaOptions {
             node: node_index as u64 + 1,
             group,
@@ -131,7 +135,8 @@ impl Cluster {
 
     /// The index in `nodes` of the leader of `main`, as the first node knows it.
     fn leader(&self) -> usize {
-        self.nodes[0].groups[MAIN as usize].leader.leader.unwrap() as usize - 1
+        let leadership = self.nodes[0].groups[MAIN as usize].leadership;
+        leadership.leader.unwrap() as usize - 1
     }
 
     /// Steps the cluster until the condition holds. Fails after 20 simulated seconds.
@@ -328,6 +333,7 @@ fn write_succeeds_at_any_node_and_leaves_no_timer() {
     let mut cluster = Cluster::new();
     for node_index in 0..3 {
         cluster.start_put(node_index, MAIN, "a");
+        // The empty store is at revision 1, so the first put gets revision 2.
         assert!(
             matches!(cluster.next_result(), Ok(CommandResult::Put { revision, .. }) if revision == node_index as u64 + 2)
         );
@@ -402,13 +408,16 @@ fn keys_migrate_to_new_range_and_back() {
         cluster.start_put(node_index, 1, "b3");
         cluster.next_result().unwrap();
     }
-    let keys = |cluster: &Cluster, group| {
+    let key_counts = |cluster: &Cluster, group| {
         Vec::from_iter(cluster.nodes.iter().map(|node| node[group].store().keys()))
     };
-    cluster.run_until(|cluster| keys(cluster, MAIN) == [1; 3] && keys(cluster, 1) == [3; 3]);
+    // On all three nodes, `main` has only `z`, and the range has `b1` to `b3`.
+    cluster.run_until(|cluster| {
+        key_counts(cluster, MAIN) == [1; 3] && key_counts(cluster, 1) == [3; 3]
+    });
 
     cluster.change_ranges(follower, RangeChange::Remove { name });
-    cluster.run_until(|cluster| keys(cluster, MAIN) == [4; 3]);
+    cluster.run_until(|cluster| key_counts(cluster, MAIN) == [4; 3]);
     cluster.run_until(|cluster| {
         cluster
             .nodes

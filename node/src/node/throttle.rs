@@ -61,10 +61,10 @@ fn classify(call: &Call) -> Option<((u32, Class), usize)> {
 impl Throttle {
     /// Whether a new local attempt has to queue.
     pub fn delays(&self, now: Time, call: &Call) -> bool {
-        classify(call).is_some_and(|(key, weight)| {
+        classify(call).is_some_and(|((group, class), weight)| {
             let is_busy =
-                |queue: &Queue| !queue.waiting.is_empty() || !queue.has_capacity(key.1, weight);
-            now < self.paused_until || self.queues.get(&key).is_some_and(is_busy)
+                |queue: &Queue| !queue.waiting.is_empty() || !queue.has_capacity(class, weight);
+            now < self.paused_until || self.queues.get(&(group, class)).is_some_and(is_busy)
         })
     }
 
@@ -90,7 +90,8 @@ impl Throttle {
         if let Some((key, weight)) = classify(call)
             && let Some(queue) = self.queues.get_mut(&key)
         {
-            if queue.waiting.remove(&id).is_none() {
+            let was_proposed = queue.waiting.remove(&id).is_none();
+            if was_proposed {
                 queue.in_flight -= weight;
             }
             if queue.in_flight == 0 && queue.waiting.is_empty() {

@@ -103,7 +103,7 @@ pub enum Task {
     RefreshView,
     /// Wait until this node has applied everything that `main` has committed, then refresh the
     /// view.
-    Confirm,
+    ReadBarrier,
     /// Write this range map, if it is the next generation.
     Propose(RangeMap),
     /// Change the members of `main`.
@@ -133,8 +133,9 @@ pub enum TaskOutcome {
     StaleMap,
     /// The proposed map has a new range where `main` has keys.
     KeysExist,
-    /// The proposed map has a new range, whose revisions would be lower than those of `main`.
-    HasHistory,
+    /// The proposed map has a new range, which would start at revision 1, although `main` is
+    /// already past that revision.
+    MainHasHistory,
     /// The task failed, or its outcome is unknown. The node has the error.
     Failed,
     /// The store's result.

@@ -65,7 +65,7 @@ pub(super) enum DecisionStage {
 impl Placement {
     /// Starts a job for an operator's request. It ends with [`PlacementOutput::Reply`].
     pub fn request(&mut self, now: Time, change: RangeChange) -> JobId {
-        self.start_job(now, JobKind::Request(change), Task::Confirm)
+        self.start_job(now, JobKind::Request(change), Task::ReadBarrier)
     }
 
     /// Whether no change is in progress on this node.
@@ -91,13 +91,13 @@ impl Placement {
                 NextAction::Task(task) => self.run_task(job, task),
                 NextAction::RecordInMap(progress) => {
                     let kind = JobKind::RecordProgress(attempt.id_and_phase(), progress);
-                    self.start_job(now, kind, Task::Confirm);
+                    self.start_job(now, kind, Task::ReadBarrier);
                 }
                 NextAction::Nothing => {}
             };
         }
         // A job has a `proposal_reason` if the finished task wrote the range map, which completes
-        // the job. Otherwise the task refreshed or confirmed the view, and the job can now decide.
+        // the job. Otherwise the task brought the view up to date, and the job can now decide.
         let outcome = match (result, job.proposal_reason.take()) {
             (TaskOutcome::Done, Some(reason)) => Ok(Some(reason)),
             // A newer map arrived after the members were read. A node that joined in between would
@@ -109,19 +109,19 @@ impl Placement {
             (TaskOutcome::Done, None) => return self.continue_job(now, job),
             // A concurrent change replaced the map first, so start over with the newer map.
             (TaskOutcome::StaleMap, _) if now < job.retry_until => {
-                return self.run_task(job, Task::Confirm);
+                return self.run_task(job, Task::ReadBarrier);
             }
             (TaskOutcome::StaleMap, _) => Err(PlacementError::StaleMap),
             // `main` has been written to, so a new range must not start at revision 1. Create it
             // through a key migration instead, which continues above the revision of `main`.
-            (TaskOutcome::HasHistory, _) if matches!(job.kind, JobKind::AddRange { .. }) => {
+            (TaskOutcome::MainHasHistory, _) if matches!(job.kind, JobKind::AddRange { .. }) => {
                 job.kind = JobKind::AddRange { migrates: true };
-                return self.run_task(job, Task::Confirm);
+                return self.run_task(job, Task::ReadBarrier);
             }
             (TaskOutcome::KeysExist, _) => Err(PlacementError::Impossible(KEYS_EXIST.to_string())),
             (
                 TaskOutcome::Failed
-                | TaskOutcome::HasHistory
+                | TaskOutcome::MainHasHistory
                 | TaskOutcome::Applied(_)
                 | TaskOutcome::Chunk(_),
                 _,
@@ -211,7 +211,7 @@ impl Placement {
         self.request_leave(now);
         self.drive_migration(now);
         if self.relabel().is_some() && !self.has_job(|kind| matches!(kind, JobKind::Label)) {
-            self.start_job(now, JobKind::Label, Task::Confirm);
+            self.start_job(now, JobKind::Label, Task::ReadBarrier);
         }
         // Only the leader of `main` makes placement decisions, and only one at a time.
         if self.view.leader != Some(self.options.id) || self.is_deciding() {
@@ -219,14 +219,23 @@ impl Placement {
         }
         if self.decide(now).is_some() {
             // This view may be stale, so the job reads `main` and then decides again.
-            self.start_job(now, JobKind::Decide(DecisionStage::Start), Task::Confirm);
+            self.start_job(
+                now,
+                JobKind::Decide(DecisionStage::Start),
+                Task::ReadBarrier,
+            );
         }
         self.add_range(now);
     }
 
+    /// Starts a job for the next range from `--ranges`, if one is left and no keys are migrating.
     fn add_range(&mut self, now: Time) {
         if !self.options.ranges.is_empty() && self.view.map.migration.is_none() {
-            self.start_job(now, JobKind::AddRange { migrates: false }, Task::Confirm);
+            self.start_job(
+                now,
+                JobKind::AddRange { migrates: false },
+                Task::ReadBarrier,
+            );
         }
     }
 
@@ -250,6 +259,7 @@ impl Placement {
             JobKind::RecordProgress(_, progress) => {
                 Ok(self.view.map.migration_decision(progress.clone()))
             }
+            // `true` is `migrates`: unlike `AddRange`, this does not first try without a migration.
             JobKind::Request(change) => self.plan(change, true),
             // No range can be added during a key migration. A later round tries again.
             JobKind::AddRange { .. } if self.view.map.migration.is_some() => return,
@@ -300,7 +310,7 @@ impl Placement {
         } else {
             DecisionStage::RangesOnly
         };
-        self.start_job(now, JobKind::Decide(next), Task::Confirm);
+        self.start_job(now, JobKind::Decide(next), Task::ReadBarrier);
     }
 
     /// Ends a job, and reports its outcome to the operator or the server's log. `Ok(Some(reason))`

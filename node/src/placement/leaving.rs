@@ -39,21 +39,19 @@ impl Placement {
     /// Call after refreshing the view. If this node wants to leave, starts a job that marks it as
     /// `leaving` in the range map, unless it is marked already.
     pub(super) fn request_leave(&mut self, now: Time) {
-        let Some(leaving) = self
-            .leaving
-            .as_mut()
-            .filter(|leaving| leaving.job.is_some())
-        else {
+        let has_not_given_up = |leaving: &&mut Leaving| leaving.job.is_some();
+        let Some(leaving) = self.leaving.as_mut().filter(has_not_given_up) else {
             return;
         };
         let map = &self.view.map;
-        // Restart the two timeouts that `check_leave_timeouts` enforces. Any change of the range
-        // map counts as progress, and leaving is not blocked while `main` has a leader and any node
-        // is marked as leaving.
+        // `check_leave_timeouts` gives up if leaving makes no progress, or is blocked, for too
+        // long. Any change of the range map counts as progress.
         let previous_generation = std::mem::replace(&mut leaving.generation, map.generation);
         if previous_generation != map.generation {
             leaving.last_progress = now;
         }
+        // While `main` has a leader and some node (this one or another) is marked as leaving, the
+        // cluster can move replicas away from that node, so leaving does not count as blocked.
         if self.view.leader.is_some() && map.labels.iter().any(|label| label.leaving) {
             leaving.last_unblocked = now;
         }
@@ -65,7 +63,7 @@ impl Placement {
         if self.view.nodes.len() <= self.min_nodes() {
             self.give_up_leaving("too few nodes would remain");
         } else if !self.has_job(|kind| matches!(kind, JobKind::Leave)) {
-            self.start_job(now, JobKind::Leave, Task::Confirm);
+            self.start_job(now, JobKind::Leave, Task::ReadBarrier);
         }
     }
 

@@ -37,7 +37,7 @@ pub(super) struct MigrationAttempt {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum MigrationStage {
     /// Reading `main`, to be sure that the range map is current.
-    Confirming,
+    Starting,
     /// The target prepares to receive the keys.
     Receiving,
     /// The source stops serving the keys, so that they no longer change.
@@ -85,12 +85,12 @@ impl Placement {
         if is_coordinator && !is_busy {
             let attempt = MigrationAttempt {
                 migration,
-                stage: MigrationStage::Confirming,
+                stage: MigrationStage::Starting,
                 chunks_sent: 0,
                 last_keyless_lease: None,
                 last_chunk_leases: Vec::new(),
             };
-            self.start_job(now, JobKind::Migrate(attempt), Task::Confirm);
+            self.start_job(now, JobKind::Migrate(attempt), Task::ReadBarrier);
         }
     }
 
@@ -123,7 +123,7 @@ impl Placement {
         let (next_stage, group, step) = match (attempt.stage, outcome) {
             // Prepare the target before sealing the source. Sealing blocks requests for the keys,
             // and those requests should not also wait for a new target to elect its leader.
-            (MigrationStage::Confirming, TaskOutcome::Done)
+            (MigrationStage::Starting, TaskOutcome::Done)
                 if migration.phase == MigrationPhase::Copying =>
             {
                 let parts = migration.intervals();
@@ -181,7 +181,7 @@ impl Placement {
             }
             // The copying is over: the range map now assigns the keys to the target or, after an
             // abort, still to the source. That group (`owner`) starts to serve them.
-            (MigrationStage::Confirming, TaskOutcome::Done) => {
+            (MigrationStage::Starting, TaskOutcome::Done) => {
                 let revision = migration.revision;
                 (
                     MigrationStage::Activating,

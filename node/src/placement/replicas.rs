@@ -26,7 +26,7 @@ pub(super) struct ReplicaSlot {
     /// The replica ID, or 0 if this node never had a replica of the range.
     pub id: u64,
     /// Whether the replica has been created and not destroyed yet.
-    pub is_live: bool,
+    pub exists: bool,
     is_running: bool,
     campaign: Campaign,
 }
@@ -85,7 +85,7 @@ impl Placement {
         let map = &self.view.map;
         let is_gone = |group| map.is_retired(group);
         let mut all = (1..).zip(&mut self.local_replicas);
-        let (group, local) = all.find(|(group, local)| local.is_live && is_gone(*group))?;
+        let (group, local) = all.find(|(group, local)| local.exists && is_gone(*group))?;
         let range = KeyRange {
             group,
             name: format!("number {group}"),
@@ -113,7 +113,7 @@ fn reconcile(
 ) -> Option<ReplicaStep> {
     let assigned = range.replica_on(options.id);
     let has_retired = range.has_retired(local.id);
-    if local.is_live && has_retired {
+    if local.exists && has_retired {
         return Some(local.destroy());
     }
     let id = assigned?.id;
@@ -124,7 +124,7 @@ fn reconcile(
         let is_preferred_leader = id <= range.last_initial_replica && id == range.preferred;
         *local = ReplicaSlot {
             id,
-            is_live: true,
+            exists: true,
             is_running: false,
             campaign: if is_preferred_leader {
                 Campaign::AfterStart
@@ -134,7 +134,7 @@ fn reconcile(
         };
         return Some(ReplicaStep::Create(id));
     }
-    if local.is_live && local.id == id && !local.is_running {
+    if local.exists && local.id == id && !local.is_running {
         local.is_running = true;
         return Some(ReplicaStep::Start(id));
     }

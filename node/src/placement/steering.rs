@@ -41,7 +41,7 @@ impl Placement {
         }
         if !steps.is_empty() {
             let kind = JobKind::Reconfigure(self.view.map.generation, steps);
-            self.start_job(now, kind, Task::Confirm);
+            self.start_job(now, kind, Task::ReadBarrier);
         }
     }
 }

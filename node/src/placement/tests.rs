@@ -7,13 +7,13 @@ use raftwerk_wire::ranges::{RangeChange, RangeMap};
 /// Placement on node 1, the leader of three voters, with a driver that completes every task
 /// immediately.
 struct Harness {
-    node: Placement,
+    placement: Placement,
     now: Time,
     /// The committed map.
     map: RangeMap,
     /// The outcome of every proposal.
     proposal_outcome: TaskOutcome,
-    /// All outputs except view refreshes, confirmations and proposals.
+    /// All outputs except view refreshes, read barriers and proposals.
     outputs: Vec<PlacementOutput>,
 }
 
@@ -37,7 +37,7 @@ impl Harness {
             ..PlacementConfig::default()
         };
         Harness {
-            node: Placement::new(options),
+            placement: Placement::new(options),
             now: Time(0),
             map: RangeMap::default(),
             proposal_outcome: TaskOutcome::Done,
@@ -47,9 +47,9 @@ impl Harness {
 
     /// Runs one round. Each output takes a millisecond.
     fn round(&mut self) {
-        self.node.set_map(&self.map);
-        self.node.advance(self.now);
-        while let Some(output) = self.node.poll() {
+        self.placement.set_map(&self.map);
+        self.placement.advance(self.now);
+        while let Some(output) = self.placement.poll() {
             self.now = self.now + Span::millis(1);
             let PlacementOutput::Task(job, task) = output.clone() else {
                 self.outputs.push(output);
@@ -57,12 +57,12 @@ impl Harness {
             };
             let mut outcome = TaskOutcome::Done;
             match task {
-                Task::RefreshView | Task::Confirm => self.refresh_view(),
+                Task::RefreshView | Task::ReadBarrier => self.refresh_view(),
                 Task::Propose(map) if self.proposal_outcome == TaskOutcome::Done => self.map = map,
                 Task::Propose(_) => outcome = self.proposal_outcome.clone(),
                 _ => self.outputs.push(output),
             }
-            self.node.on_task_end(self.now, job, outcome);
+            self.placement.on_task_end(self.now, job, outcome);
         }
     }
 
@@ -72,10 +72,11 @@ impl Harness {
             voter: true,
             is_reachable: true,
         });
-        self.node.set_map(&self.map);
+        self.placement.set_map(&self.map);
         let generation = self.map.generation;
-        self.node
-            .set_members(self.now, generation, Some(1), &members);
+        let leader = Some(1);
+        self.placement
+            .set_members(self.now, generation, leader, &members);
     }
 }
 
@@ -102,14 +103,15 @@ fn rejected_startup_range_does_not_block_the_next() {
 fn request_gives_up_after_repeated_conflicts() {
     let mut harness = Harness::new(Vec::new());
     harness.proposal_outcome = TaskOutcome::StaleMap;
-    let job = harness.node.request(harness.now, add("a", "a", "b"));
+    let job = harness.placement.request(harness.now, add("a", "a", "b"));
     harness.round();
     assert_eq!(
         harness.outputs,
         [PlacementOutput::Reply(job, Err(PlacementError::StaleMap))]
     );
-    assert!(harness.now >= Time(100_000) && harness.node.is_idle());
-    assert_eq!(harness.node.deadline(), Time::NEVER);
+    let retry_until = Time(0) + harness.placement.options.timing.retry;
+    assert!(harness.now >= retry_until && harness.placement.is_idle());
+    assert_eq!(harness.placement.deadline(), Time::NEVER);
 }
 
 /// A leader with a full disk cannot write the range map, so it transfers leadership, but at most
@@ -119,7 +121,7 @@ fn full_disk_transfers_are_rate_limited() {
     let mut harness = Harness::new(vec![add("a", "a", "b")]);
     harness.round();
     harness.proposal_outcome = TaskOutcome::Failed;
-    harness.node.set_disk_full(true);
+    harness.placement.set_disk_full(true);
     (0..5).for_each(|_| harness.round());
     assert!(matches!(
         harness.outputs[..],
@@ -142,7 +144,7 @@ fn full_disk_transfers_are_rate_limited() {
 #[test]
 fn preemptible_label_is_restored_after_an_older_node_drops_it() {
     let mut harness = Harness::new(Vec::new());
-    harness.node.options.preemptible = true;
+    harness.placement.options.preemptible = true;
     for generation in [1, 2] {
         (0..3).for_each(|_| harness.round());
         assert!(harness.map.label(1).preemptible);
@@ -158,20 +160,20 @@ fn stale_members_force_a_view_refresh() {
     let mut harness = Harness::new(vec![add("a", "a", "b")]);
     harness.round();
     let job = harness
-        .node
+        .placement
         .request(harness.now, RangeChange::Drain { node: 2 });
     assert_eq!(
-        harness.node.poll(),
-        Some(PlacementOutput::Task(job, Task::Confirm))
+        harness.placement.poll(),
+        Some(PlacementOutput::Task(job, Task::ReadBarrier))
     );
     harness.refresh_view();
     harness.map.generation += 1;
-    harness.node.set_map(&harness.map);
+    harness.placement.set_map(&harness.map);
     harness
-        .node
+        .placement
         .on_task_end(harness.now, job, TaskOutcome::Done);
     assert_eq!(
-        harness.node.poll(),
+        harness.placement.poll(),
         Some(PlacementOutput::Task(job, Task::RefreshView))
     );
 }

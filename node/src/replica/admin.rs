@@ -73,7 +73,7 @@ impl<C> Replica<C> {
     fn start_admin(&mut self, now: Time, request: AdminRequest, caller: C, host: &mut impl Host) {
         match self.submit_admin(now, request, host) {
             Ok(kind) => {
-                let ticket = self.accepted(kind, host);
+                let ticket = self.on_accepted(kind, host);
                 self.waiting.push(ticket, caller, RequestState::Admin);
             }
             Err(rejection) => self.reply(caller, Reply::Admin(rejection)),

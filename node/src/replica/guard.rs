@@ -12,7 +12,11 @@ impl<C> Replica<C> {
     ///
     /// A deposed leader may not know all of those keys. That is safe, because it can neither commit
     /// a write nor confirm a renewal.
-    pub(super) fn rejection(&mut self, guard: &LeaseGuard, request: &Request) -> Option<Reply> {
+    pub(super) fn guard_rejection(
+        &mut self,
+        guard: &LeaseGuard,
+        request: &Request,
+    ) -> Option<Reply> {
         // A follower skips the check, because the core rejects the request anyway and names the
         // leader.
         if self.raft.view().role() != Role::Leader {

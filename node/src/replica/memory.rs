@@ -50,15 +50,15 @@ impl<C> Replica<C> {
     pub(crate) fn fit_memory(&mut self, now: Time, usage: MemoryUsage) -> bool {
         let history = self.store.history_bytes();
         self.history_limit = usage.history_limit(history);
-        let bytes = usage.snapshot_bytes(self.store.live_bytes() + history);
-        let bytes = bytes.min(self.configured_snapshot_bytes);
+        let threshold = usage.snapshot_bytes(self.store.live_bytes() + history);
+        let threshold = threshold.min(self.configured_snapshot_bytes);
         // A large store postpones its snapshots, but its whole log must fit in memory: a restart loads
         // it, and a leader keeps it for a lagging peer.
-        let is_log_too_large = self.snapshots.log_bytes > usage.headroom.max(bytes);
+        let is_log_too_large = self.snapshots.log_bytes > usage.headroom.max(threshold);
         self.snapshots.wanted |= is_log_too_large && now >= self.snapshots.retry_at;
-        let is_changed = bytes != self.raft.view().config().limits.snapshot_bytes;
+        let is_changed = threshold != self.raft.view().config().limits.snapshot_bytes;
         if is_changed && self.halted.is_none() {
-            self.raft.set_snapshot_bytes(now, bytes);
+            self.raft.set_snapshot_bytes(now, threshold);
         }
         is_changed || self.snapshots.wanted || history > self.history_limit
     }

@@ -35,7 +35,7 @@ impl<C> Replica<C> {
         let check = self.check_not_paused(now);
         match check.and_then(|()| self.raft.read(now, self.next_ticket(), path)) {
             Ok(()) => {
-                let ticket = self.accepted(Accepted::Read, host);
+                let ticket = self.on_accepted(Accepted::Read, host);
                 self.waiting
                     .push(ticket, caller, RequestState::Reading(subject));
             }
@@ -55,12 +55,12 @@ impl<C> Replica<C> {
         }
         let index = self.applied;
         let lease = None;
-        self.permit(now, subject, ReadPermit { index, lease, age }, caller);
+        self.finish_read(now, subject, ReadPermit { index, lease, age }, caller);
     }
 
     /// Handles the read index that the core has confirmed for a request. The read is served once
     /// `index` is applied. `lease` is the end of the leader lease, if the read relies on it.
-    pub(super) fn confirm(&mut self, ticket: Ticket, index: Index, lease: Option<Time>) {
+    pub(super) fn on_read_confirmed(&mut self, ticket: Ticket, index: Index, lease: Option<Time>) {
         if let Some(state) = self.waiting.state(ticket)
             && let RequestState::Reading(subject) = *state
         {
@@ -86,7 +86,7 @@ impl<C> Replica<C> {
     ) {
         let expired = permit.lease.is_some_and(|end| now >= end);
         if !expired {
-            self.permit(now, subject, permit, caller);
+            self.finish_read(now, subject, permit, caller);
         } else if self.options.repeat_expired_reads {
             self.read(now, ReadPath::Lease, subject, caller, host);
         } else {
@@ -95,7 +95,7 @@ impl<C> Replica<C> {
     }
 
     /// Replies to a read with its permit. If the read renews a lease, this renews the lease first.
-    fn permit(&mut self, now: Time, subject: ReadSubject, permit: ReadPermit, caller: C) {
+    fn finish_read(&mut self, now: Time, subject: ReadSubject, permit: ReadPermit, caller: C) {
         // The core completes a confirmed read even after this node has stepped down. That is safe
         // for a read of the store. But only the current leader may renew a lease or report its TTL.
         if subject != ReadSubject::Store
@@ -122,7 +122,7 @@ impl<C> Replica<C> {
     /// that entry and keep the lease.
     pub(super) fn retry_waiting_renewals(&mut self, now: Time) {
         for (caller, id, permit) in std::mem::take(&mut self.waiting_renewals) {
-            self.permit(now, ReadSubject::Renewal(id), permit, caller);
+            self.finish_read(now, ReadSubject::Renewal(id), permit, caller);
         }
     }
 

@@ -34,7 +34,7 @@ pub(super) struct SnapshotState {
     pub installing: Option<LogId>,
     /// While a snapshot is postponed: the value of `log_bytes` at which applied entries are next
     /// evicted from the in-memory log.
-    evict_at: Option<u64>,
+    evict_at_bytes: Option<u64>,
     /// The earliest time to begin a snapshot for a peer, or to free memory.
     pub retry_at: Time,
 }
@@ -69,7 +69,7 @@ impl<C> Replica<C> {
         snapshots.schedule = None;
         snapshots.in_progress = true;
         snapshots.bytes_in_snapshot = std::mem::take(&mut snapshots.log_bytes);
-        snapshots.evict_at = None;
+        snapshots.evict_at_bytes = None;
         Some(meta)
     }
 
@@ -102,7 +102,7 @@ impl<C> Replica<C> {
         let last = last.expect("the core has requested an install");
         self.applied = last.index;
         self.snapshots.log_bytes = 0;
-        self.snapshots.evict_at = None;
+        self.snapshots.evict_at_bytes = None;
         self.leases.load(&store, last);
         self.raft.applied(now, self.applied);
         load_settings(&mut self.settings, &store);
@@ -119,10 +119,12 @@ impl<C> Replica<C> {
         // Writing a large store to discard a small log is not worth it. The core repeats its
         // request after the log has grown by its limit again.
         if !is_log_large_enough(self.snapshots.log_bytes, store_bytes) {
-            // Postpone the snapshot, but start evicting applied entries from memory now.
-            self.snapshots.evict_at = Some(0);
+            // Postpone the snapshot, but evict applied entries from memory. The log has already
+            // reached a threshold of 0 bytes, so eviction starts at once.
+            self.snapshots.evict_at_bytes = Some(0);
             return;
         }
+        // With staggering, members take turns, so that they do not all write a snapshot at once.
         if self.options.stagger_snapshots {
             let schedule = || SnapshotSchedule::new(self.raft.view(), at_least);
             self.snapshots.schedule.get_or_insert_with(schedule);
@@ -137,12 +139,12 @@ impl<C> Replica<C> {
         let snapshots = &mut self.snapshots;
         let is_due = !snapshots.in_progress
             && snapshots
-                .evict_at
+                .evict_at_bytes
                 .is_some_and(|at| snapshots.log_bytes >= at);
         // `evict_applied` does a bounded amount of work, and returns whether more can be evicted.
         // Eviction stays due until it is complete.
         if is_due && !self.raft.evict_applied() {
-            snapshots.evict_at = Some(snapshots.log_bytes + EVICTION_INTERVAL_BYTES);
+            snapshots.evict_at_bytes = Some(snapshots.log_bytes + EVICTION_INTERVAL_BYTES);
         }
     }
 

@@ -51,13 +51,15 @@ struct Harness {
     replica: Replica<()>,
     host: TestHost,
     now: Time,
+    /// The core's last write to the WAL, until it is reported as durable.
     unsynced: Option<WriteSeq>,
 }
 
 impl Harness {
     fn new(options: ReplicaOptions) -> Harness {
         let durable = Durable::bootstrap(&Members::of_voters([NodeId(1)]));
-        let mut config = Config::demo(NodeId(1), ClusterId(1), 1);
+        let seed = 1;
+        let mut config = Config::demo(NodeId(1), ClusterId(1), seed);
         config.switches.lease_reads = true;
         config.switches.snapshots = true;
         let raft = Raft::boot(config, durable, Time(0)).unwrap();

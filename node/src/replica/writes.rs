@@ -78,7 +78,7 @@ impl<C> Replica<C> {
             self.leases
                 .on_revocation_proposed(lease, self.raft.view().last().index.0);
         }
-        Ok(self.accepted(Accepted::Write, host))
+        Ok(self.on_accepted(Accepted::Write, host))
     }
 
     /// Proposes an internal entry that has no caller. Returns whether it was appended.
@@ -91,7 +91,7 @@ impl<C> Replica<C> {
     ) -> bool {
         let proposed = self.raft.propose(now, self.next_ticket(), command.into());
         if proposed.is_ok() {
-            self.accepted(kind, host);
+            self.on_accepted(kind, host);
         }
         proposed.is_ok()
     }

@@ -3,6 +3,11 @@
 use super::*;
 use raftwerk_kv::{Command, Operation, Put, Request, Transaction};
 
+const MIB: u64 = 1 << 20;
+
+/// The number of changes in each revision that `write_many` creates.
+const CHANGES_PER_REVISION: u8 = 128;
+
 struct Leader {
     retention: Retention,
     compactor: Compactor,
@@ -12,6 +17,7 @@ struct Leader {
 impl Leader {
     fn new(retention: Retention) -> Leader {
         let mut store = Store::new();
+        // The first request of format 6 makes a store leave compaction to its leader.
         let first = Request::from(Command::delete("none")).encode();
         store.apply(1, 0, &Request::upgrade_format(&first, 6).unwrap());
         Leader {
@@ -26,14 +32,15 @@ impl Leader {
         self.store.apply(self.store.applied() + 1, 0, &entry);
     }
 
-    /// Writes this many changes, in revisions of 128.
+    /// Writes this many changes, in as few revisions as [`CHANGES_PER_REVISION`] allows.
     fn write_many(&mut self, changes: usize) {
-        let success = (0..128).map(|key| Operation::Put(Put::new([key], "")));
+        let success = (0..CHANGES_PER_REVISION).map(|key| Operation::Put(Put::new([key], "")));
         let many = Command::Transaction(Transaction {
             success: success.collect(),
             ..Transaction::default()
         });
-        (0..changes / 128).for_each(|_| self.apply(many.clone()));
+        let revisions = changes / usize::from(CHANGES_PER_REVISION);
+        (0..revisions).for_each(|_| self.apply(many.clone()));
     }
 
     /// Runs the compactor at this time, and applies the compaction that it returns.
@@ -71,68 +78,80 @@ fn history_expires_shortly_after_retention_time() {
 fn restart_resets_age_and_compacts_in_steps() {
     let mut leader = Leader::new(Retention::default());
     leader.write_many(2 * COMPACTION_STEP);
-    let step = COMPACTION_STEP as u64 / 128;
+    let revisions_per_step = COMPACTION_STEP as u64 / u64::from(CHANGES_PER_REVISION);
     let results = [9_000, 9_599, 9_600, 9_600, 9_600].map(|second| leader.tick(second));
     let by_time = |revision| Some((revision, CompactionCause::Time));
-    let expected = [None, None, by_time(1 + step), by_time(1 + 2 * step), None];
+    // The empty store was at revision 1.
+    let first_step = by_time(1 + revisions_per_step);
+    let second_step = by_time(1 + 2 * revisions_per_step);
+    let expected = [None, None, first_step, second_step, None];
     assert_eq!(results, expected);
 }
 
-/// Each put adds 1,000 bytes of history. The size stays just below the limit, and only every eighth
-/// put causes a compaction.
+/// Each put adds 1,000 bytes of history, and the limit is 100,000 bytes. A compaction frees the
+/// excess plus 1/16 of the limit: 7,250 bytes, which takes eight versions. Once the history is
+/// full, only every eighth put therefore causes a compaction.
 #[test]
 fn memory_limit_compacts_little_more_than_needed() {
-    let time = None;
-    let bytes = 100_000;
+    let limit = 100_000;
+    let puts_until_full = 100;
+    let freed_per_compaction = 8_000;
     let mut leader = Leader::new(Retention {
-        time,
-        bytes,
+        time: None,
+        bytes: limit,
         ..Retention::default()
     });
     let mut causes = Vec::new();
-    for second in 0..300 {
+    for put in 0..puts_until_full + 200 {
         // With the key and the overhead of a version, this value counts as 1,000 bytes.
         leader.apply(Command::put("x", [0; 799]));
-        causes.extend(leader.tick(1_000 * second).map(|(_, cause)| cause));
-        let min_bytes = if second < 100 { 0 } else { 92_000 };
-        assert!((min_bytes..=bytes).contains(&leader.store.history_bytes()));
+        let second = 1_000 * put;
+        causes.extend(leader.tick(second).map(|(_, cause)| cause));
+        let history = leader.store.history_bytes();
+        assert!(history <= limit);
+        assert!(put < puts_until_full || history >= limit - freed_per_compaction);
     }
-    assert_eq!(causes, [CompactionCause::Memory; 25]);
+    assert_eq!(causes, [CompactionCause::Memory; 200 / 8]);
 }
 
+/// Keys and history share 4,096 MiB. The history may use half of what the keys leave free, but at
+/// most the configured 512 MiB, and at least a fixed minimum of 64 MiB.
 #[test]
-fn limit_is_half_the_free_space_or_the_reserve() {
+fn history_limit_is_half_the_free_space_within_bounds() {
     let mut retention = Retention {
-        ceiling: 4_096 << 20,
+        bytes: 512 * MIB,
+        ceiling: 4_096 * MIB,
         ..Retention::default()
     };
-    // The history limit for each size of the current keys, all in MiB.
-    let limits_mib =
-        [0, 3_072, 3_696, 4_090, 5_000].map(|keys| retention.history_limit(keys << 20) >> 20);
-    assert_eq!(limits_mib, [512, 512, 200, 64, 64]);
+    for (keys_mib, limit_mib) in [
+        (0, 512),
+        (3_072, 512),
+        (3_696, 200),
+        (4_090, 64),
+        (5_000, 64),
+    ] {
+        assert_eq!(retention.history_limit(keys_mib * MIB), limit_mib * MIB);
+    }
+    // A configured limit below the minimum still applies.
     retention.bytes = 7;
-    assert_eq!(
-        retention.history_limit(5_000 << 20),
-        7,
-        "the reserve never exceeds the configured limit"
-    );
+    assert_eq!(retention.history_limit(5_000 * MIB), 7);
 }
 
 #[test]
 fn history_shrinks_as_keys_grow() {
-    let ceiling = 136 << 20;
     let mut leader = Leader::new(Retention {
-        ceiling,
+        ceiling: 136 * MIB,
         ..Retention::default()
     });
-    let put = |key| Command::put([key], vec![0; 1 << 20]);
-    // Overwriting one key leaves 66 MiB of history. The limit is half of the space that the current
-    // keys leave free, so four more keys of 1 MiB push it below that size.
-    (0..67).for_each(|_| leader.apply(put(0)));
-    assert_eq!(leader.tick(0), None, "66 MiB fit twice beside 1 MiB");
-    (1..5).for_each(|key| leader.apply(put(key)));
+    let put_one_mib = |key| Command::put([key], vec![0; 1 << 20]);
+    // One key is overwritten 66 times. The history may use half of the free space, which is
+    // (136 - 1) / 2 MiB, so its 66 MiB fit.
+    (0..67).for_each(|_| leader.apply(put_one_mib(0)));
+    assert_eq!(leader.tick(0), None);
+    // Four more keys lower the limit to (136 - 5) / 2 MiB, which is less than 66 MiB.
+    (1..5).for_each(|key| leader.apply(put_one_mib(key)));
     assert!(matches!(leader.tick(0), Some((_, CompactionCause::Memory))));
-    assert!(leader.store.history_bytes() < 65 << 20);
+    assert!(leader.store.history_bytes() < 65 * MIB);
     assert_eq!(leader.tick(0), None);
 }
 
@@ -164,6 +183,7 @@ fn a_store_with_fixed_limits_gets_no_entry() {
         bytes,
         ..Retention::default()
     });
+    // Unlike the store from `Leader::new`, this one has seen no request of format 6.
     leader.store = Store::new();
     leader.write_many(256);
     assert_eq!([0, 1].map(|second| leader.tick(second)), [None; 2]);
@@ -183,6 +203,8 @@ fn overwriting_one_key_never_fills_a_small_quota() {
     }
 }
 
+/// After deleting the large key, a client wants to compact at the newest revision. That would fail
+/// if the leader had already compacted there, so the leader must stop earlier.
 #[test]
 fn a_client_can_compact_at_the_deletion_that_frees_a_small_quota() {
     let mut leader = Leader::new(Retention {

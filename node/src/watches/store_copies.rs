@@ -9,12 +9,13 @@ use raftwerk_kv::{Command, IMPORT_VERSION, MigrationStep, Request, Store, Watch}
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// An open watch survives this many compactions.
-pub(super) const WATCH_COMPACTIONS: usize = 64;
+/// Each compaction adds one copy, so a watch that does not read survives this many compactions.
+pub(super) const MAX_COPIES: usize = 64;
 
-/// A clone is kept until this many entry bytes, plus the size of the compacted history, have been
-/// applied. A reader as fast as the writers can therefore finish a revision of any size.
-pub(super) const WATCH_GRACE_BYTES: u64 = 32 << 20;
+/// The age of a copy is the total size of the entries that were applied after it was taken. A copy
+/// is dropped when its age exceeds this limit plus the size of the history that its compaction
+/// removed. A watch that reads as fast as clients write can thus finish a revision of any size.
+pub(super) const MAX_COPY_AGE_BYTES: u64 = 32 << 20;
 
 /// Larger entries cannot be compactions, so most writes are not decoded twice.
 const MAX_COMPACTION_BYTES: usize = 64;
@@ -23,22 +24,22 @@ const MAX_COMPACTION_BYTES: usize = 64;
 const MAX_MIGRATION_STEP_BYTES: usize = 8 << 10;
 
 /// The overhead of an entry, for the tree nodes that it copies.
-const ENTRY_BYTES: u64 = 1 << 10;
+const ENTRY_OVERHEAD_BYTES: u64 = 1 << 10;
 
 /// The copies, oldest first.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StoreCopies {
     copies: VecDeque<StoreCopy>,
     /// The total size of all entries so far. It measures the age of a copy.
-    entry_bytes: u64,
+    total_entry_bytes: u64,
     last_counted_index: u64,
 }
 
 #[derive(Clone, Debug)]
 struct StoreCopy {
     store: Arc<Store>,
-    /// The value of `StoreCopies::entry_bytes` when this copy was taken.
-    entry_bytes: u64,
+    /// The value of `StoreCopies::total_entry_bytes` when this copy was taken.
+    entry_bytes_when_taken: u64,
     /// The bytes of history that the compaction has removed, once it is applied.
     compacted_bytes: Option<u64>,
     /// The highest watch ID when this copy was taken. Later watches were opened after the
@@ -52,7 +53,7 @@ impl StoreCopies {
         if compacts(store, entry) {
             self.copies.push_back(StoreCopy {
                 store: Arc::new(store.clone()),
-                entry_bytes: self.entry_bytes,
+                entry_bytes_when_taken: self.total_entry_bytes,
                 compacted_bytes: None,
                 last_watch_id,
             });
@@ -61,7 +62,7 @@ impl StoreCopies {
 
     /// Adds an entry to the running total of applied bytes, by which the age of a copy is measured.
     pub fn count_entry(&mut self, index: u64, entry: &[u8]) {
-        self.entry_bytes += ENTRY_BYTES + entry.len() as u64;
+        self.total_entry_bytes += ENTRY_OVERHEAD_BYTES + entry.len() as u64;
         self.last_counted_index = index;
     }
 
@@ -87,10 +88,10 @@ impl StoreCopies {
         // its compaction removed much history, because a watch needs longer to read that.
         let is_old = |copy: &&StoreCopy| {
             expires_all
-                || self.entry_bytes - copy.entry_bytes
-                    > WATCH_GRACE_BYTES + copy.compacted_bytes.unwrap_or(0)
+                || self.total_entry_bytes - copy.entry_bytes_when_taken
+                    > MAX_COPY_AGE_BYTES + copy.compacted_bytes.unwrap_or(0)
         };
-        let excess = self.copies.len().saturating_sub(WATCH_COMPACTIONS);
+        let excess = self.copies.len().saturating_sub(MAX_COPIES);
         let count = self.copies.iter().take_while(is_old).count().max(excess);
         self.copies.drain(..count).map(|copy| copy.store).collect()
     }

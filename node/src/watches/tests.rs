@@ -1,11 +1,15 @@
 //! Open watches, tested on a bare store.
 
-use super::store_copies::{WATCH_COMPACTIONS, WATCH_GRACE_BYTES};
+use super::store_copies::{MAX_COPIES, MAX_COPY_AGE_BYTES};
 use super::*;
 use raftwerk_kv::{Command, Request, Update};
 
-/// Each reader is a number.
+/// A reader is the handle by which a watch is woken. Here it is a number: see `open`.
 type Watches = OpenWatches<usize>;
+
+/// A store keeps old versions of its keys only from the first request of format 4 on. This
+/// compaction has that format, and has no other effect.
+const ENABLE_VERSIONS: Command = Command::Compact { revision: 0 };
 
 #[derive(Debug)]
 struct Watcher {
@@ -25,6 +29,7 @@ impl Watcher {
     }
 }
 
+/// Opens a watch, whose reader is the number of watches that were open before.
 fn open(watches: &mut Watches, watch: Watch, store: &Store) -> Result<Watcher, OpenWatchError> {
     let reader = watches.keys().len();
     let id = watches.open(&watch, store, reader)?;
@@ -72,9 +77,10 @@ fn with_previous(after: u64) -> Watch {
 
 /// A watch that had caught up at revision 2, and has not read since the store was compacted at 4.
 fn watch_behind_compaction() -> (Watches, Store, Watcher) {
-    let mut watches = Watches::new(2);
+    let max_watches = 2;
+    let mut watches = Watches::new(max_watches);
     let mut store = Store::new();
-    let first = [Command::Compact { revision: 0 }, Command::put("a", "")];
+    let first = [ENABLE_VERSIONS, Command::put("a", "")];
     apply_and_publish(&mut watches, &mut store, first);
     let mut watcher = open(&mut watches, with_previous(2), &store).unwrap();
     assert_eq!(watcher.try_next(&mut watches), Ok(None));
@@ -85,26 +91,32 @@ fn watch_behind_compaction() -> (Watches, Store, Watcher) {
 #[test]
 fn caught_up_watch_survives_compaction() {
     let (mut watches, mut store, mut watcher) = watch_behind_compaction();
-    (1..WATCH_COMPACTIONS).for_each(|_| write_and_compact(&mut watches, &mut store));
+    // The setup has compacted once. Go on to the most compactions that a watch survives.
+    (1..MAX_COPIES).for_each(|_| write_and_compact(&mut watches, &mut store));
     put(&mut watches, &mut store, "a");
+    // The watch still gets every revision after 2, each with its previous value.
     for revision in 3..=store.revision() {
         let update = watcher.try_next(&mut watches).unwrap().unwrap();
         let previous = update.events[0].previous.as_ref().unwrap().mod_revision;
         assert_eq!((previous, update.revision), (revision - 1, revision));
     }
     assert_eq!(watcher.try_next(&mut watches), Ok(None));
+    // The watch has caught up, so `publish` drops all store copies, and none is left to expire.
     watches.publish(&store);
-    assert_eq!(watches.uncompacted.expire(&store, true), []);
+    let all_idle = true;
+    assert_eq!(watches.uncompacted.expire(&store, all_idle), []);
 }
 
-/// A reader keeps its copy of the store for a fixed number of written bytes, plus the size of what
-/// the compaction removed (1 MiB here).
+/// A compaction removes a value of 1 MiB that a watch has yet to read from a copy of the store.
+/// Clients then write slightly more than `MAX_COPY_AGE_BYTES`, which normally drops that copy. But
+/// the limit grows by the size of the removed history, so the watch still gets the value.
 #[test]
 fn large_revision_extends_the_grace_period() {
-    let mut watches = Watches::new(1);
+    let max_watches = 1;
+    let mut watches = Watches::new(max_watches);
     let mut store = Store::new();
     let large = Command::put("a", vec![0; 1 << 20]);
-    let first = [Command::Compact { revision: 0 }, large.clone()];
+    let first = [ENABLE_VERSIONS, large.clone()];
     apply_and_publish(&mut watches, &mut store, first);
     let mut watcher = open(&mut watches, with_previous(2), &store).unwrap();
     let removal = [Command::delete("a"), Command::Compact { revision: 3 }];
@@ -112,7 +124,7 @@ fn large_revision_extends_the_grace_period() {
     apply_and_publish(
         &mut watches,
         &mut store,
-        vec![large; WATCH_GRACE_BYTES as usize >> 20],
+        vec![large; MAX_COPY_AGE_BYTES as usize >> 20],
     );
     let update = watcher.try_next(&mut watches).unwrap().unwrap();
     assert_eq!(
@@ -124,6 +136,8 @@ fn large_revision_extends_the_grace_period() {
 #[test]
 fn a_later_watch_does_not_see_what_was_compacted() {
     let (mut watches, store, _behind) = watch_behind_compaction();
+    // The store is compacted at revision 4. A copy for the older watch still has revision 3, but
+    // a new watch gets it neither as an event nor as the previous value of revision 4.
     assert!(open(&mut watches, with_previous(2), &store).is_err());
     let mut later = open(&mut watches, with_previous(3), &store).unwrap();
     assert_eq!(
@@ -136,13 +150,13 @@ fn a_later_watch_does_not_see_what_was_compacted() {
 fn stalled_reader_loses_its_store_copy() {
     // Three ways to lose the copy: too many compactions, too many bytes, or a snapshot install.
     let limits: [fn(&mut Watches, &mut Store); 3] = [
-        |watches, store| (0..WATCH_COMPACTIONS).for_each(|_| write_and_compact(watches, store)),
+        |watches, store| (0..MAX_COPIES).for_each(|_| write_and_compact(watches, store)),
         |watches, store| {
             let large = Command::put("a", vec![0; 1 << 20]);
             apply_and_publish(
                 watches,
                 store,
-                vec![large; WATCH_GRACE_BYTES as usize >> 20],
+                vec![large; MAX_COPY_AGE_BYTES as usize >> 20],
             );
         },
         |watches, snapshot| {
@@ -175,7 +189,8 @@ fn a_write_wakes_one_of_ten_thousand() {
     );
     let error = open(&mut watches, watch(0), &store).err();
     assert_eq!(error, Some(OpenWatchError::TooMany(10_000)));
-    assert_eq!(put(&mut watches, &mut store, "77/a"), [77]);
+    let woken = put(&mut watches, &mut store, "77/a");
+    assert_eq!(woken, [77]);
     assert_eq!(
         watchers[77]
             .try_next(&mut watches)

@@ -44,6 +44,7 @@ pub(in crate::node) struct Calls<C> {
     /// When the latest backoff ends.
     last_backoff: Time,
     pub throttle: Throttle,
+    /// Some group has a new leader, about which its calls have yet to be told.
     pub has_new_leaders: bool,
 }
 
@@ -70,7 +71,7 @@ pub(super) struct OpenCall<C> {
     pub(super) state: CallState,
     pub(super) deadline: Time,
     /// When the last attempt began.
-    pub(super) attempted: Time,
+    pub(super) attempt_started: Time,
     /// After this time, overload is reported to the caller.
     pub(super) queue_until: Time,
 }
@@ -95,7 +96,9 @@ pub(super) enum CallState {
 pub(super) enum StepResult {
     Succeeded(Box<Reply>),
     Failed(AttemptOutcome, Box<AttemptError>),
-    BackoffElapsed,
+    /// The write has waited in the [`Throttle`], or for capacity in the log.
+    QueuingEnded,
+    /// The call has waited for a leader, or for the delay before a retry.
     WaitElapsed,
 }
 
@@ -185,12 +188,12 @@ impl<C: Caller> OpenCall<C> {
         })
     }
 
-    /// Whether to retry an overloaded write after a backoff. That helps only if the leader's log
-    /// was full. In that case a remote leader first queues the write for `FORWARDED_QUEUE_WAIT`. A
-    /// quicker rejection by a peer therefore has another cause, and is not retried.
+    /// Whether to retry a write that was rejected as overloaded, after a backoff. That helps only
+    /// if the cause was a full log. A remote leader with a full log queues a write for
+    /// `FORWARDED_QUEUE_WAIT` before rejecting it, so a quicker rejection has another cause.
     pub(super) fn backs_off(&self, now: Time, err: &AttemptError) -> bool {
         let may_be_full_log = matches!(self.state, CallState::Local)
-            || now.since(self.attempted) >= FORWARDED_QUEUE_WAIT;
+            || now.since(self.attempt_started) >= FORWARDED_QUEUE_WAIT;
         err.is_overload() && may_be_full_log && now < self.queue_until
     }
 

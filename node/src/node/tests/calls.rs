@@ -8,7 +8,8 @@ fn put() -> Call {
 }
 
 impl Cluster {
-    fn put_authorized_by(
+    /// Runs a put whose permissions were checked against this settings revision.
+    fn put_with_settings(
         &mut self,
         node_index: usize,
         revision: u64,
@@ -28,6 +29,7 @@ impl Cluster {
         self.start_write(node_index, MAIN, Command::SetSettings { expect: 0, value });
     }
 
+    /// A cluster that has applied one put, and the index of its leader.
     fn with_one_write() -> (Cluster, usize) {
         let mut cluster = Cluster::new();
         let leader = cluster.leader();
@@ -42,27 +44,28 @@ impl Cluster {
 #[test]
 fn a_write_is_rejected_as_soon_as_newer_settings_are_committed() {
     let (mut cluster, leader) = Cluster::with_one_write();
-    assert!(cluster.put_authorized_by(leader, 0).is_ok());
+    assert!(cluster.put_with_settings(leader, 0).is_ok());
     cluster.delays_apply = true;
     cluster.begin_settings_change(leader);
     cluster.run_until(|cluster| {
         cluster.nodes[leader][MAIN].applicable() > cluster.nodes[leader][MAIN].applied()
     });
     assert!(matches!(
-        cluster.put_authorized_by(leader, 0),
+        cluster.put_with_settings(leader, 0),
         Err(AttemptError::StaleSettings)
     ));
     cluster.delays_apply = false;
     cluster.next_result().unwrap();
     assert!(matches!(
-        cluster.put_authorized_by(leader, 0),
+        cluster.put_with_settings(leader, 0),
         Err(AttemptError::StaleSettings)
     ));
-    assert!(cluster.put_authorized_by(leader, 1).is_ok());
+    assert!(cluster.put_with_settings(leader, 1).is_ok());
 }
 
-/// The old leader commits settings revision 1, and is then cut off. Its successor must not vouch
-/// for revision 0, which it still has applied when it is elected.
+/// The old leader commits settings revision 1, and is then cut off. Its successor is elected before
+/// applying that entry, so its store still has revision 0. The successor must never confirm
+/// revision 0 as current.
 #[test]
 fn a_new_leader_never_confirms_settings_that_its_predecessor_replaced() {
     let (mut cluster, old_leader) = Cluster::with_one_write();
@@ -123,7 +126,7 @@ fn before_election() -> (Cluster, usize) {
         (0..3).find(|&node_index| {
             Some(node_index) != cluster.isolated_node
                 && cluster.nodes[node_index].groups[MAIN as usize]
-                    .leader
+                    .leadership
                     .leader
                     == Some(node_index as u64 + 1)
         })
@@ -132,22 +135,22 @@ fn before_election() -> (Cluster, usize) {
     let mut trial = start();
     let mut cluster = start();
     trial.run_until(|cluster| winner(cluster).is_some());
-    let next = winner(&trial).unwrap();
+    let new_leader = winner(&trial).unwrap();
     cluster.run_until(|cluster| {
-        cluster.nodes[next].groups[MAIN as usize]
-            .leader
+        cluster.nodes[new_leader].groups[MAIN as usize]
+            .leadership
             .leader
             .is_none()
     });
-    (cluster, next)
+    (cluster, new_leader)
 }
 
 #[test]
 fn a_write_that_waits_through_an_election_honors_a_backup_pause() {
-    let (mut cluster, next) = before_election();
+    let (mut cluster, new_leader) = before_election();
     let until = cluster.now + Span::millis(3_000);
-    cluster.call(next, throttled_put(1));
-    cluster.nodes[next].handle(cluster.now, Input::PauseWrites(until));
+    cluster.call(new_leader, throttled_put(1));
+    cluster.nodes[new_leader].handle(cluster.now, Input::PauseWrites(until));
     cluster.next_result().unwrap();
     assert!(cluster.now >= until);
 }
@@ -155,16 +158,16 @@ fn a_write_that_waits_through_an_election_honors_a_backup_pause() {
 /// Eight writes of 250 kB wait for a leader. Only 1 MiB of them may be in flight afterwards.
 #[test]
 fn large_writes_that_wait_through_an_election_are_throttled() {
-    let (mut cluster, next) = before_election();
+    let (mut cluster, new_leader) = before_election();
     for _ in 0..8 {
-        cluster.call(next, throttled_put(250_000));
+        cluster.call(new_leader, throttled_put(250_000));
     }
     cluster.delays_apply = true;
-    let before = cluster.nodes[next][MAIN].applied();
+    let before = cluster.nodes[new_leader][MAIN].applied();
     let until = cluster.now + Span::millis(2_000);
     cluster.run_until(|cluster| cluster.now >= until);
     // Four writes, the new leader's empty entry, and possibly the old leader's last one.
-    let committed = cluster.nodes[next][MAIN].applicable().0 - before.0;
+    let committed = cluster.nodes[new_leader][MAIN].applicable().0 - before.0;
     assert!((5..=6).contains(&committed), "{committed}");
     cluster.delays_apply = false;
     cluster.run_until(|cluster| cluster.results.len() == 8);
@@ -184,6 +187,8 @@ fn a_paused_write_times_out_without_effect_or_resumes_early() {
     );
     cluster.call(leader, throttled_put(1));
     assert!(cluster.next_result().unwrap_err().is_overload());
+    // End the pause. The put of the setup has revision 2, so the second put gets revision 3 only
+    // if the put that timed out had no effect.
     cluster.nodes[leader].handle(cluster.now, Input::PauseWrites(Time(0)));
     assert!(matches!(
         cluster.next_result(),

@@ -230,7 +230,8 @@ fn an_anonymous_write_is_checked_again_after_waiting_for_a_leader() {
     // Elections are deterministic, so an identical cluster reveals the winner.
     let winner = Cluster::new().leader();
     for learns_of_auth in [false, true] {
-        let mut cluster = Cluster::boot(false);
+        let is_starting = false;
+        let mut cluster = Cluster::boot(is_starting);
         cluster.run_until(|cluster| {
             cluster.nodes[winner][MAIN].raft().view().role() == Role::Candidate
         });

@@ -18,10 +18,12 @@ impl Cluster {
         let lease = number.cast_signed();
         let seconds = 600;
         self.execute(node_index, Command::GrantLease { lease, seconds });
-        let waiter = Waiter::new(b"m", lease, b"", true);
+        let owns_lease = true;
+        let waiter = Waiter::new(b"m", lease, b"", owns_lease);
+        let replica_id = node_index as u64 + 1;
         self.nodes[node_index].wait_for_lock(
             number,
-            (MAIN, node_index as u64 + 1),
+            (MAIN, replica_id),
             waiter,
             TestCaller::Client,
         );
@@ -53,6 +55,7 @@ impl Cluster {
 #[test]
 fn a_release_wakes_only_the_next_call() {
     let mut cluster = Cluster::new();
+    // Call 1 holds the lock through node 0, and calls 2 and 3 wait at node 1.
     assert!(matches!(cluster.lock(0, 1), LockStep::Granted { .. }));
     for number in [2, 3] {
         assert!(matches!(cluster.lock(1, number), LockStep::Waiting { .. }));
@@ -60,6 +63,7 @@ fn a_release_wakes_only_the_next_call() {
     cluster.execute(1, Command::put("other", "1"));
     assert!(cluster.lock_steps.is_empty());
     for number in [2, 3] {
+        // The previous call releases the lock, which deletes its key.
         cluster.execute(0, Command::delete(format!("m/{}", number - 1)));
         assert!(matches!(
             cluster.serve_lock(1, number),
@@ -85,6 +89,7 @@ fn cleanup_survives_long_partition() {
     cluster.run_until(|cluster| cluster.now >= heal_at);
     assert!(cluster.nodes[node_index].lock_caller(2).is_some());
     cluster.isolated_node = None;
+    // The cleanup deletes the key of call 2, and then revokes its lease.
     cluster.run_until(|cluster| cluster.nodes[node_index][MAIN].store().leases().count() == 1);
     let store = cluster.nodes[node_index][MAIN].store();
     assert!(store.get(b"m/1").is_some() && store.get(b"m/2").is_none());

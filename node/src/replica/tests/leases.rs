@@ -46,6 +46,7 @@ fn an_expiry_does_not_revoke_a_new_lease_with_the_same_id() {
     // The new lease survives the old lease's deadline, and expires ten seconds later.
     for is_alive in [true, false] {
         harness.now = harness.now + Span::millis(10_000);
+        // One run may only propose the expiry, which the next run then applies.
         harness.run();
         harness.run();
         assert_eq!(harness.replica.store().lease(7).is_some(), is_alive);
@@ -71,6 +72,7 @@ fn a_lease_still_expires_after_a_rejected_revocation() {
 fn continuous_rejected_revocations_do_not_defer_an_expiry() {
     let mut harness = Harness::with_lease();
     let revoke = Command::RevokeLeases { leases: vec![7] };
+    // Session 99 does not exist, so the store rejects this revocation each time.
     let entry = raftwerk_kv::Request::tagged(99, 1, revoke).encode();
     harness.now = harness.now + Span::millis(10_000);
     for _ in 0..3 {
@@ -82,6 +84,8 @@ fn continuous_rejected_revocations_do_not_defer_an_expiry() {
     assert_eq!(harness.replica.store().lease(7), None);
 }
 
+/// The leader confirms a read, and steps down before serving it. That is safe for a read of the
+/// store, but only the current leader may renew a lease or report its TTL.
 #[test]
 fn deposed_leader_serves_no_lease_reads() {
     for subject in [

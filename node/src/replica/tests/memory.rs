@@ -74,15 +74,17 @@ fn snapshot_threshold_follows_memory_limit() {
         view.last().index.0 - view.base().index.0
     };
     assert!(!harness.replica.wants_snapshot());
+    // With 8 MiB of headroom, the log of 1 MB is above the threshold, so a snapshot is due.
     fit(&mut harness, 8 << 20);
     let meta = harness.replica.begin_snapshot(harness.now).unwrap();
     harness
         .replica
         .input(harness.now, Input::SnapshotTaken(meta));
-    // Less free memory keeps fewer of the twenty entries, and unlimited memory restores the
-    // configured threshold of 64 MiB.
+    // The two replicas share an eighth of the headroom, so the thresholds are 512 and 128 KiB. The
+    // log keeps only as many entries of 50 kB as fit the threshold.
     assert_eq!(fit(&mut harness, 8 << 20), 10);
     assert_eq!(fit(&mut harness, 2 << 20), 2);
+    // Unlimited memory restores the configured threshold of 64 MiB.
     fit(&mut harness, u64::MAX);
     assert_eq!(
         harness.replica.raft().view().config().limits.snapshot_bytes,
@@ -95,6 +97,7 @@ fn the_log_before_a_failed_snapshot_still_counts() {
     let mut harness = Harness::with_lease();
     let logged = harness.replica.snapshots.log_bytes;
     assert!(logged > 0);
+    // Reporting a corrupt snapshot forces a new one.
     harness.replica.input(harness.now, Input::SnapshotCorrupt);
     assert!(harness.replica.begin_snapshot(harness.now).is_some());
     harness.replica.input(harness.now, Input::SnapshotFailed);
