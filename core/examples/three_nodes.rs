@@ -194,6 +194,7 @@ fn main() {
 
     let restarted = Node::boot(first, disk, cluster.now);
     cluster.nodes.insert(first, restarted);
+    // The withdrawal of 500 was rejected as an overdraft, so the balance is 100 - 30 + 5.
     let agrees = |node: &Node| node.account.balance == 75;
     cluster.wait_for(|cluster| cluster.nodes.values().all(agrees).then_some(()));
     println!("node {} is back; all three have a balance of 75", first.0);

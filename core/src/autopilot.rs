@@ -73,11 +73,12 @@ pub struct Health {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Guard {
     /// No decision is made while another membership change is running.
-    Free,
+    NoOtherChange,
     /// No decision is made within [`Policy::pause`] of a change.
     Pause,
-    /// The live voters are a majority before and after, and can lose as many as before.
-    Margin,
+    /// The live voters are a majority before and after the change, and the change does not reduce
+    /// how many more of them can fail (see `is_safe`).
+    FaultTolerance,
     /// A learner is promoted only after it has been live and caught up for
     /// [`Policy::stable_after`].
     Steady,
@@ -97,7 +98,7 @@ pub struct Autopilot {
     /// No decision is made before this.
     paused_until: Time,
     health: BTreeMap<NodeId, Health>,
-    last: Option<(Time, Decision)>,
+    last_decision: Option<(Time, Decision)>,
     /// The safety condition that a test has disabled.
     #[cfg(test)]
     disabled_guard: Option<Guard>,
@@ -113,7 +114,7 @@ impl Autopilot {
             members: Members::default(),
             paused_until: Time(0),
             health: BTreeMap::new(),
-            last: None,
+            last_decision: None,
             #[cfg(test)]
             disabled_guard: None,
         }
@@ -128,7 +129,7 @@ impl Autopilot {
     /// Its last decision, and when it was made.
     #[must_use]
     pub fn last(&self) -> Option<&(Time, Decision)> {
-        self.last.as_ref()
+        self.last_decision.as_ref()
     }
 
     /// The health of every other member.
@@ -143,13 +144,18 @@ impl Autopilot {
         // Decide nothing while another membership change or a leadership transfer is running (not
         // `free`), or soon after a change. `is_enabled` is always true, except in tests that
         // disable a safety condition.
-        if (!observation.free && self.is_enabled(Guard::Free))
+        if (!observation.free && self.is_enabled(Guard::NoOtherChange))
             || (now < self.paused_until && self.is_enabled(Guard::Pause))
         {
             return None;
         }
-        // The first rule that yields a safe decision wins. `forget` removes a long-dead learner.
-        let rules = [Self::shrink, Self::replace, Self::promote, Self::forget];
+        // The first rule that yields a safe decision wins.
+        let rules = [
+            Self::shrink,
+            Self::replace,
+            Self::promote,
+            Self::remove_dead_learner,
+        ];
         let mut decisions = rules.iter().filter_map(|rule| rule(self, now, observation));
         let decision =
             decisions.find(|decision| self.is_safe(observation, &decision.target, now))?;
@@ -161,7 +167,7 @@ impl Autopilot {
             // If the promotion fails, the learner must become steady again before the next attempt.
             self.health.insert(learner, Health::default());
         }
-        self.last = Some((now, decision.clone()));
+        self.last_decision = Some((now, decision.clone()));
         Some(decision)
     }
 
@@ -175,6 +181,7 @@ impl Autopilot {
         if has_gap && self.is_enabled(Guard::Continuity) {
             self.health.clear();
         }
+        // Pause after the election, and after any change of members, whoever made it.
         if self.last_observed.is_none() || self.members != *observation.members {
             self.paused_until = now + policy.pause;
             self.members = observation.members.clone();
@@ -211,7 +218,7 @@ impl Autopilot {
         (span >= limit || !self.is_enabled(Guard::Dead)).then_some(span)
     }
 
-    /// The voter that has been dead for longest.
+    /// The voter that has been dead for longest, and for how long. The lowest ID breaks a tie.
     fn longest_dead_voter(&self, now: Time, members: &Members) -> Option<(NodeId, Span)> {
         let limit = self.policy.dead_after;
         let voters = members.voters.iter();
@@ -219,7 +226,7 @@ impl Autopilot {
         dead.max_by_key(|(node, span)| (span.0, Reverse(*node)))
     }
 
-    /// The learner that has been steady for longest.
+    /// The learner that has been live and caught up (steady) for longest, and for how long.
     fn steadiest_learner(&self, now: Time, members: &Members) -> Option<(NodeId, Span)> {
         let learners = members.learners.iter();
         let steady = learners.filter_map(|node| Some((*node, self.steady_for(now, *node)?)));
@@ -292,11 +299,11 @@ impl Autopilot {
     }
 
     /// Removes a learner that has not replied for `forget_after`.
-    fn forget(&self, now: Time, observation: &Observation<'_>) -> Option<Decision> {
+    fn remove_dead_learner(&self, now: Time, observation: &Observation<'_>) -> Option<Decision> {
         let limit = self.policy.forget_after;
         let learners = observation.members.learners.iter();
-        let lost = learners.filter_map(|node| Some((*node, self.silent_for(now, *node, limit)?)));
-        let (learner, silent) = lost.max_by_key(|(node, span)| (span.0, Reverse(*node)))?;
+        let dead = learners.filter_map(|node| Some((*node, self.silent_for(now, *node, limit)?)));
+        let (learner, silent) = dead.max_by_key(|(node, span)| (span.0, Reverse(*node)))?;
         let mut target = observation.members.clone();
         target.learners.retain(|node| *node != learner);
         let reason = Reason::Forget { learner, silent };
@@ -304,8 +311,9 @@ impl Autopilot {
     }
 
     /// Whether it is safe to change the members to `target`. The live voters must be a majority
-    /// before and after the change. The change must also not reduce how many more voters can fail,
-    /// except down to the number that the policy's cluster size tolerates.
+    /// before and after the change. Afterward, as many more voters must be able to fail as before,
+    /// or as a cluster of the target size tolerates, whichever is fewer. For example, five live
+    /// voters may shrink to four if the target is three.
     fn is_safe(&self, observation: &Observation<'_>, target: &Members, now: Time) -> bool {
         let is_live = |node: &NodeId| {
             let seen = observation.peers.iter().find(|peer| peer.node == *node);
@@ -322,7 +330,7 @@ impl Autopilot {
             (Some(before), Some(after)) => after >= before.min(self.policy.tolerated()),
             _ => false,
         };
-        safe || !self.is_enabled(Guard::Margin)
+        safe || !self.is_enabled(Guard::FaultTolerance)
     }
 
     /// Whether a safety condition is checked. Only tests can disable one.

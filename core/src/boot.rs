@@ -18,8 +18,8 @@ use crate::reads::FollowerReads;
 use crate::rng::Rng;
 use crate::snapshot::Snapshots;
 use crate::staleness::Staleness;
-use crate::state::{AckState, Deadline, State, Tracer};
-use crate::steady::Steady;
+use crate::state::{AckState, Deadline, ReportedMembers, State, Tracer};
+use crate::steady::SteadyState;
 use crate::time::Time;
 use crate::trace::{Cause, Silence};
 use crate::types::{Entry, EntryBody, Index, LogId, Match, NodeId, SnapshotMeta, Term};
@@ -86,7 +86,7 @@ impl Raft {
         } = durable;
         let suspect = recorded_corruption(condition, hard_state.term)?;
         let was_member = mentions_member(config.id, snapshot.as_ref(), &entries);
-        let first = entries.first().map(|entry| entry.id.index);
+        let first_stored = entries.first().map(|entry| entry.id.index);
         let log = Log::restore(snapshot.as_ref(), entries).map_err(invalid_log)?;
         if log.last().term > hard_state.term {
             return Err(invalid_log(InvalidLog::EntryNewerThanTerm {
@@ -99,7 +99,7 @@ impl Raft {
         // New entries follow the snapshot, and would leave a gap after the old ones on disk, so the
         // first write deletes the old ones.
         let is_log_empty = log.base().index == last;
-        let truncate_from = first.filter(|first| is_log_empty && *first < last);
+        let truncate_from = first_stored.filter(|first| is_log_empty && *first < last);
         // Figure 2, State: `commitIndex` and `lastApplied` start at 0, or at the end of the
         // snapshot.
         let snapshot_index = snapshot.as_ref().map_or(Index(0), |meta| meta.last.index);
@@ -119,10 +119,10 @@ impl Raft {
             leader_match: Match::default(),
             leader_commit: snapshot_index,
             commit_index: snapshot_index,
-            applying: snapshot_index,
+            last_delivered: snapshot_index,
             last_applied: snapshot_index,
             held_vote: None,
-            blocks_election: Default::default(),
+            learner_campaign: Default::default(),
             no_vote_period: NoVotePromise::default(),
             ack: AckState::default(),
             reads: FollowerReads::default(),
@@ -135,20 +135,20 @@ impl Raft {
             fenced: None,
             settled: VecDeque::new(),
             reported_leader: (hard_state.term, None),
-            reported_members: (Index(0), false),
+            reported_members: ReportedMembers::default(),
             was_member,
             reported_fence: false,
             outputs: Outputs::default(),
-            steady: Steady::default(),
-            dirty: true,
+            steady_state: SteadyState::default(),
+            must_build_outputs: true,
             cause: Cause::Boot,
             tracer: Tracer::default(),
             uncapped_commit: Default::default(),
         };
         // Request IDs start at a random value, so that replies from before a restart cannot match.
-        raft.reads.request = raft.rng.bits();
-        raft.quorum_reads.request = raft.reads.request;
-        raft.staleness.token = raft.reads.request;
+        raft.reads.last_request_id = raft.rng.bits();
+        raft.quorum_reads.last_request_id = raft.reads.last_request_id;
+        raft.staleness.token = raft.reads.last_request_id;
         raft.reset_election_timer();
         // A leader's lease may depend on a promise that this node made before it restarted.
         raft.promise_not_to_vote(Silence::Started);

@@ -17,10 +17,11 @@ use crate::types::Index;
 /// must receive all entries that the leader had when the round began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct CatchUp {
-    pub round: u64,
+    /// The number of the current round, counted from 1.
+    pub number: u64,
     /// The leader's last index at the start of the round.
     pub goal: Index,
-    pub since: Time,
+    pub started_at: Time,
     /// A round took less than an election timeout, so the node has caught up.
     pub done: bool,
 }
@@ -28,7 +29,7 @@ pub(crate) struct CatchUp {
 impl CatchUp {
     /// When the change is aborted unless the peer replies.
     fn reply_deadline(&self, peer: &Progress, timeout: Span) -> Time {
-        peer.last_reply_at.unwrap_or_default().max(self.since) + timeout
+        peer.last_reply_at.unwrap_or_default().max(self.started_at) + timeout
     }
 }
 
@@ -38,7 +39,7 @@ impl Raft {
         let now = self.now;
         let last = self.log.last().index;
         let timing = self.config.timing;
-        let limit = self.config.limits.catch_up_rounds;
+        let max_rounds = self.config.limits.catch_up_rounds;
         let timeout = self.catch_up_timeout();
         let State::Leader(leading) = &mut self.state else {
             return;
@@ -48,33 +49,33 @@ impl Raft {
         else {
             return;
         };
-        let mut done = Vec::new();
+        let mut caught_up = Vec::new();
         let mut failed_learner = None;
         for (node, round) in rounds.iter_mut().filter(|(_, round)| !round.done) {
             let Some(peer) = leading.peers.get(node) else {
                 continue;
             };
             // A round ends when the peer has the entries that the leader had at its start (`goal`).
-            // The loop runs at most twice: the peer is either behind the next round's goal, or
-            // finishes that round in no time.
+            // After a slow round, the loop checks the next round at once, because the peer may
+            // already have all entries.
             while peer.match_index >= round.goal && !round.done && failed_learner.is_none() {
-                let took = now.since(round.since);
+                let took = now.since(round.started_at);
                 if took < timing.election_min {
                     round.done = true;
-                    done.push((*node, round.round, took));
-                } else if round.round >= limit {
+                    caught_up.push((*node, round.number, took));
+                } else if round.number >= max_rounds {
                     failed_learner = Some(*node);
                 } else {
-                    round.round += 1;
+                    round.number += 1;
                     round.goal = last;
-                    round.since = now;
+                    round.started_at = now;
                 }
             }
             if !round.done && now >= round.reply_deadline(peer, timeout) {
                 failed_learner = Some(*node);
             }
         }
-        for (peer, round, took) in done {
+        for (peer, round, took) in caught_up {
             self.trace(|_| Kind::LearnerCaughtUp { peer, round, took });
         }
         if let Some(node) = failed_learner {
@@ -96,7 +97,7 @@ impl Raft {
         };
         let timeout = self.catch_up_timeout();
         let removed = leading.removed_peers.values();
-        let removed = removed.filter_map(|peer| peer.until);
+        let removed = removed.filter_map(|peer| peer.give_up_at);
         let stage = leading.change.as_ref().map(|change| &change.stage);
         let joining = match stage {
             Some(Stage::CatchingUp(rounds)) => rounds.iter().collect(),

@@ -68,7 +68,7 @@ impl Raft {
     fn release_uncommitted(&mut self, from: Index, to: Index) {
         let bytes = self.log.size(from.next(), to);
         if let State::Leader(leading) = &mut self.state {
-            leading.uncommitted -= bytes;
+            leading.uncommitted_bytes -= bytes;
         }
     }
 
@@ -101,8 +101,8 @@ impl Raft {
         };
         // The entry commits only together with this leader's own first entry, its no-op.
         let own = leading.noop;
-        if leading.withheld < at.index {
-            leading.withheld = at.index;
+        if leading.traced_withheld_index < at.index {
+            leading.traced_withheld_index = at.index;
             self.trace(|_| Kind::CommitWithheld { at, own });
         }
     }

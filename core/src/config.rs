@@ -257,6 +257,8 @@ impl Config {
             limits.snapshot_entries > 0 && limits.snapshot_bytes > 0,
             "snapshot_entries and snapshot_bytes must be above zero",
         );
+        // A leader always accepts one uncommitted entry of any allowed size. So the limit may be
+        // below `command_bytes`, as long as it is not tiny.
         require(
             limits.uncommitted_bytes > limits.command_bytes || limits.uncommitted_bytes >= 4_096,
             "uncommitted_bytes must leave room for a command",
@@ -290,7 +292,9 @@ mod tests {
 
     type Change = fn(&mut Config);
 
-    /// Each bound, with the last value that is allowed and the first that is not.
+    /// Each case is a part of the expected message, the last valid value and the first invalid one.
+    /// They change `Config::server`, which has a 50 ms heartbeat and election timeouts of 500 to
+    /// 1,000 ms. A plain `Span` is in microseconds.
     #[test]
     fn every_bound_is_exact() {
         let cases: [(&str, Change, Change); 16] = [
@@ -383,14 +387,15 @@ mod tests {
                 |config| config.autopilot = Some(Policy::server(8)),
             ),
         ];
-        for (name, last_valid, first_invalid) in cases {
+        // Each change starts from the server preset, and the error must contain `message`.
+        for (message, last_valid, first_invalid) in cases {
             let mut config = Config::server(NodeId(1), ClusterId(7), 1);
             last_valid(&mut config);
-            assert_eq!(config.validate(), Ok(()), "{name}");
+            assert_eq!(config.validate(), Ok(()), "{message}");
             first_invalid(&mut config);
-            let problems = config.validate().expect_err(name);
+            let problems = config.validate().expect_err(message);
             assert!(
-                problems.len() == 1 && problems[0].contains(name),
+                problems.len() == 1 && problems[0].contains(message),
                 "{problems:?}"
             );
         }

@@ -7,8 +7,7 @@
 use crate::io::{Fence, Outcome, Output, Write};
 use crate::raft::Raft;
 use crate::reconfigure::Stage;
-use crate::state::State;
-use crate::steady::Steady;
+use crate::state::{ReportedMembers, State};
 use crate::time::Time;
 use crate::trace::Kind;
 use crate::types::{Index, LogId, Ticket};
@@ -20,8 +19,8 @@ impl Raft {
     /// Returns the next output. After feeding inputs, call it until it returns `None`.
     #[inline]
     pub fn poll(&mut self) -> Option<Output> {
-        if self.dirty {
-            self.dirty = false;
+        if self.must_build_outputs {
+            self.must_build_outputs = false;
             self.drain();
         }
         self.outputs.pop()
@@ -30,15 +29,15 @@ impl Raft {
     /// Builds the outputs for all inputs since the last call. In the steady state, in which only
     /// replication is going on, it takes a fast path.
     fn drain(&mut self) {
-        if self.steady.0 {
+        if self.steady_state.is_active {
             self.drain_replication();
         }
         // An overflow in `drain_replication` halts the node and ends the steady state.
-        if self.steady.0 {
+        if self.steady_state.is_active {
             self.assert_drain_not_needed();
         } else {
             self.drain_all();
-            self.steady = Steady(self.is_steady());
+            self.steady_state.is_active = self.is_steady();
         }
         self.assert_invariants();
     }
@@ -53,7 +52,7 @@ impl Raft {
         if self.has_unwritten() {
             self.drain_write();
         }
-        if self.applying < self.commit_index && self.fenced.is_none() {
+        if self.last_delivered < self.commit_index && self.fenced.is_none() {
             self.drain_apply();
             self.settle_committed();
             self.drain_settled();
@@ -97,26 +96,26 @@ impl Raft {
     /// Whether there is state that needs an fsync and is not part of a write yet.
     fn must_sync(&self) -> bool {
         let disk = &self.durability;
-        disk.unwritten <= self.log.last().index
+        disk.first_unwritten <= self.log.last().index
             || disk.issued_hard_state != self.hard_state
             || disk.install.is_some()
             || disk.cut.is_some()
     }
 
     pub(crate) fn has_unwritten(&self) -> bool {
-        self.must_sync() || self.durability.trim.is_some()
+        self.must_sync() || self.durability.trim_to.is_some()
     }
 
     /// Whether `poll` may have outputs to build after a call of `persisted` or `applied` that
     /// changed nothing else. This is so if more than replication is going on, or if committed
     /// entries are waiting to be applied.
     pub(crate) fn needs_drain(&self) -> bool {
-        !self.steady.0 || self.applying < self.commit_index
+        !self.steady_state.is_active || self.last_delivered < self.commit_index
     }
 
     /// Verifies the fast path: a full drain on a clone of the node must change nothing.
     pub(crate) fn assert_drain_not_needed(&self) {
-        if SELF_CHECKS && !self.dirty {
+        if SELF_CHECKS && !self.must_build_outputs {
             let mut fully_drained = self.clone();
             fully_drained.drain_all();
             debug_assert!(fully_drained == *self, "a drain with an effect was skipped");
@@ -135,9 +134,9 @@ impl Raft {
         }
         let hard_state = (disk.issued_hard_state != self.hard_state).then_some(self.hard_state);
         let cut_from = disk.cut;
-        let trim_to = disk.trim;
+        let trim_to = disk.trim_to;
         let install = disk.install.clone();
-        let append = self.log.run(disk.unwritten, last);
+        let append = self.log.run(disk.first_unwritten, last);
         let Some(seq) = self.durability.issue(self.hard_state, last, self.now) else {
             return self.fence(Fence::Overflow);
         };
@@ -167,28 +166,27 @@ impl Raft {
     /// Figure 2, All Servers: if `commitIndex > lastApplied`, apply the entries in between.
     #[inline(always)]
     fn drain_apply(&mut self) {
-        if self.commit_index == self.applying || !self.may_apply() {
+        if self.commit_index == self.last_delivered || !self.may_apply() {
             return;
         }
         let to = self.applicable();
-        if to > self.applying {
-            let from = self.applying.next();
-            self.applying = to;
+        if to > self.last_delivered {
+            let from = self.last_delivered.next();
+            self.last_delivered = to;
             self.trace(|_| Kind::Applying { from, to });
             self.outputs.push(|| Output::Apply { from, to });
         }
     }
 
     /// Figure 2, Leaders: respond to a client after its entry is applied. This queues the outcome
-    /// of each proposal whose entry has been handed to the host in an `Apply` (up to `applying`).
-    /// The ticket is the host's ID for the proposal.
+    /// of each proposal whose entry has been delivered to the host in an `Apply`.
     #[inline(always)]
     fn settle_committed(&mut self) {
-        let applying = self.applying;
+        let last_delivered = self.last_delivered;
         let term = self.hard_state.term;
         if let State::Leader(leading) = &mut self.state {
-            let reached = |(index, _): &mut (Index, Ticket)| *index <= applying;
-            while let Some((index, ticket)) = leading.pending.pop_front_if(reached) {
+            let reached = |(index, _): &mut (Index, Ticket)| *index <= last_delivered;
+            while let Some((index, ticket)) = leading.pending_proposals.pop_front_if(reached) {
                 let id = LogId { term, index };
                 self.settled.push_back((ticket, Outcome::Committed(id)));
             }
@@ -204,16 +202,15 @@ impl Raft {
     }
 
     /// Reports the proposals, membership changes, transfers and reads that have completed.
-    /// `applying` is the last index that has been delivered to the host in an `Apply`.
     fn drain_responses(&mut self) {
-        let applying = self.applying;
+        let last_delivered = self.last_delivered;
         self.settle_committed();
 
-        // A membership change is complete once its final entry has been delivered for applying.
+        // A membership change is complete once its final entry has been delivered in an `Apply`.
         if let State::Leader(leading) = &mut self.state
             && let Some(change) = &leading.change
             && let Stage::Final(id) = change.stage
-            && id.index <= applying
+            && id.index <= last_delivered
         {
             let finished = change.ticket.map(|ticket| (ticket, Outcome::Committed(id)));
             self.settled.extend(finished);
@@ -222,24 +219,25 @@ impl Raft {
         self.finish_awaiting_successor();
         self.drain_settled();
         let reads = &self.reads;
-        let finished = !reads.ready.is_empty() || !reads.failed.is_empty();
-        if finished || !self.quorum_reads.awaiting_apply.is_empty() {
-            self.drain_reads(applying);
+        let has_finished_reads = !reads.ready.is_empty() || !reads.failed.is_empty();
+        if has_finished_reads || !self.quorum_reads.awaiting_apply.is_empty() {
+            self.drain_reads(last_delivered);
         }
     }
 
     /// Reports the reads whose read index has been delivered in an `Apply`, and those that failed.
-    fn drain_reads(&mut self, applying: Index) {
+    fn drain_reads(&mut self, last_delivered: Index) {
+        // The two `min` calls matter only in mutation tests, whose mutants serve reads too early.
         let ready = std::mem::take(&mut self.reads.ready);
         for read in ready {
-            if read.index <= applying {
-                self.serve_read(read.ticket, read.index.min(applying), read.until);
+            if read.index <= last_delivered {
+                self.serve_read(read.ticket, read.index.min(last_delivered), read.until);
             } else {
                 self.reads.ready.push(read);
             }
         }
-        for (ticket, index) in self.take_applied_quorum_reads(applying) {
-            self.serve_read(ticket, index.min(applying), None);
+        for (ticket, index) in self.take_applied_quorum_reads(last_delivered) {
+            self.serve_read(ticket, index.min(last_delivered), None);
         }
         for (ticket, why) in std::mem::take(&mut self.reads.failed) {
             self.outputs.push(|| Output::ReadFailed { ticket, why });
@@ -267,7 +265,10 @@ impl Raft {
         }
         if let Some(membership) = self.log.membership() {
             let committed = membership.index() <= self.commit_index;
-            let report = (membership.index(), committed);
+            let report = ReportedMembers {
+                index: membership.index(),
+                committed,
+            };
             let new_members = self.reported_members != report;
             // Report a removal once it is committed. A removed leader reports it only after
             // stepping down, so check after a change of leader as well as after a change of
@@ -298,7 +299,7 @@ impl Raft {
         if std::mem::take(&mut self.recovery_finished) {
             self.outputs.push(|| Output::Trusted);
         }
-        // A fenced node has halted. `why` is the cause.
+        // Report a halt only once.
         if let Some(why) = self.fenced
             && !self.reported_fence
         {

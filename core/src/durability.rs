@@ -2,7 +2,7 @@
 //!
 //! Writes are numbered, and the host reports them cumulatively. If the log is truncated while a
 //! write is in flight, that write's completion must not count for the replacement entries. Each
-//! truncation therefore lowers `covers` in all pending writes.
+//! truncation therefore lowers `last_index` in all pending writes.
 
 use crate::time::Time;
 use crate::types::{HardState, Index, SnapshotMeta, WriteSeq};
@@ -13,9 +13,8 @@ struct PendingWrite {
     seq: WriteSeq,
     hard_state: HardState,
     /// The last index that is durable once this write completes.
-    covers: Index,
-    /// When the write was issued.
-    at: Time,
+    last_index: Index,
+    issued_at: Time,
 }
 
 /// The state of the single ordered stream of writes.
@@ -26,36 +25,35 @@ pub(crate) struct Durability {
     /// The last index at which the log on disk matches the log in memory.
     pub index: Index,
     /// The last write reported as persisted.
-    pub done: WriteSeq,
+    pub last_persisted: WriteSeq,
     pending: VecDeque<PendingWrite>,
-    /// Number of the last write issued.
-    pub last_seq: WriteSeq,
+    pub last_issued: WriteSeq,
     /// Term and vote as last issued.
     pub issued_hard_state: HardState,
     /// The first index that is not part of any write yet.
-    pub unwritten: Index,
+    pub first_unwritten: Index,
     /// The next write must truncate the log at this index before it appends.
     pub cut: Option<Index>,
     /// The next write may drop the entries up to here.
-    pub trim: Option<Index>,
+    pub trim_to: Option<Index>,
     /// The next write must replace the log by this snapshot.
     pub install: Option<Box<SnapshotMeta>>,
 }
 
 impl Durability {
     /// The state after boot: the log is durable up to `last`, and the first write truncates it at
-    /// `cut`.
+    /// `cut`, if that is set.
     pub fn new(hard_state: HardState, last: Index, cut: Option<Index>) -> Durability {
         Durability {
             hard_state,
             index: last,
-            done: WriteSeq(0),
+            last_persisted: WriteSeq(0),
             pending: VecDeque::new(),
-            last_seq: WriteSeq(0),
+            last_issued: WriteSeq(0),
             issued_hard_state: hard_state,
-            unwritten: last.next(),
+            first_unwritten: last.next(),
             cut,
-            trim: None,
+            trim_to: None,
             install: None,
         }
     }
@@ -65,9 +63,8 @@ impl Durability {
         self.pending.len()
     }
 
-    /// When the oldest write in flight was issued.
-    pub fn oldest(&self) -> Option<Time> {
-        self.pending.front().map(|write| write.at)
+    pub fn oldest_write_issued_at(&self) -> Option<Time> {
+        self.pending.front().map(|write| write.issued_at)
     }
 
     /// Records that the in-memory log was truncated from `at` on. The deleted entries no longer
@@ -75,11 +72,11 @@ impl Durability {
     pub fn cut(&mut self, at: Index) {
         self.index = self.index.min(at.prev());
         for write in &mut self.pending {
-            write.covers = write.covers.min(at.prev());
+            write.last_index = write.last_index.min(at.prev());
         }
         // The disk needs a truncation only if a write has already included a deleted entry.
-        if at < self.unwritten {
-            self.unwritten = at;
+        if at < self.first_unwritten {
+            self.first_unwritten = at;
             self.cut = Some(self.cut.map_or(at, |cut| cut.min(at)));
         }
     }
@@ -87,7 +84,7 @@ impl Durability {
     /// Records that the in-memory log was compacted up to `to`.
     pub fn trim(&mut self, to: Index) {
         assert!(to <= self.index, "only what is on disk is trimmed");
-        self.trim = Some(to);
+        self.trim_to = Some(to);
     }
 
     /// Records that a received snapshot has replaced the in-memory log. Until the snapshot is
@@ -96,11 +93,11 @@ impl Durability {
     pub fn install(&mut self, meta: SnapshotMeta, committed: Index) {
         self.index = self.index.min(committed);
         for write in &mut self.pending {
-            write.covers = write.covers.min(committed);
+            write.last_index = write.last_index.min(committed);
         }
-        self.unwritten = meta.last.index.next();
+        self.first_unwritten = meta.last.index.next();
         self.cut = None;
-        self.trim = None;
+        self.trim_to = None;
         self.install = Some(meta.into());
     }
 
@@ -108,34 +105,34 @@ impl Durability {
     /// Returns `None`, without any change, if the sequence number overflows.
     #[inline(always)]
     pub fn issue(&mut self, hard_state: HardState, last: Index, now: Time) -> Option<WriteSeq> {
-        self.last_seq = self.last_seq.next()?;
+        self.last_issued = self.last_issued.next()?;
         self.pending.push_back(PendingWrite {
-            seq: self.last_seq,
+            seq: self.last_issued,
             hard_state,
-            covers: last,
-            at: now,
+            last_index: last,
+            issued_at: now,
         });
         self.issued_hard_state = hard_state;
-        self.unwritten = last.next();
+        self.first_unwritten = last.next();
         self.cut = None;
-        self.trim = None;
+        self.trim_to = None;
         self.install = None;
-        Some(self.last_seq)
+        Some(self.last_issued)
     }
 
     /// Marks all writes up to `seq` as durable. Returns false if they already were.
     pub fn persisted(&mut self, seq: WriteSeq) -> bool {
         assert!(
-            seq <= self.last_seq,
+            seq <= self.last_issued,
             "the host reports only writes it was given"
         );
-        if seq <= self.done {
+        if seq <= self.last_persisted {
             return false;
         }
-        self.done = seq;
+        self.last_persisted = seq;
         while let Some(write) = self.pending.pop_front_if(|write| write.seq <= seq) {
             self.hard_state = write.hard_state;
-            self.index = self.index.max(write.covers);
+            self.index = self.index.max(write.last_index);
         }
         true
     }
@@ -150,15 +147,20 @@ mod tests {
         Durability::new(HardState::default(), Index(0), None)
     }
 
+    /// Issues a write of the entries up to `last`.
+    fn write_up_to(disk: &mut Durability, last: Index) -> WriteSeq {
+        disk.issue(HardState::default(), last, Time(0)).unwrap()
+    }
+
     /// A write that completes after its entries were replaced in memory does not make the
     /// replacements durable (pitfall R18).
     #[test]
     fn r18_stale_write_does_not_cover_replaced_entries() {
         let mut disk = fresh();
-        let first = disk.issue(HardState::default(), Index(5), Time(0)).unwrap();
+        let first = write_up_to(&mut disk, Index(5));
         disk.cut(Index(3));
-        assert_eq!((disk.cut, disk.unwritten), (Some(Index(3)), Index(3)));
-        let second = disk.issue(HardState::default(), Index(6), Time(0)).unwrap();
+        assert_eq!((disk.cut, disk.first_unwritten), (Some(Index(3)), Index(3)));
+        let second = write_up_to(&mut disk, Index(6));
         assert!(disk.persisted(first));
         assert_eq!(
             disk.index,
@@ -172,8 +174,8 @@ mod tests {
     #[test]
     fn reports_are_cumulative_and_repeats_are_harmless() {
         let mut disk = fresh();
-        disk.issue(HardState::default(), Index(1), Time(0));
-        let second = disk.issue(HardState::default(), Index(2), Time(0)).unwrap();
+        write_up_to(&mut disk, Index(1));
+        let second = write_up_to(&mut disk, Index(2));
         assert!(disk.persisted(second));
         assert!(!disk.persisted(WriteSeq(1)));
         assert_eq!((disk.index, disk.in_flight()), (Index(2), 0));
@@ -184,7 +186,7 @@ mod tests {
     #[test]
     fn s3_stale_write_does_not_cover_the_snapshot() {
         let mut disk = fresh();
-        let old = disk.issue(HardState::default(), Index(9), Time(0)).unwrap();
+        let old = write_up_to(&mut disk, Index(9));
         let meta = SnapshotMeta {
             last: LogId::new(2, 7),
             ..SnapshotMeta::default()
@@ -192,10 +194,10 @@ mod tests {
         let commit_index = Index(4);
         disk.install(meta.clone(), commit_index);
         assert_eq!(
-            (disk.unwritten, &disk.install),
+            (disk.first_unwritten, &disk.install),
             (Index(8), &Some(meta.into()))
         );
-        let new = disk.issue(HardState::default(), Index(7), Time(0)).unwrap();
+        let new = write_up_to(&mut disk, Index(7));
         assert!(disk.persisted(old));
         assert_eq!(
             disk.index,
@@ -209,10 +211,10 @@ mod tests {
     #[test]
     fn truncating_unwritten_entries_needs_no_write() {
         let mut disk = fresh();
-        disk.issue(HardState::default(), Index(2), Time(0));
+        write_up_to(&mut disk, Index(2));
         for at in [4, 3] {
             disk.cut(Index(at));
-            assert_eq!((disk.cut, disk.unwritten), (None, Index(3)));
+            assert_eq!((disk.cut, disk.first_unwritten), (None, Index(3)));
         }
     }
 }

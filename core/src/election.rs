@@ -49,10 +49,9 @@ impl Raft {
         }
 
         // A learner that has rejected a candidate with an older log may campaign itself, since
-        // otherwise no node might win. Clearing `blocks_election` limits the learner to one
-        // attempt.
+        // otherwise no node might win. Clearing the flag limits the learner to one attempt.
         let may_campaign = self.may_campaign();
-        self.blocks_election.0 = false;
+        self.learner_campaign.is_due = false;
         if !may_campaign {
             self.trace_skipped_election();
             return self.forget_leader();
@@ -88,7 +87,7 @@ impl Raft {
             && !self.is_suspect()
             && (latest.is_some_and(is_voter)
                 || before.is_some_and(is_voter)
-                || self.blocks_election.0)
+                || self.learner_campaign.is_due)
     }
 
     /// Forgets the leader, as a candidate or pre-candidate must.
@@ -191,12 +190,12 @@ impl Raft {
             unreachable!("checked above");
         };
 
-        // `settled` queues each request's outcome for the host.
-        for (_, ticket) in leading.pending {
+        // Queue each pending request's outcome for the host.
+        for (_, ticket) in leading.pending_proposals {
             self.settled.push_back((ticket, Outcome::Unknown));
         }
         if let Some(transfer) = leading.transfer {
-            self.leave_transfer(transfer);
+            self.interrupt_transfer(transfer);
         }
         if let Some(change) = leading.change {
             self.settle_interrupted_change(change);
@@ -223,7 +222,11 @@ impl Raft {
 
     /// Rejects a vote request of a newer term, without adopting that term, while a leader is alive
     /// or this node has promised not to vote. Returns whether it did.
-    pub(crate) fn reject_vote_if_leader_alive(&mut self, to: NodeId, proposed: Term) -> bool {
+    pub(crate) fn reject_vote_if_leader_alive(
+        &mut self,
+        candidate: NodeId,
+        proposed: Term,
+    ) -> bool {
         let alive = |(leader, heard)| VoteRefusal::LeaderAlive { leader, heard };
         let Some(reason) = self
             .live_leader()
@@ -233,12 +236,12 @@ impl Raft {
             return false;
         };
         self.trace(|_| Kind::RefusedVote {
-            to,
+            to: candidate,
             pre: false,
             proposed,
             reason,
         });
-        self.send(to, Body::VoteReply { granted: false });
+        self.send(candidate, Body::VoteReply { granted: false });
         true
     }
 
@@ -249,12 +252,11 @@ impl Raft {
 
     /// Replies to a pre-vote. It changes no persistent state, so it does not wait for the disk
     /// (thesis 9.6).
-    pub(crate) fn on_pre_vote(&mut self, to: NodeId, proposed: Term, theirs: LogId) {
+    pub(crate) fn on_pre_vote(&mut self, candidate: NodeId, proposed: Term, theirs: LogId) {
         let term = self.hard_state.term;
         let mine = self.log.last();
-        // Find the first reason to reject the pre-vote. `heard` is the time since contact with the
-        // leader, and a suspect node is one with a corrupt log. With lease reads, this node may
-        // also have promised not to vote for a while.
+        // Find the first reason to reject the pre-vote: a live leader, a promise not to vote (for
+        // lease reads), a corrupt (suspect) log, and then the rules for a real vote.
         let refusal = if let Some((leader, heard)) = self.live_leader() {
             Some(VoteRefusal::LeaderAlive { leader, heard })
         } else if let Some(promise_refusal) = self.active_promise_refusal() {
@@ -270,7 +272,7 @@ impl Raft {
                 theirs: proposed,
                 mine: term,
             })
-        } else if proposed == term && self.hard_state.vote.is_some_and(|vote| vote != to) {
+        } else if proposed == term && self.hard_state.vote.is_some_and(|vote| vote != candidate) {
             self.hard_state.vote.map(VoteRefusal::VotedFor)
         } else if is_behind(theirs, mine) {
             Some(VoteRefusal::LogBehind { theirs, mine })
@@ -280,13 +282,13 @@ impl Raft {
         self.note_if_blocking_election(refusal);
         self.trace(|_| match refusal {
             Some(reason) => Kind::RefusedVote {
-                to,
+                to: candidate,
                 pre: true,
                 proposed,
                 reason,
             },
             None => Kind::GrantedVote {
-                to,
+                to: candidate,
                 pre: true,
                 proposed,
                 theirs,
@@ -294,7 +296,7 @@ impl Raft {
             },
         });
         self.send(
-            to,
+            candidate,
             Body::PreVoteReply {
                 proposed,
                 granted: refusal.is_none(),
@@ -303,13 +305,13 @@ impl Raft {
         if refusal.is_none() {
             // If this node is about to start an early pre-vote because its leader has stopped, give
             // the candidate time to win first.
-            self.delay_early_pre_vote_for(to, theirs);
+            self.delay_early_pre_vote_for(candidate, theirs);
         }
     }
 
     /// Figure 2, RequestVote, rule 2: grant the vote if `votedFor` is null or the candidate, and
     /// the candidate's log is at least as up to date. `receive` has applied rule 1.
-    pub(crate) fn on_vote(&mut self, to: NodeId, theirs: LogId, transfer: bool) {
+    pub(crate) fn on_vote(&mut self, candidate: NodeId, theirs: LogId, transfer: bool) {
         let term = self.hard_state.term;
         let mine = self.log.last();
         let behind = is_behind(theirs, mine);
@@ -321,41 +323,41 @@ impl Raft {
             _ if self.is_suspect() => Some(VoteRefusal::Suspect),
             _ if self.knows_no_members() => Some(VoteRefusal::NoMembership),
             // A repeated request is granted again, unless the candidate's log is now behind.
-            Some(vote) if vote == to && !behind => None,
+            Some(vote) if vote == candidate && !behind => None,
             _ if promise_refusal.is_some() => promise_refusal,
             Some(_) if matches!(self.state, State::Leader(_)) => Some(VoteRefusal::Leading),
-            Some(vote) if vote != to => Some(VoteRefusal::VotedFor(vote)),
+            Some(vote) if vote != candidate => Some(VoteRefusal::VotedFor(vote)),
             _ if behind => Some(VoteRefusal::LogBehind { theirs, mine }),
             _ => None,
         };
         self.note_if_blocking_election(refusal);
         if let Some(reason) = refusal {
             self.trace(|_| Kind::RefusedVote {
-                to,
+                to: candidate,
                 pre: false,
                 proposed: term,
                 reason,
             });
-            return self.send(to, Body::VoteReply { granted: false });
+            return self.send(candidate, Body::VoteReply { granted: false });
         }
-        self.hard_state.vote = Some(to);
+        self.hard_state.vote = Some(candidate);
         // Figure 2, State: persistent state is updated on stable storage before responding. The
         // reply is therefore withheld until `votedFor` is durable, and `on_hard_state_durable`
         // sends it.
-        self.held_vote = Some(to);
+        self.held_vote = Some(candidate);
         self.reset_election_timer();
         self.promise_not_to_vote(Silence::Voted);
         self.trace(|_| Kind::GrantedVote {
-            to,
+            to: candidate,
             pre: false,
             proposed: term,
             theirs,
             mine,
         });
-        self.abandon_pre_vote(to);
+        self.abandon_pre_vote(candidate);
         if self.durability.hard_state != self.hard_state {
             self.trace(|_| Kind::HeldForDisk {
-                what: Held::Vote(to),
+                what: Held::Vote(candidate),
             });
         }
         self.on_hard_state_durable();
@@ -367,10 +369,10 @@ impl Raft {
     /// then votes for S2. S2 wins, and its lease relies on S1 not voting again. A late pre-vote
     /// reply would now make S1 a candidate that votes for itself, and S1 could win with the votes
     /// of the nodes that promised S2 nothing.
-    pub(crate) fn abandon_pre_vote(&mut self, to: NodeId) {
+    pub(crate) fn abandon_pre_vote(&mut self, candidate: NodeId) {
         if matches!(self.state, State::PreCandidate(_)) {
             let term = self.hard_state.term;
-            let reason = FollowerReason::Voted { to };
+            let reason = FollowerReason::Voted { to: candidate };
             self.become_follower(term, None, reason);
         }
     }

@@ -91,8 +91,8 @@ impl Raft {
     fn probe_leader(&mut self, leader: NodeId) {
         // Use up a request number. If a later read shared this number, the response to the probe
         // could give that read an outdated read index.
-        let request = self.reads.request.wrapping_add(1);
-        self.reads.request = request;
+        let request = self.reads.last_request_id.wrapping_add(1);
+        self.reads.last_request_id = request;
         self.send(leader, Body::ReadIndex { request });
     }
 
@@ -115,8 +115,8 @@ impl Raft {
         let Some(next) = self.failover.next.take_if(|next| self.now >= next.due) else {
             return;
         };
-        // A learner may campaign in one special case (`blocks_election`), but never early.
-        if self.may_campaign() && !self.blocks_election.0 {
+        // A learner may campaign in one special case, but only after a full election timeout.
+        if self.may_campaign() && !self.learner_campaign.is_due {
             self.cause = Cause::Link(next.stopped);
             // A voter rejects this pre-vote if it has not yet noticed that the leader has stopped,
             // so schedule a retry.

@@ -39,7 +39,7 @@ impl Raft {
         let Some(new) = self.merge(entries) else {
             return self.fence(Fence::CommittedCut);
         };
-        // The match extends at least to the last compacted entry (the base). Compacted entries were
+        // The logs match at least up to the last compacted entry (the base). Compacted entries were
         // committed, so the leader of this term has them too (paper 5.4).
         let last = last.max(self.log.base().index);
         self.record_match(last);
@@ -53,10 +53,8 @@ impl Raft {
         }
         let received = last;
         let durable = self.durability.index;
-        // A request with entries always needs a reply. An empty request needs one here only if it
-        // matched an index that this node has not acknowledged yet. Other empty requests either
-        // start a heartbeat round, for which `note_contact` has scheduled the reply, or only
-        // announce a new commit index, which needs no reply.
+        // An empty request needs a reply here only if it matched an index that is not acknowledged
+        // yet. If it starts a heartbeat round, `note_contact` has already scheduled a reply.
         let needs_reply = entry_count > 0 || received > self.ack.acknowledged;
 
         // Figure 2, State: persistent state is updated on stable storage before responding. The
@@ -86,7 +84,8 @@ impl Raft {
     /// Figure 2, Followers: an AppendEntries from the current leader resets the election timer.
     /// This also holds if the consistency check then fails.
     pub(crate) fn follow(&mut self, from: NodeId) {
-        self.blocks_election.0 = false;
+        // There is a leader, so a learner has no reason to campaign.
+        self.learner_campaign.is_due = false;
         if !matches!(self.state, State::Follower) {
             // Figure 2, Candidates: on AppendEntries from a new leader, convert to follower.
             let reason = FollowerReason::LeaderSpoke { leader: from };
@@ -97,6 +96,7 @@ impl Raft {
             self.leave_steady_state();
             self.trace(|_| Kind::FoundLeader { leader: from });
         } else if self.leader_heard.is_none() {
+            // `become_follower` has just recorded this leader, but has not traced it.
             self.trace(|_| Kind::FoundLeader { leader: from });
         }
         self.leader_heard = Some(self.now);
@@ -251,11 +251,12 @@ impl Raft {
 
     /// Records that the log matches the current leader's up to `last`.
     pub(crate) fn record_match(&mut self, last: Index) {
-        let proven = Match {
+        let new_match = Match {
             leader_term: self.hard_state.term,
             index: last,
         };
-        self.leader_match = self.leader_match.max(proven);
+        // A delayed request must not shorten the match.
+        self.leader_match = self.leader_match.max(new_match);
     }
 
     /// Figure 2, AppendEntries, rule 5: set `commitIndex` to the minimum of `leaderCommit` and the

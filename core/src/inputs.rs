@@ -30,7 +30,7 @@ impl Raft {
             }
             if matches!(self.state, State::Leader(_)) {
                 self.transfer_if_due();
-                self.cause = Cause::Disk(self.durability.done);
+                self.cause = Cause::Disk(self.durability.last_persisted);
                 self.resign_if_disk_stalled();
             }
             self.heartbeat_if_due();
@@ -81,12 +81,12 @@ impl Raft {
             body: EntryBody::Command(command),
         };
         // The limit never rejects the only uncommitted entry, however large it is.
-        let full = leading.uncommitted + entry.size() > limits.uncommitted_bytes;
-        if full && leading.uncommitted > 0 {
+        let full = leading.uncommitted_bytes + entry.size() > limits.uncommitted_bytes;
+        if full && leading.uncommitted_bytes > 0 {
             return Err(Refusal::Overloaded);
         }
-        leading.uncommitted += entry.size();
-        leading.pending.push_back((id.index, ticket));
+        leading.uncommitted_bytes += entry.size();
+        leading.pending_proposals.push_back((id.index, ticket));
         // Figure 2, Leaders: append a client's command to the local log.
         self.log.push(entry);
         self.trace(|_| Kind::AppendedCommand { ticket, id });
@@ -112,9 +112,9 @@ impl Raft {
     /// # Panics
     /// If no write with this number has been issued.
     pub fn persisted(&mut self, now: Time, seq: WriteSeq) {
-        // Every input sets `dirty`, which makes the next `poll` build outputs (a drain). The end of
-        // this function clears the flag again if this input cannot lead to any output.
-        let was_dirty = self.dirty;
+        // `begin_replication_input` sets `must_build_outputs`. The end of this function clears it
+        // again, unless this input or an earlier one can lead to an output.
+        let has_earlier_input = self.must_build_outputs;
         let previous_commit = self.commit_index;
         self.begin_replication_input(now, Cause::Disk(seq));
         let previous_durable = self.durability.index;
@@ -134,7 +134,7 @@ impl Raft {
         // nothing, so the next `poll` has nothing to do.
         let nothing_to_report =
             is_leader && self.commit_index == previous_commit && !self.has_unwritten();
-        self.dirty = was_dirty || !nothing_to_report || self.needs_drain();
+        self.must_build_outputs = has_earlier_input || !nothing_to_report || self.needs_drain();
         self.assert_drain_not_needed();
     }
 
@@ -147,7 +147,7 @@ impl Raft {
     /// Halts a node that the host has found to have lost its data, for example because peers
     /// remember a different disk for its ID.
     pub fn forgot(&mut self, now: Time) {
-        self.begin_input(now, Cause::Disk(self.durability.done));
+        self.begin_input(now, Cause::Disk(self.durability.last_persisted));
         self.fence(Fence::Forgot);
     }
 
@@ -156,23 +156,23 @@ impl Raft {
     /// # Panics
     /// If `index` is beyond the last `Apply` or `Install`.
     pub fn applied(&mut self, now: Time, index: Index) {
-        let was_dirty = self.dirty;
+        let has_earlier_input = self.must_build_outputs;
         self.begin_replication_input(now, Cause::Applied(index));
         assert!(
-            index <= self.applying,
+            index <= self.last_delivered,
             "the host reported an index that no Apply or Install has delivered"
         );
         if index > self.last_applied {
-            self.count_applied(index);
+            self.count_applied_bytes(index);
             self.last_applied = index;
-            self.note_applied();
+            self.update_staleness();
         }
         if self.snapshot_due() {
             self.leave_steady_state();
         }
-        // Every input sets `dirty`, which makes the next `poll` build outputs. This input is
-        // frequent and rarely leads to an output, so clear the flag again if possible.
-        self.dirty = was_dirty || self.needs_drain();
+        // `begin_replication_input` has set `must_build_outputs`. This input is frequent and rarely
+        // leads to an output, so clear the flag again if possible.
+        self.must_build_outputs = has_earlier_input || self.needs_drain();
         self.assert_drain_not_needed();
     }
 

@@ -38,11 +38,11 @@ impl Raft {
     /// # Errors
     /// Returns the first violation.
     pub fn check(&self) -> Result<(), Violation> {
-        // `applying` is the last index handed to the state machine, and `applied` the last one that
-        // it has finished.
+        // The state machine has been given the entries up to `delivered`, and has finished those up
+        // to `applied`.
         let last = self.log.last();
         let applied = self.last_applied;
-        let applying = self.applying;
+        let delivered = self.last_delivered;
         let commit = self.commit_index;
         let durable = self.durability.index;
         let require = |holds, name, detail: &dyn Fn() -> String| self.require(holds, name, detail);
@@ -52,14 +52,14 @@ impl Raft {
             &|| format!("last entry {last}, term {}", self.hard_state.term),
         )?;
         require(
-            applied <= applying && applying <= commit && commit <= last.index,
+            applied <= delivered && delivered <= commit && commit <= last.index,
             "applied, commit and last index are in order",
-            &|| format!("applied {applied}, handed out {applying}, commit {commit}, last {last}"),
+            &|| format!("applied {applied}, handed out {delivered}, commit {commit}, last {last}"),
         )?;
         require(
-            applying <= durable && durable <= last.index,
+            delivered <= durable && durable <= last.index,
             "only durable entries are applied",
-            &|| format!("handed out {applying}, durable {durable}, last {last}"),
+            &|| format!("handed out {delivered}, durable {durable}, last {last}"),
         )?;
         self.check_snapshot()?;
         let disk = self.durability.hard_state;
@@ -83,7 +83,7 @@ impl Raft {
 
     /// Checks that the log, the snapshot and the state machine are consistent.
     fn check_snapshot(&self) -> Result<(), Violation> {
-        let applying = self.applying;
+        let delivered = self.last_delivered;
         let commit = self.commit_index;
         let durable = self.durability.index;
         let require = |holds, name, detail: &dyn Fn() -> String| self.require(holds, name, detail);
@@ -105,17 +105,17 @@ impl Raft {
         )?;
         // A received snapshot is first written to disk (`installing`), and then handed to the state
         // machine (`loaded`). It must not be handed over before it is durable. Once it is durable,
-        // the handover may be outstanding only until the next `poll` (`dirty`).
+        // the handover may be outstanding only until the next `poll`.
         let installing = self.is_installing();
-        let loaded = applying >= snapshot.index;
+        let loaded = delivered >= snapshot.index;
         require(
             if loaded {
                 !installing
             } else {
-                installing || self.dirty
+                installing || self.must_build_outputs
             },
             "a snapshot is handed out when it is in force on disk, and at once then",
-            &|| format!("snapshot up to {snapshot}, handed out {applying}, durable {durable}"),
+            &|| format!("snapshot up to {snapshot}, handed out {delivered}, durable {durable}"),
         )
     }
 

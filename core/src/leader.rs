@@ -42,16 +42,16 @@ impl Raft {
         let Some(noop) = self.log.last().index.following() else {
             return self.fence(Fence::Overflow);
         };
-        let membership = self
+        let membership_index = self
             .membership()
             .map_or(Index(0), |membership| membership.index());
         // Each peer starts a new replication session (a lane) in this term.
-        let lane = Lane::first(term, membership);
+        let lane = Lane::first(term, membership_index);
         let own_id = self.id();
-        let removed_peers = self.peers_to_notify(members, membership);
+        let removed_peers = self.peers_to_notify(members, membership_index);
         let others = members.all().into_iter().filter(|node| *node != own_id);
         let others = others.chain(removed_peers.keys().copied());
-        self.blocks_election.0 = false;
+        self.learner_campaign.is_due = false;
         self.leader = Some(own_id);
         self.leader_heard = None;
         // A leader has no election timer.
@@ -70,17 +70,17 @@ impl Raft {
             noop,
             lease: Lease::new(now, asked_at, &votes),
             votes,
-            since: now,
-            proven_at: Time(0),
-            pending: VecDeque::new(),
-            uncommitted: self.uncommitted_tail(),
+            silence_counts_from: now,
+            confirmed_at: Time(0),
+            pending_proposals: VecDeque::new(),
+            uncommitted_bytes: self.uncommitted_bytes(),
             heartbeat: Deadline {
                 set: now,
                 due: now + self.config.timing.heartbeat,
             },
             // Figure 2, Leaders: upon election, send an initial AppendEntries to each server.
             heartbeat_pending: true,
-            withheld: Index(0),
+            traced_withheld_index: Index(0),
             reads: LeaderReads::default(),
             transfer: None,
             change: None,
@@ -95,9 +95,9 @@ impl Raft {
         self.append_noop(LogId { term, index: noop });
     }
 
-    /// The nodes that the latest membership, at index `newest`, has removed, unless that entry is
-    /// known to be committed. The previous leader may not have told them of their removal, so this
-    /// leader replicates to them.
+    /// The nodes that a new leader must tell of their removal. If the latest membership, at index
+    /// `newest`, is not known to be committed, the previous leader may not have told the nodes that
+    /// it removes.
     fn peers_to_notify(&self, members: &Members, newest: Index) -> BTreeMap<NodeId, RemovedPeer> {
         let Some(before) = self.log.membership_before() else {
             return BTreeMap::new();
@@ -121,13 +121,13 @@ impl Raft {
         let size = noop.size();
         self.log.push(noop);
         if let State::Leader(leading) = &mut self.state {
-            leading.uncommitted += size;
+            leading.uncommitted_bytes += size;
         }
         self.trace(|_| Kind::AppendedNoop { id });
     }
 
     /// Bytes above the commit index. Entries of earlier leaders count too.
-    fn uncommitted_tail(&self) -> u64 {
+    fn uncommitted_bytes(&self) -> u64 {
         self.log
             .size(self.commit_index.next(), self.log.last().index)
     }
@@ -140,7 +140,10 @@ impl Raft {
         let contact = |node: NodeId| match leading.peers.get(&node) {
             // Use the peer's last reply, but nothing earlier than the election or the last
             // membership change, so that each peer gets a full timeout to reply.
-            Some(peer) => peer.last_reply_at.unwrap_or_default().max(leading.since).0,
+            Some(peer) => {
+                let last_reply = peer.last_reply_at.unwrap_or_default();
+                last_reply.max(leading.silence_counts_from).0
+            }
             // The leader is not among its peers, and is always in contact with itself.
             None => self.now.0,
         };
@@ -155,7 +158,7 @@ impl Raft {
 
     /// When the disk counts as stalled: one election timeout after the oldest pending write.
     pub(crate) fn disk_stalled_due(&self) -> Option<Time> {
-        let oldest = self.durability.oldest()?;
+        let oldest = self.durability.oldest_write_issued_at()?;
         Some(oldest + self.config.timing.election_max)
     }
 
@@ -178,8 +181,8 @@ impl Raft {
         // Count the voters that replied in time, for the trace.
         let in_time = |node: &&NodeId| match leading.peers.get(node) {
             Some(peer) => {
-                let heard = peer.last_reply_at.unwrap_or_default().max(leading.since);
-                self.now.since(heard) < limit
+                let last_reply = peer.last_reply_at.unwrap_or_default();
+                self.now.since(last_reply.max(leading.silence_counts_from)) < limit
             }
             None => **node == self.id(),
         };

@@ -41,14 +41,17 @@ use crate::raft::Raft;
 use crate::trace::VoteRefusal;
 use std::hash::{Hash, Hasher};
 
-/// Whether this learner has blocked a candidate since its last election timeout or leader contact.
+/// Whether this learner must campaign at its next election timeout. That is so if it has blocked a
+/// candidate since its last election timeout or leader contact.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct BlocksElection(pub bool);
+pub(crate) struct LearnerCampaign {
+    pub is_due: bool,
+}
 
-impl Hash for BlocksElection {
+impl Hash for LearnerCampaign {
     /// Adds nothing while unset, because saved simulator runs contain hashes without this field.
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        if self.0 {
+        if self.is_due {
             hasher.write_u8(1);
         }
     }
@@ -67,7 +70,7 @@ impl Raft {
             && membership.members.learners.contains(&self.id())
             && theirs > membership.id
         {
-            self.blocks_election.0 = true;
+            self.learner_campaign.is_due = true;
         }
     }
 }

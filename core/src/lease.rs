@@ -29,6 +29,15 @@ pub(crate) struct NoVotePromise {
     pub why: Silence,
 }
 
+/// What a leader knows about a peer's promise not to vote.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+struct PeerPromise {
+    /// The highest heartbeat round that the peer has answered, or 0 if it has only voted.
+    round: Round,
+    /// The promise lasts at least `election_min` from this time.
+    since: Time,
+}
+
 /// The data from which a leader computes its lease: when each heartbeat round started, and which
 /// round each peer has answered (echoed).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -36,8 +45,8 @@ pub(crate) struct Lease {
     /// The start time of each round, oldest first. To bound memory, a round that closely follows
     /// another is omitted and uses the earlier time.
     rounds: VecDeque<(Round, Time)>,
-    /// For each peer, the highest round that it has echoed and that round's start time.
-    contact: BTreeMap<NodeId, (Round, Time)>,
+    /// Each peer's latest promise not to vote.
+    promises: BTreeMap<NodeId, PeerPromise>,
     /// The targets of TimeoutNow in this term, each with the leader's last index at the time.
     pub campaign_requests: Vec<(NodeId, Index)>,
 }
@@ -47,10 +56,13 @@ impl Lease {
     /// answering a heartbeat, so each voter's promise counts from `asked_at`, when the votes were
     /// requested.
     pub fn new(now: Time, asked_at: Time, votes: &[NodeId]) -> Lease {
-        let promise = |voter: &NodeId| (*voter, (Round(0), asked_at));
+        let promise = PeerPromise {
+            round: Round(0),
+            since: asked_at,
+        };
         Lease {
             rounds: VecDeque::from([(Round(1), now)]),
-            contact: votes.iter().map(promise).collect(),
+            promises: votes.iter().map(|voter| (*voter, promise)).collect(),
             campaign_requests: Vec::new(),
         }
     }
@@ -68,7 +80,8 @@ impl Lease {
             return;
         }
         self.rounds.push_back((round, now));
-        // Forget rounds that are too old to support a lease.
+        // Forget rounds that are too old to support a lease. The oldest start time also stands for
+        // the unrecorded rounds after it, so it is dropped only once the next one is too old.
         while self
             .rounds
             .get(1)
@@ -81,13 +94,15 @@ impl Lease {
     /// When `round` began. A round that was not recorded counts as starting with the recorded round
     /// before it. Returns `None` if the round is so old that it has been forgotten.
     pub fn round_start(&self, round: Round) -> Option<Time> {
-        began(&self.rounds, round)
+        start_of(&self.rounds, round)
     }
 
     /// When each peer's promise not to vote began, in microseconds.
     pub fn contacts(&self) -> Vec<(NodeId, u64)> {
-        let contact = self.contact.iter();
-        contact.map(|(node, (_, start))| (*node, start.0)).collect()
+        let promises = self.promises.iter();
+        promises
+            .map(|(node, promise)| (*node, promise.since.0))
+            .collect()
     }
 
     /// The starts of the rounds from which a lease may still count, oldest first.
@@ -98,18 +113,20 @@ impl Lease {
     /// Records that a peer has answered (echoed) a heartbeat round. Its promise not to vote counts
     /// from the start of that round.
     pub fn note_echo(&mut self, from: NodeId, round: Round) {
-        let (echoed, promise_start) = self.contact.entry(from).or_default();
-        if round <= *echoed {
+        let promise = self.promises.entry(from).or_default();
+        if round <= promise.round {
             return;
         }
-        let began = began(&self.rounds, round).unwrap_or(Time(0));
-        *echoed = round;
-        *promise_start = (*promise_start).max(began);
+        promise.round = round;
+        // A round that is so old that its start has been forgotten does not extend the promise.
+        if let Some(start) = start_of(&self.rounds, round) {
+            promise.since = promise.since.max(start);
+        }
     }
 }
 
 /// The start time of `round`, or of the latest recorded round before it.
-fn began(rounds: &VecDeque<(Round, Time)>, round: Round) -> Option<Time> {
+fn start_of(rounds: &VecDeque<(Round, Time)>, round: Round) -> Option<Time> {
     let recorded = rounds.iter().rev().find(|(number, _)| *number <= round);
     recorded.map(|(_, start)| *start)
 }
@@ -139,16 +156,19 @@ impl Raft {
             .filter(|_| self.config.switches.lease_reads)?;
 
         // After TimeoutNow, the transfer target can be elected at any moment.
-        let handing_over = leading.transfer.is_some_and(|transfer| transfer.sent);
+        let handing_over = leading
+            .transfer
+            .is_some_and(|transfer| transfer.sent_timeout_now);
         if handing_over || self.transfer_target_may_win() {
             return None;
         }
         let own_id = self.id();
         let now = self.now;
-        // The lease starts at the latest time at which a quorum had promised not to vote.
-        let contact = |node: NodeId| match leading.lease.contact.get(&node) {
+        // The lease starts at the latest time at which a quorum had promised not to vote. A peer
+        // that has made no promise counts as time 0, which gives no lease.
+        let contact = |node: NodeId| match leading.lease.promises.get(&node) {
             _ if node == own_id => now.0,
-            Some((_, promise_start)) => promise_start.0,
+            Some(promise) => promise.since.0,
             None => 0,
         };
         let start = Time(quorum::agreed(&membership.members, contact));
@@ -183,7 +203,9 @@ impl Raft {
                 && peer.is_none_or(|peer| peer.counted_match_index() <= *last)
         };
         // `lease_end` handles a transfer that is still in progress.
-        let is_in_progress = leading.transfer.is_some_and(|transfer| transfer.sent);
+        let is_in_progress = leading
+            .transfer
+            .is_some_and(|transfer| transfer.sent_timeout_now);
         !is_in_progress && leading.lease.campaign_requests.iter().any(can_win)
     }
 
@@ -255,6 +277,7 @@ mod tests {
     #[test]
     fn l6_lease_subtracts_drift_and_margin() {
         let mut timing = Config::server(NodeId(1), ClusterId(1), 1).timing;
+        // By default, `election_min` is 500 ms, the drift 0.1% and the margin 10 ms.
         assert_eq!(timing.lease(), Span(500_000 - 1_000 - 10_000));
         timing.drift_ppm = 100_000;
         timing.lease_safety = Span(0);
@@ -266,25 +289,28 @@ mod tests {
     }
 
     /// A peer's promise not to vote counts from the start of the heartbeat round that it answered
-    /// (echoed) (pitfall L6).
+    /// (pitfall L6).
     #[test]
     fn l6_echoes_count_from_the_round_start() {
         let timing = Config::demo(NodeId(1), ClusterId(1), 1).timing;
         let votes_requested_at = Time(990_000);
         let elected_at = Time(1_000_000);
         let mut lease = Lease::new(elected_at, votes_requested_at, &[NodeId(2)]);
-        // Round 1 starts at the election. `contact` holds each peer's last answered round, and the
-        // time from which its promise counts. S2 has only voted so far.
-        assert_eq!(lease.contact[&NodeId(2)], (Round(0), votes_requested_at));
+        // S2 has only voted so far.
+        assert_eq!(lease.promises[&NodeId(2)].round, Round(0));
+        assert_eq!(lease.promises[&NodeId(2)].since, votes_requested_at);
+        // Round 1 starts at the election.
         lease.note_echo(NodeId(2), Round(1));
-        assert_eq!(lease.contact[&NodeId(2)].1, elected_at);
+        assert_eq!(lease.promises[&NodeId(2)].since, elected_at);
         // A round this close to the previous one uses the previous start time.
-        lease.begin(Round(2), Time(1_000_001), &timing);
+        lease.begin(Round(2), elected_at + Span(1), &timing);
         lease.note_echo(NodeId(2), Round(2));
-        assert_eq!(lease.contact[&NodeId(2)], (Round(2), elected_at));
-        // Start one round per millisecond. One in seven is recorded, and kept for 300 ms.
+        assert_eq!(lease.promises[&NodeId(2)].round, Round(2));
+        assert_eq!(lease.promises[&NodeId(2)].since, elected_at);
+        // Start one round per millisecond. Recorded rounds are at least an eighth of the 50 ms
+        // heartbeat apart, and are kept for 300 ms, so about 300 / 7 remain.
         for round in 3..1_000 {
-            lease.begin(Round(round), Time(1_000_000 + round * 1_000), &timing);
+            lease.begin(Round(round), elected_at + Span::millis(round), &timing);
         }
         let kept = lease.rounds.len();
         assert!(
@@ -292,14 +318,14 @@ mod tests {
             "only the rounds of one election timeout are kept, found {kept}"
         );
         lease.note_echo(NodeId(3), Round(999));
-        let began = lease.contact[&NodeId(3)].1;
+        let began = lease.promises[&NodeId(3)].since;
         assert!(
-            began > Time(1_980_000) && began <= Time(1_999_000),
+            began > elected_at + Span::millis(980) && began <= elected_at + Span::millis(999),
             "{began:?}"
         );
         lease.note_echo(NodeId(3), Round(4));
         assert_eq!(
-            lease.contact[&NodeId(3)].1,
+            lease.promises[&NodeId(3)].since,
             began,
             "a late echo does not shorten the lease"
         );
@@ -309,7 +335,7 @@ mod tests {
     #[test]
     fn round_start_times_are_coalesced_and_expire() {
         let timing = Config::demo(NodeId(1), ClusterId(1), 1).timing;
-        // Rounds that start closer together than this share one start time.
+        // Round 1 starts at time 0. Round 2 starts just late enough to get its own start time.
         let round_2_start = Time(timing.heartbeat.0 / 8);
         for (micros_late, round_1_start) in [(0, Some(Time(0))), (1, None)] {
             let mut lease = Lease::new(Time(0), Time(0), &[]);

@@ -179,9 +179,9 @@ impl Log {
         self.entries.trim(to);
         self.base = base;
         // Of the memberships up to `to`, keep only the latest, which is in effect at the new base.
-        let old = self.memberships.iter();
-        let old = old.filter(|membership| membership.index() <= to).count();
-        self.memberships.drain(..old.saturating_sub(1));
+        let all = self.memberships.iter();
+        let compacted = all.filter(|membership| membership.index() <= to).count();
+        self.memberships.drain(..compacted.saturating_sub(1));
         removed
     }
 
@@ -239,15 +239,15 @@ impl Log {
         self.memberships.iter().nth_back(1)
     }
 
-    /// The last entry at or below `limit` whose term is at most `term`, and so the last that can
-    /// match the other log (end of paper 5.3).
+    /// The last entry at or below `limit` whose term is at most `term`. If the other node's log has
+    /// no newer term up to `limit`, no later entry can match that log (end of paper 5.3).
     ///
     /// Leader and follower both use it, so each round trip skips at least one whole term.
     pub fn last_possible_match(&self, limit: Index, term: Term) -> LogId {
         let limit = limit.min(self.last().index);
         let mut newest_first = self.entries.range(self.first(), limit).rev();
-        let meet = newest_first.find(|entry| entry.id.term <= term);
-        meet.map_or(self.base, |entry| entry.id)
+        let found = newest_first.find(|entry| entry.id.term <= term);
+        found.map_or(self.base, |entry| entry.id)
     }
 }
 
@@ -356,11 +356,11 @@ mod tests {
     }
 
     #[test]
-    fn head_respects_both_limits() {
+    fn prefix_respects_both_limits() {
         let mut log = log(&[1, 1, 1, 1, 1]);
         log.trim(Index(1));
-        // The arguments are the end index, the entry limit and the byte limit. An entry has 32
-        // bytes.
+        // The log now starts at index 2. The arguments are the end index, the entry limit and the
+        // byte limit. An entry has 32 bytes.
         assert_eq!(log.prefix_end_within(Index(4), 9, 999), Index(4));
         assert_eq!(log.prefix_end_within(Index(4), 2, 999), Index(3));
         assert_eq!(log.prefix_end_within(Index(4), 9, 2 * 32), Index(3));
@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn tail_respects_both_limits() {
+    fn suffix_respects_both_limits() {
         let mut log = log(&[1, 1, 1, 1, 1]);
         // The arguments are the end index, the entry limit and the byte limit. An entry has 32
         // bytes.

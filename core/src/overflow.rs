@@ -17,7 +17,7 @@ use crate::types::{
 use crate::{Config, Message, Raft};
 
 /// A single-node cluster that starts in this term.
-fn single_node(term: u64) -> Raft {
+fn single_node_in_term(term: u64) -> Raft {
     let config = Config::demo(NodeId(1), ClusterId(7), 1);
     let mut disk = Durable::bootstrap(&Members::of_voters([NodeId(1)]));
     disk.hard_state = HardState {
@@ -47,7 +47,7 @@ pub(crate) fn settle(raft: &mut Raft) -> Vec<Output> {
 
 /// A single-node cluster whose node has been elected.
 pub(crate) fn leading() -> Raft {
-    let mut raft = single_node(0);
+    let mut raft = single_node_in_term(0);
     raft.fire(Time(0), Timer::Election);
     settle(&mut raft);
     assert_eq!(raft.view().role(), Role::Leader);
@@ -55,7 +55,7 @@ pub(crate) fn leading() -> Raft {
 }
 
 /// Whether the last output reports that the node halted because of an overflow.
-fn fenced(outputs: &[Output]) -> bool {
+fn reports_overflow(outputs: &[Output]) -> bool {
     let last = outputs.last();
     last == Some(&Output::Fenced(Fence::Overflow))
 }
@@ -64,10 +64,10 @@ fn fenced(outputs: &[Output]) -> bool {
 #[test]
 fn e18_term_overflow_halts() {
     for pre_vote in [true, false] {
-        let mut raft = single_node(u64::MAX);
+        let mut raft = single_node_in_term(u64::MAX);
         raft.config.switches.pre_vote = pre_vote;
         raft.fire(Time(0), Timer::Election);
-        assert!(fenced(&settle(&mut raft)));
+        assert!(reports_overflow(&settle(&mut raft)));
         assert_eq!(raft.view().fenced(), Some(Fence::Overflow));
     }
 }
@@ -75,7 +75,7 @@ fn e18_term_overflow_halts() {
 /// The maximum term itself is still usable (pitfall E18).
 #[test]
 fn e18_maximum_term_can_have_a_leader() {
-    let mut raft = single_node(u64::MAX - 1);
+    let mut raft = single_node_in_term(u64::MAX - 1);
     raft.fire(Time(0), Timer::Election);
     settle(&mut raft);
     assert_eq!(raft.view().role(), Role::Leader);
@@ -99,8 +99,7 @@ fn e18_round_overflow_halts() {
             raft.fire(Time(0), Timer::Heartbeat);
         }
         let outputs = settle(&mut raft);
-        assert!(fenced(&outputs));
-        let refusal = Refusal::Fenced;
+        assert!(reports_overflow(&outputs));
         let is_read_failure = |output: &Output| matches!(output, Output::ReadFailed { .. });
         let failed_reads = outputs
             .iter()
@@ -110,7 +109,7 @@ fn e18_round_overflow_halts() {
         assert_eq!(failed_reads, started_reads);
         assert_eq!(
             raft.propose(Time(0), Ticket(2), Payload::from(&b"x"[..])),
-            Err(refusal)
+            Err(Refusal::Fenced)
         );
     }
 }
@@ -120,11 +119,11 @@ fn e18_round_overflow_halts() {
 #[test]
 fn e18_write_sequence_overflow_halts() {
     let mut raft = leading();
-    raft.durability.last_seq = WriteSeq(u64::MAX);
+    raft.durability.last_issued = WriteSeq(u64::MAX);
     raft.propose(Time(0), Ticket(1), Payload::from(&b"x"[..]))
         .expect("accepted");
     let outputs = settle(&mut raft);
-    assert!(fenced(&outputs), "{outputs:?}");
+    assert!(reports_overflow(&outputs), "{outputs:?}");
     let is_work = |output: &Output| {
         matches!(
             output,
@@ -154,7 +153,7 @@ fn e18_write_sequence_overflow_halts() {
 /// An impossible index in a message does not halt the receiver (pitfall E18).
 #[test]
 fn e18_impossible_indexes_are_ignored() {
-    let mut raft = single_node(1);
+    let mut raft = single_node_in_term(1);
     let entry = |index| Entry {
         id: LogId::new(1, index),
         body: EntryBody::Noop,
@@ -184,6 +183,7 @@ fn e18_impossible_indexes_are_ignored() {
         };
         raft.receive(Time(0), message);
         settle(&mut raft);
+        // The log still holds only the bootstrap entry.
         assert_eq!(raft.view().last(), LogId::new(0, 1));
         assert_eq!(raft.view().fenced(), None);
     }

@@ -18,7 +18,7 @@ pub(crate) struct InFlight {
     pub bytes: u64,
     /// The round it carried. If the peer echoes a later round without these entries, they are lost.
     pub round: Round,
-    pub sent: Time,
+    pub sent_at: Time,
 }
 
 /// What a leader knows about one peer.
@@ -50,13 +50,13 @@ pub(crate) struct Progress {
     pub probe_in_flight: bool,
     /// The highest heartbeat round that the peer has answered.
     pub echoed: Round,
-    /// The number on the peer's latest reply. The leader echoes it, so that the peer can work out
-    /// on its own clock when a majority last confirmed the leader (see `staleness`).
+    /// A number from the peer's latest reply, which the leader sends back. The peer uses it to
+    /// bound the age of its stale reads (see `staleness`).
     pub age_token: AgeToken,
     /// When that token first arrived.
     pub age_token_at: Time,
-    /// The confirmation time and the token that were last sent to the peer, so that the same pair
-    /// is not sent twice.
+    /// The last proof of leadership sent to the peer, so that it is not repeated: when a majority
+    /// had confirmed the leader, and the `age_token` at the time.
     pub sent_proof: (Time, AgeToken),
     /// Highest round sent to the peer.
     pub sent_round: Round,
@@ -65,9 +65,10 @@ pub(crate) struct Progress {
     /// The last heartbeat round in which the peer got a `SnapshotOffer`, which carries no commit
     /// index.
     pub offer_round: Round,
-    /// The last index that the peer has reported to have in memory, with the heartbeat round in
-    /// which that index last changed.
-    pub reported: (Round, Index),
+    /// The heartbeat round in which `received_index` last changed.
+    pub received_in: Round,
+    /// The last index that the peer has reported to have in memory.
+    pub received_index: Index,
     /// When the peer last replied in this session.
     pub last_reply_at: Option<Time>,
     /// The snapshot being sent, while `pace` is `Snapshot`.
@@ -82,9 +83,9 @@ pub(crate) struct Progress {
 pub(crate) struct OutgoingSnapshot {
     pub meta: SnapshotMeta,
     /// The host has been asked to send it.
-    pub requested: bool,
+    pub stream_requested: bool,
     /// When the host reported the transfer as delivered.
-    pub delivered: Option<Time>,
+    pub delivered_at: Option<Time>,
 }
 
 impl Progress {
@@ -110,7 +111,8 @@ impl Progress {
             sent_round: Round(0),
             sent_commit: Index(0),
             offer_round: Round(0),
-            reported: (Round(0), Index(0)),
+            received_in: Round(0),
+            received_index: Index(0),
             last_reply_at: None,
             snapshot: None,
             retain_after: None,
@@ -134,10 +136,12 @@ impl Progress {
     }
 
     /// Whether the window has capacity for another request with entries.
-    pub fn may_send(&self, messages: usize, bytes: u64) -> bool {
+    pub fn may_send(&self, max_messages: usize, max_bytes: u64) -> bool {
         match self.pace {
             Pace::Probe => !self.probe_in_flight,
-            Pace::Replicate => self.in_flight.len() < messages && self.in_flight_bytes < bytes,
+            Pace::Replicate => {
+                self.in_flight.len() < max_messages && self.in_flight_bytes < max_bytes
+            }
             Pace::Snapshot => false,
         }
     }
@@ -156,7 +160,7 @@ impl Progress {
                     last,
                     bytes,
                     round,
-                    sent: now,
+                    sent_at: now,
                 });
                 self.in_flight_bytes += bytes;
                 self.next_index = last.next();
@@ -182,16 +186,16 @@ impl Progress {
     pub fn is_oldest_request_lost(&self, echoed: Round, cutoff: Time) -> bool {
         self.in_flight
             .front()
-            .is_some_and(|flight| flight.round < echoed && flight.sent < cutoff)
+            .is_some_and(|flight| flight.round < echoed && flight.sent_at < cutoff)
     }
 
     /// Records the last index that the peer has in memory. Returns true if it is lower than in an
     /// earlier round, which means that a crash lost unsynced entries and they must be resent.
     pub fn note_received(&mut self, round: Round, received: Index) -> bool {
-        let (reported_in, highest) = self.reported;
-        let regressed = received < highest && round > reported_in;
-        if regressed || received > highest {
-            self.reported = (round, received);
+        let regressed = received < self.received_index && round > self.received_in;
+        if regressed || received > self.received_index {
+            self.received_in = round;
+            self.received_index = received;
         }
         regressed
     }
@@ -212,8 +216,8 @@ impl Progress {
         self.retain_after = Some(meta.last.index);
         self.snapshot = Some(OutgoingSnapshot {
             meta,
-            requested: false,
-            delivered: None,
+            stream_requested: false,
+            delivered_at: None,
         });
     }
 

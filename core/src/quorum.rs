@@ -42,16 +42,16 @@ pub fn tally(members: &Members, mut vote: impl FnMut(NodeId) -> Option<bool>) ->
             continue;
         }
         let mut yes = 0;
-        let mut open = 0;
+        let mut unanswered = 0;
         for node in voter_set {
             match vote(*node) {
                 Some(true) => yes += 1,
                 Some(false) => {}
-                None => open += 1,
+                None => unanswered += 1,
             }
         }
         let need = majority(voter_set.len());
-        if yes + open < need {
+        if yes + unanswered < need {
             return Tally::Lost;
         }
         if yes < need {
@@ -78,7 +78,8 @@ pub fn agreed(members: &Members, mut value: impl FnMut(NodeId) -> u64) -> u64 {
                 let [a, b, c] = [value(a), value(b), value(c)];
                 let low = a.min(b);
                 let high = a.max(b);
-                // The three values in ascending order, of which a majority reaches the middle one.
+                // Of the three values in ascending order, a majority reaches the middle one. Its
+                // position is computed so that a mutation of `majority` affects this path too.
                 [low.min(c), c.clamp(low, high), high.max(c)][3 - majority(3)]
             }
             _ => agreed_by(voter_set, &mut value),
@@ -113,9 +114,9 @@ fn agreed_by(voter_set: &[NodeId], mut value: impl FnMut(NodeId) -> u64) -> u64 
 mod tests {
     use super::*;
 
-    /// The nodes with IDs below `of` whose bit is set in `bits`.
-    fn subset(bits: u32, of: u32) -> Vec<NodeId> {
-        (0..of)
+    /// The nodes with IDs below `node_count` whose bit is set in `bits`.
+    fn subset(bits: u32, node_count: u32) -> Vec<NodeId> {
+        (0..node_count)
             .filter(|bit| bits & (1 << bit) != 0)
             .map(|bit| NodeId(u64::from(bit)))
             .collect()

@@ -35,7 +35,7 @@ pub(crate) struct QuorumReads {
     pub awaiting_apply: Vec<ReadAwaitingApply>,
     /// The last request ID. It starts at a random value, so that a reply from before a restart
     /// cannot match a new request.
-    pub request: u64,
+    pub last_request_id: u64,
 }
 
 /// A quorum read and its deadline.
@@ -55,7 +55,7 @@ pub(crate) struct QuorumRound {
     pub committed: Membership,
     /// The voters that replied, with their last indexes.
     pub last_indexes: BTreeMap<NodeId, Index>,
-    retry: Time,
+    retry_at: Time,
 }
 
 /// A quorum read whose read index is known, but has not been applied yet.
@@ -65,7 +65,7 @@ pub(crate) struct ReadAwaitingApply {
     pub index: Index,
     /// When to try ReadIndex as well, because the entry at `index` may never commit.
     fallback_at: Time,
-    /// The request to the leader that covers this read, if there is one.
+    /// The ID of the ReadIndex request to which this read is attached, if any.
     leader_request: Option<u64>,
 }
 
@@ -88,7 +88,7 @@ impl QuorumReads {
         let timeouts = reads.map(|read| read.deadline);
 
         // The round in flight is retransmitted, or a postponed round starts.
-        let retransmission = self.round.as_ref().map(|round| round.retry);
+        let retransmission = self.round.as_ref().map(|round| round.retry_at);
         let is_postponed = self.round.is_none() && !self.queued.is_empty();
         let postponed_start = is_postponed.then_some(self.paused_until);
 
@@ -128,7 +128,7 @@ impl Raft {
         {
             return Err(Refusal::UnknownMember);
         }
-        // An election may leave the node without a leader for longer than one timeout.
+        // Allow two election timeouts, because the read may have to wait for an election.
         let limit = Span(self.config.timing.election_max.0.saturating_mul(2));
         let deadline = self.now + limit;
         self.quorum_reads
@@ -161,8 +161,8 @@ impl Raft {
         else {
             return self.fall_back_to_read_index(reads, self.id(), newest);
         };
-        self.quorum_reads.request = self.quorum_reads.request.wrapping_add(1);
-        let request = self.quorum_reads.request;
+        self.quorum_reads.last_request_id = self.quorum_reads.last_request_id.wrapping_add(1);
+        let request = self.quorum_reads.last_request_id;
         let own_id = self.id();
         let membership = committed.id;
         let count = reads.len();
@@ -182,7 +182,7 @@ impl Raft {
                 .then_some((own_id, last))
                 .into_iter()
                 .collect(),
-            retry: self.now + self.two_heartbeats(),
+            retry_at: self.now + self.two_heartbeats(),
         });
         self.trace(|_| Kind::AskedMarks {
             request,
@@ -282,17 +282,17 @@ impl Raft {
         self.quorum_reads.awaiting_apply.extend(pending);
     }
 
-    /// Turns quorum reads into ReadIndex reads, because the voters may be changing: the log of node
-    /// `named_by` has a `membership` that is not known to be committed. If no leader is known, the
-    /// reads stay quorum reads and are retried later.
+    /// Turns quorum reads into ReadIndex reads, because the voters may be changing: `membership` is
+    /// in the log of `node`, but is not known to be committed. If no leader is known, the reads
+    /// stay quorum reads and are retried later.
     fn fall_back_to_read_index(
         &mut self,
         reads: Vec<QuorumRead>,
-        named_by: NodeId,
+        node: NodeId,
         membership: Option<LogId>,
     ) {
         let why = FallBack::NewerMembership {
-            named_by,
+            named_by: node,
             membership,
         };
         let count = reads.len();
@@ -313,8 +313,9 @@ impl Raft {
     ///
     /// A read is stuck if its read index is still uncommitted after a heartbeat interval. That
     /// index may come from an entry that will never commit. A follower attaches such reads to its
-    /// next ReadIndex `request`, and a leader queues them for its own next heartbeat round.
-    pub(crate) fn ask_leader_for_quorum_reads(&mut self, request: u64) -> bool {
+    /// next ReadIndex `request`. A leader passes `None`, and queues them for its own next heartbeat
+    /// round.
+    pub(crate) fn ask_leader_for_quorum_reads(&mut self, request: Option<u64>) -> bool {
         let now = self.now;
         let commit = self.commit_index;
         let needs_leader = |pending: &ReadAwaitingApply| {
@@ -343,7 +344,7 @@ impl Raft {
                 .iter_mut()
                 .filter(|pending| needs_leader(pending))
             {
-                pending.leader_request = Some(request);
+                pending.leader_request = request;
             }
         }
         let why = FallBack::NotCommitted { commit };
@@ -351,9 +352,9 @@ impl Raft {
         true
     }
 
-    /// Passes the leader's reply to a ReadIndex `request` to the quorum reads that were attached to
-    /// it. Each of them now has two valid read indexes, and uses the lower one, which is applied
-    /// first.
+    /// Gives the leader's read `index` to the quorum reads that are attached to this ReadIndex
+    /// `request`. Each such read now has two valid read indexes, and uses the lower one, which is
+    /// applied first.
     pub(crate) fn apply_leader_read_index(&mut self, request: u64, index: Index) {
         let covered = self.quorum_reads.awaiting_apply.iter_mut();
         for pending in covered.filter(|pending| pending.leader_request == Some(request)) {
@@ -370,8 +371,11 @@ impl Raft {
     }
 
     /// Removes and returns the reads whose read index has been delivered in an `Apply`.
-    pub(crate) fn take_applied_quorum_reads(&mut self, applying: Index) -> Vec<(Ticket, Index)> {
-        let ready = |pending: &mut ReadAwaitingApply| pending.index <= applying;
+    pub(crate) fn take_applied_quorum_reads(
+        &mut self,
+        last_delivered: Index,
+    ) -> Vec<(Ticket, Index)> {
+        let ready = |pending: &mut ReadAwaitingApply| pending.index <= last_delivered;
         let ready = self.quorum_reads.awaiting_apply.extract_if(.., ready);
         ready
             .map(|pending| (pending.read.ticket, pending.index))
@@ -410,16 +414,16 @@ impl Raft {
             self.fail_read(read.ticket, Refusal::TimedOut);
         }
         // Resend the request to the voters that have not reported their last index yet.
-        let retry = now + self.two_heartbeats();
+        let retry_at = now + self.two_heartbeats();
         let Some(round) = self
             .quorum_reads
             .round
             .as_mut()
-            .filter(|round| round.retry <= now)
+            .filter(|round| round.retry_at <= now)
         else {
             return;
         };
-        round.retry = retry;
+        round.retry_at = retry_at;
         let request = round.request;
         let members = &round.committed.members;
         let unresponsive =
@@ -437,7 +441,7 @@ impl Raft {
     pub(crate) fn fail_quorum_reads(&mut self, why: Refusal) {
         let reads = std::mem::take(&mut self.quorum_reads);
         // Keep the request counter, so that a late reply cannot match a new request.
-        self.quorum_reads.request = reads.request;
+        self.quorum_reads.last_request_id = reads.last_request_id;
         let round = reads.round.map_or_else(Vec::new, |round| round.reads);
         let waiting = reads.awaiting_apply.into_iter().map(|pending| pending.read);
         for read in reads.queued.into_iter().chain(round).chain(waiting) {

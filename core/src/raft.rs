@@ -7,7 +7,7 @@ use crate::config::Config;
 use crate::durability::Durability;
 use crate::failover::Failover;
 use crate::io::{Fence, Outcome, Output, Refusal, Suspicion};
-use crate::learner_campaign::BlocksElection;
+use crate::learner_campaign::LearnerCampaign;
 use crate::lease::NoVotePromise;
 use crate::log::Log;
 use crate::membership::{Members, Membership};
@@ -19,8 +19,8 @@ use crate::replication::UncappedCommit;
 use crate::rng::Rng;
 use crate::snapshot::Snapshots;
 use crate::staleness::Staleness;
-use crate::state::{AckState, Deadline, State, Tracer};
-use crate::steady::Steady;
+use crate::state::{AckState, Deadline, ReportedMembers, State, Tracer};
+use crate::steady::SteadyState;
 use crate::time::Time;
 use crate::trace::{Cause, Event, FollowerReason, IgnoreReason, Kind, Role};
 use crate::transfer::AwaitedSuccessor;
@@ -54,15 +54,15 @@ pub struct Raft {
     pub(crate) leader_commit: Index,
     /// Figure 2, State: `commitIndex`.
     pub(crate) commit_index: Index,
-    /// The last index delivered to the host in an `Apply`.
-    pub(crate) applying: Index,
+    /// The last index delivered to the host in an `Apply` or `Install`.
+    pub(crate) last_delivered: Index,
     /// Figure 2, State: `lastApplied`, as reported by the host.
     pub(crate) last_applied: Index,
     /// The candidate whose vote response is waiting for `votedFor` to reach the disk.
     pub(crate) held_vote: Option<NodeId>,
-    /// Set on a learner that has rejected a candidate with an older log, and so must campaign
+    /// Due on a learner that has rejected a candidate with an older log, and so must campaign
     /// itself.
-    pub(crate) blocks_election: BlocksElection,
+    pub(crate) learner_campaign: LearnerCampaign,
     /// With lease reads, this node grants no vote until this period ends.
     pub(crate) no_vote_period: NoVotePromise,
     /// The replies that this follower still has to send.
@@ -83,8 +83,7 @@ pub struct Raft {
     pub(crate) settled: VecDeque<(Ticket, Outcome)>,
     /// The term and leader last reported to the host, so that each change is reported once.
     pub(crate) reported_leader: (Term, Option<NodeId>),
-    /// The index of the reported membership, and whether it was reported as committed.
-    pub(crate) reported_members: (Index, bool),
+    pub(crate) reported_members: ReportedMembers,
     /// This node has been a member, and its removal has not been reported yet.
     pub(crate) was_member: bool,
     /// The host has been notified that the node has halted.
@@ -92,10 +91,10 @@ pub struct Raft {
     /// Outputs that the host has not polled yet. Inputs add only messages, and the next `poll`
     /// builds the rest (a *drain*).
     pub(crate) outputs: Outputs,
-    /// An input has arrived since the last drain.
-    pub(crate) dirty: bool,
+    /// An input since the last drain may have led to outputs, which the next `poll` builds.
+    pub(crate) must_build_outputs: bool,
     /// Whether the next drain may take the replication fast path.
-    pub(crate) steady: Steady,
+    pub(crate) steady_state: SteadyState,
     /// The current input, for trace events.
     pub(crate) cause: Cause,
     pub(crate) tracer: Tracer,
@@ -278,14 +277,15 @@ impl Raft {
     /// Records the time and cause of an input that only concerns replication. Unlike `begin_input`,
     /// it lets the next `poll` skip all steps other than replication (see `steady`).
     pub(crate) fn begin_replication_input(&mut self, now: Time, cause: Cause) {
+        // Several inputs may follow each other. But once `poll` has built the outputs, the host
+        // must take all of them before the next input.
         assert!(
-            // `dirty` means that the host has not polled since the previous input.
-            self.dirty || self.outputs.is_empty(),
+            self.must_build_outputs || self.outputs.is_empty(),
             "drain every output before the next input"
         );
         self.now = self.now.max(now);
         self.cause = cause;
-        self.dirty = true;
+        self.must_build_outputs = true;
     }
 
     pub(crate) fn id(&self) -> NodeId {

@@ -38,37 +38,38 @@ pub(crate) struct LeaderReads {
     /// Reads that came in since the last round started.
     pub queued: Vec<Reader>,
     /// Batches that wait for a quorum to echo their round, oldest first.
-    pub open: VecDeque<Batch>,
+    pub awaiting_quorum: VecDeque<Batch>,
 }
 
 impl LeaderReads {
     /// Whether this reader is already queued or part of a batch.
     fn contains(&self, reader: Reader) -> bool {
-        let mut open = self.open.iter();
-        self.queued.contains(&reader) || open.any(|batch| batch.readers.contains(&reader))
+        let mut batches = self.awaiting_quorum.iter();
+        self.queued.contains(&reader) || batches.any(|batch| batch.readers.contains(&reader))
     }
 
     fn count(&self) -> usize {
         self.queued.len()
             + self
-                .open
+                .awaiting_quorum
                 .iter()
                 .map(|batch| batch.readers.len())
                 .sum::<usize>()
     }
 }
 
-/// Reads forwarded to the leader, and confirmed reads in any role.
+/// A follower's reads that need a read index from the leader. It also holds the confirmed and
+/// failed reads of a node in any role.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct FollowerReads {
     /// Reads that the next request will cover.
     pub queued: Vec<Ticket>,
     /// The request to the leader that is in flight.
-    pub pending: Option<LeaderRequest>,
+    pub in_flight: Option<LeaderRequest>,
     /// The last request ID. It starts at a random value, so that a reply from before a restart
     /// cannot match a new request.
-    pub request: u64,
-    /// Reads with a known read index, served once that is delivered to the state machine.
+    pub last_request_id: u64,
+    /// Reads with a known read index. Each is served once an `Apply` has reached that index.
     pub ready: Vec<ConfirmedRead>,
     /// Failed reads, reported at the next drain.
     pub failed: Vec<(Ticket, Refusal)>,
@@ -99,19 +100,19 @@ impl ConfirmedRead {
 pub(crate) struct LeaderRequest {
     pub request: u64,
     pub tickets: Vec<Ticket>,
-    pub retry: Time,
+    pub retry_at: Time,
 }
 
 impl FollowerReads {
     pub fn retry_due(&self) -> Time {
-        self.pending
+        self.in_flight
             .as_ref()
-            .map_or(Time::NEVER, |pending| pending.retry)
+            .map_or(Time::NEVER, |pending| pending.retry_at)
     }
 
     fn count(&self) -> usize {
         let pending = self
-            .pending
+            .in_flight
             .as_ref()
             .map_or(0, |pending| pending.tickets.len());
         self.queued.len() + pending + self.ready.len()
@@ -164,19 +165,22 @@ impl Raft {
         Ok(())
     }
 
-    /// Traces whether a lease read was confirmed at once or fell back to ReadIndex.
-    fn trace_lease_read(&mut self, lease: Option<Time>) {
-        let reads = 1;
-        let last = self.reads.ready.last().map(|read| read.index);
-        let index = last.unwrap_or_default();
-        let why = FallBack::NoLease;
-        self.trace(|_| match lease {
-            Some(until) => Kind::ReadConfirmed {
-                proof: ReadProof::Lease { until },
-                index,
-                reads,
+    /// Traces whether the lease read that was just accepted is confirmed, or falls back to
+    /// ReadIndex.
+    fn trace_lease_read(&mut self, lease_end: Option<Time>) {
+        self.trace(|raft| match lease_end {
+            Some(until) => {
+                let this_read = raft.reads.ready.last();
+                Kind::ReadConfirmed {
+                    proof: ReadProof::Lease { until },
+                    index: this_read.map_or(Index(0), |read| read.index),
+                    reads: 1,
+                }
+            }
+            None => Kind::ReadFellBack {
+                reads: 1,
+                why: FallBack::NoLease,
             },
-            None => Kind::ReadFellBack { reads, why },
         });
     }
 
@@ -189,8 +193,8 @@ impl Raft {
         }
         if !self.quorum_reads.awaiting_apply.is_empty() {
             // Quorum reads whose index is slow to commit fall back to ReadIndex. On the leader they
-            // join this round directly, so the request ID, 0, is not used.
-            self.ask_leader_for_quorum_reads(0);
+            // join this round directly, without a request.
+            self.ask_leader_for_quorum_reads(None);
         }
         let commit = self.commit_index;
         let State::Leader(leading) = &mut self.state else {
@@ -198,7 +202,7 @@ impl Raft {
         };
         // Normally only one round for reads is in flight at a time. If heartbeats are about to be
         // sent anyway, another round costs no extra messages.
-        let may_start = leading.reads.open.is_empty() || leading.heartbeat_pending;
+        let may_start = leading.reads.awaiting_quorum.is_empty() || leading.heartbeat_pending;
         if leading.reads.queued.is_empty() || !may_start {
             return;
         }
@@ -212,7 +216,7 @@ impl Raft {
         leading.lease.begin(round, self.now, &self.config.timing);
         let index = commit.max(leading.noop);
         let readers = std::mem::take(&mut leading.reads.queued);
-        leading.reads.open.push_back(Batch {
+        leading.reads.awaiting_quorum.push_back(Batch {
             round,
             index,
             readers,
@@ -225,7 +229,7 @@ impl Raft {
         let State::Leader(leading) = &mut self.state else {
             return;
         };
-        if leading.reads.open.is_empty() {
+        if leading.reads.awaiting_quorum.is_empty() {
             return;
         }
         let Some(membership) = self.log.membership() else {
@@ -240,11 +244,11 @@ impl Raft {
         let mut confirmed = Vec::new();
         while leading
             .reads
-            .open
+            .awaiting_quorum
             .front()
             .is_some_and(|batch| batch.round <= round)
         {
-            confirmed.extend(leading.reads.open.pop_front());
+            confirmed.extend(leading.reads.awaiting_quorum.pop_front());
         }
         for batch in confirmed {
             let round = batch.round;
@@ -300,8 +304,8 @@ impl Raft {
 
     /// Fails the unconfirmed reads on loss of leadership.
     pub(crate) fn fail_leader_reads(&mut self, reads: LeaderReads) {
-        let open = reads.open.into_iter().flat_map(|batch| batch.readers);
-        for reader in open.chain(reads.queued) {
+        let batches = reads.awaiting_quorum.into_iter();
+        for reader in batches.flat_map(|batch| batch.readers).chain(reads.queued) {
             match reader {
                 Reader::Local(ticket) => self.fail_read(ticket, Refusal::LeaderLost),
                 Reader::Remote { node, request } => {
@@ -320,25 +324,25 @@ impl Raft {
     /// Sends one ReadIndex request for all queued reads, unless one is in flight.
     pub(crate) fn request_read_index(&mut self) {
         let no_reads = self.reads.queued.is_empty() && self.quorum_reads.awaiting_apply.is_empty();
-        if no_reads || self.reads.pending.is_some() {
+        if no_reads || self.reads.in_flight.is_some() {
             return;
         }
         let Some(leader) = self.leader.filter(|leader| *leader != self.id()) else {
             return;
         };
-        let request = self.reads.request.wrapping_add(1);
+        let request = self.reads.last_request_id.wrapping_add(1);
         // Quorum reads whose index is slow to commit share this request as a fallback.
-        let for_quorum_reads = self.ask_leader_for_quorum_reads(request);
-        if self.reads.queued.is_empty() && !for_quorum_reads {
+        let has_quorum_reads = self.ask_leader_for_quorum_reads(Some(request));
+        if self.reads.queued.is_empty() && !has_quorum_reads {
             return;
         }
-        self.reads.request = request;
-        let retry = self.now + self.config.timing.heartbeat + self.config.timing.heartbeat;
+        self.reads.last_request_id = request;
+        let retry_at = self.now + self.config.timing.heartbeat + self.config.timing.heartbeat;
         let tickets = std::mem::take(&mut self.reads.queued);
-        self.reads.pending = Some(LeaderRequest {
+        self.reads.in_flight = Some(LeaderRequest {
             request,
             tickets,
-            retry,
+            retry_at,
         });
         self.send(leader, Body::ReadIndex { request });
     }
@@ -351,9 +355,9 @@ impl Raft {
             return;
         }
         self.cause = Cause::Timer(Timer::ReadRetry);
-        let retry = self.now + self.config.timing.heartbeat + self.config.timing.heartbeat;
-        if let (Some(pending), Some(leader)) = (&mut self.reads.pending, self.leader) {
-            pending.retry = retry;
+        let retry_at = self.now + self.config.timing.heartbeat + self.config.timing.heartbeat;
+        if let (Some(pending), Some(leader)) = (&mut self.reads.in_flight, self.leader) {
+            pending.retry_at = retry_at;
             let request = pending.request;
             self.send(leader, Body::ReadIndex { request });
         }
@@ -366,7 +370,8 @@ impl Raft {
             return;
         };
         let answered = |pending: &mut LeaderRequest| pending.request == request;
-        let Some(pending) = self.reads.pending.take_if(answered) else {
+        let Some(pending) = self.reads.in_flight.take_if(answered) else {
+            // The sender is needed only for the trace.
             let from = self.leader.unwrap_or_default();
             return self.ignore(from, IgnoreReason::TooLate);
         };
@@ -383,7 +388,7 @@ impl Raft {
     pub(crate) fn fail_follower_reads(&mut self, why: Refusal) {
         let pending = self
             .reads
-            .pending
+            .in_flight
             .take()
             .map_or_else(Vec::new, |pending| pending.tickets);
         self.forget_leader_requests();

@@ -152,9 +152,9 @@ impl Raft {
                 appended.ok_or(Refusal::Fenced)?;
             }
             let round = CatchUp {
-                round: 1,
+                number: 1,
                 goal: self.log.last().index,
-                since: self.now,
+                started_at: self.now,
                 done: false,
             };
             Stage::CatchingUp(new_voters.iter().map(|node| (*node, round)).collect())
@@ -186,9 +186,11 @@ impl Raft {
             return;
         };
         // Take the next step only once the latest membership and an entry of this term are
-        // committed. Also wait if a leadership transfer has sent TimeoutNow, because its target
-        // campaigns only if its log ends where the leader's did.
-        let sent_timeout_now = leading.transfer.is_some_and(|transfer| transfer.sent);
+        // committed. Also append nothing after a leadership transfer has sent TimeoutNow. The
+        // transfer target campaigns only if its log still ends at the entry named in that message.
+        let sent_timeout_now = leading
+            .transfer
+            .is_some_and(|transfer| transfer.sent_timeout_now);
         if !self.is_committed(membership.index())
             || !self.has_committed_in_term(leading)
             || sent_timeout_now
@@ -285,9 +287,9 @@ impl Raft {
         let own_id = self.id();
         let now = self.now;
         if let State::Leader(leading) = &mut self.state {
-            leading.uncommitted += size;
+            leading.uncommitted_bytes += size;
             // New peers get a full timeout before check-quorum counts them as unreachable.
-            leading.since = now;
+            leading.silence_counts_from = now;
             leading.update_peers(&members, own_id, id);
         }
         // With fewer voters, more entries may already have a quorum.
@@ -308,8 +310,8 @@ impl Raft {
         }
     }
 
-    /// Reports the change's outcome on loss of leadership. Once the voters have changed in the log,
-    /// that depends on the next leader.
+    /// Reports the change's outcome on loss of leadership. If the new voters are already in the
+    /// log, the next leader may still complete the change, so the outcome is unknown.
     pub(crate) fn settle_interrupted_change(&mut self, change: Change) {
         let reason = Abort::LeadershipLost;
         let outcome = match change.stage {

@@ -39,19 +39,19 @@ const GENERATIONS_PER_SESSION: u64 = 1 << 32;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct RemovedPeer {
     /// Index of the membership that removed it.
-    removal: Index,
+    removal_index: Index,
     /// The round in which it was first sent a commit index that covers its removal.
     pub commit_sent_in: Option<Round>,
     /// When the leader stops waiting for it.
-    pub until: Option<Time>,
+    pub give_up_at: Option<Time>,
 }
 
 impl RemovedPeer {
-    pub fn new(removal: Index) -> RemovedPeer {
+    pub fn new(removal_index: Index) -> RemovedPeer {
         RemovedPeer {
-            removal,
+            removal_index,
             commit_sent_in: None,
-            until: None,
+            give_up_at: None,
         }
     }
 }
@@ -69,15 +69,16 @@ impl Raft {
         };
         let is_member = membership.members.contains(from);
         let removal_index = membership.index();
-        let (State::Leader(leading), Some(next)) = (&mut self.state, last.index.following()) else {
+        let (State::Leader(leading), Some(next_index)) = (&mut self.state, last.index.following())
+        else {
             return;
         };
         let is_peer = leading.peers.contains_key(&from);
-        let full = leading.removed_peers.len() >= MAX_REMOVED_PEERS;
+        let too_many_removed = leading.removed_peers.len() >= MAX_REMOVED_PEERS;
 
         // If the node has a newer term, its first reply would depose this leader. Leave it to a
         // later leader to notify that node.
-        if is_member || is_peer || full || theirs > term {
+        if is_member || is_peer || too_many_removed || theirs > term {
             return;
         }
         // Give the non-member a replication session (a lane) that no earlier session has used.
@@ -93,7 +94,7 @@ impl Raft {
             membership: removal_index,
             generation,
         };
-        leading.peers.insert(from, Progress::new(lane, next));
+        leading.peers.insert(from, Progress::new(lane, next_index));
         leading
             .removed_peers
             .insert(from, RemovedPeer::new(removal_index));
@@ -111,25 +112,25 @@ impl Raft {
         };
         let mut released = Vec::new();
         for (node, removed_peer) in &mut leading.removed_peers {
-            // A removed peer is released only after its removal is committed.
+            // Keep replicating to a removed peer until its removal is committed.
             let Some(peer) = leading
                 .peers
                 .get(node)
-                .filter(|_| removed_peer.removal <= commit)
+                .filter(|_| removed_peer.removal_index <= commit)
             else {
                 continue;
             };
             // Each reply extends the timeout, because catching up can take a long time.
-            let previous_deadline = removed_peer.until.unwrap_or(now + timeout);
-            let until = peer.last_reply_at.map_or(previous_deadline, |heard| {
+            let previous_deadline = removed_peer.give_up_at.unwrap_or(now + timeout);
+            let give_up_at = peer.last_reply_at.map_or(previous_deadline, |heard| {
                 previous_deadline.max(heard + timeout)
             });
-            removed_peer.until = Some(until);
+            removed_peer.give_up_at = Some(give_up_at);
             // Record the first heartbeat round in which the peer could see that its removal is
-            // committed. The peer commits only entries that it has, so the commit index that was
-            // sent counts only up to its `matchIndex`.
+            // committed. For that, the peer needs both the entry and a commit index that covers it.
             let usable_commit = peer.sent_commit.min(peer.match_index);
-            if removed_peer.commit_sent_in.is_none() && usable_commit >= removed_peer.removal {
+            if removed_peer.commit_sent_in.is_none() && usable_commit >= removed_peer.removal_index
+            {
                 removed_peer.commit_sent_in = Some(peer.sent_round);
             }
             // The peer knows of its removal once it answers a later heartbeat round, because every
@@ -139,7 +140,7 @@ impl Raft {
                 .commit_sent_in
                 .map(|round| round.max(peer.offer_round));
             let notified = must_answer_after.is_some_and(|round| peer.echoed > round);
-            if notified || now >= until {
+            if notified || now >= give_up_at {
                 released.push((*node, notified));
             }
         }

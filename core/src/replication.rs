@@ -17,12 +17,14 @@ use std::hash::{Hash, Hasher};
 /// Whether AppendEntries carries the leader's whole `commitIndex`. See
 /// [`Raft::set_uncapped_leader_commit`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct UncappedCommit(bool);
+pub(crate) struct UncappedCommit {
+    enabled: bool,
+}
 
 impl Hash for UncappedCommit {
     /// Adds nothing while unset, because saved simulator runs contain hashes without this field.
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        if self.0 {
+        if self.enabled {
             hasher.write_u8(1);
         }
     }
@@ -39,7 +41,7 @@ impl Raft {
     /// Both settings are safe, and nodes may mix them: a follower commits only entries that it has
     /// matched against the current leader's log, and applies only those that are on its own disk.
     pub fn set_uncapped_leader_commit(&mut self, enabled: bool) {
-        self.uncapped_commit = UncappedCommit(enabled);
+        self.uncapped_commit = UncappedCommit { enabled };
     }
 
     /// Figure 2, Leaders: repeat heartbeats during idle periods to prevent election timeouts.
@@ -83,7 +85,7 @@ impl Raft {
         let header = AppendHeader {
             round,
             commit,
-            uncapped: self.uncapped_commit.0,
+            uncapped: self.uncapped_commit.enabled,
             proof,
         };
         let heartbeat_due = std::mem::take(&mut leading.heartbeat_pending);
@@ -101,7 +103,7 @@ impl Raft {
         let is_caught_up = |peer: &Progress| peer.pace == Pace::Replicate && peer.next_index > last;
         let mut has_snapshots_to_send = false;
         for (to, peer) in leading.peers.iter_mut() {
-            let mut sent = false;
+            let mut sent_entries = false;
             // Figure 2, Leaders: if the last log index is at least `nextIndex`, send the entries
             // from `nextIndex` on.
             while !is_caught_up(peer) && peer.may_send(limits.window_messages, limits.window_bytes)
@@ -110,11 +112,10 @@ impl Raft {
                     .log
                     .id_at(peer.next_index.prev())
                     .expect("next follows something that is in the log");
-                // If the leader is waiting for the host to take a snapshot for a lagging peer, that
-                // peer rejects every probe. Keep probes small meanwhile: a batch always has at
-                // least one entry, so a limit of one byte means exactly one entry.
-                let awaits_snapshot = self.snapshots.is_needed && peer.pace == Pace::Probe;
-
+                // A peer that needs a snapshot rejects every probe, so keep probes small until the
+                // host has taken that snapshot. A batch always has at least one entry, so a limit
+                // of one byte means exactly one entry.
+                let awaits_snapshot = self.snapshots.peer_needs_newer && peer.pace == Pace::Probe;
                 let max_bytes = if awaits_snapshot {
                     1
                 } else {
@@ -132,19 +133,19 @@ impl Raft {
                 }
                 self.outputs
                     .push(|| message(to, append(peer, header, prev, entries)));
-                sent = true;
+                sent_entries = true;
             }
 
             // A peer that got no entries may still need a heartbeat, a new commit index, or the
             // announcement (offer) of a snapshot.
             let snapshot = peer.snapshot.as_ref();
-            let offer_due = snapshot.is_some_and(|snapshot| !snapshot.requested);
+            let offer_due = snapshot.is_some_and(|snapshot| !snapshot.stream_requested);
             has_snapshots_to_send |= offer_due;
             // A peer that needs a snapshot gets `SnapshotOffer` instead of heartbeats, and that
             // message carries no commit index.
             let commit_due = snapshot.is_none() && commit.min(peer.match_index) > peer.sent_commit;
             let has_update = round > peer.sent_round || commit_due || offer_due;
-            if sent || !(heartbeat_due || has_update) {
+            if sent_entries || !(heartbeat_due || has_update) {
                 continue;
             }
             // A heartbeat uses `matchIndex` as `prevLogIndex`. If that entry has been compacted,
@@ -256,9 +257,9 @@ impl Raft {
         // win an election. This reply may rule that out, which restores the lease.
         let lease_blocked = self.transfer_target_may_win();
         let peer = self.peer(from);
-        let pace = peer.pace;
-        let matched = peer.match_index;
-        if durable > matched {
+        let old_pace = peer.pace;
+        let old_match = peer.match_index;
+        if durable > old_match {
             peer.match_index = durable;
             peer.matched_in = round;
         }
@@ -268,7 +269,7 @@ impl Raft {
         let lost = peer.is_oldest_request_lost(round, lost_if_sent_before);
 
         // Update the peer's replication mode (`pace`) and `nextIndex`.
-        match pace {
+        match old_pace {
             // The probe matched, so start pipelining.
             Pace::Probe if received >= peer.next_index.prev() => peer.replicate(received),
             // This reply does not reach the probed index, so it answers a heartbeat. The probe may
@@ -292,14 +293,14 @@ impl Raft {
         let new_pace = peer.pace;
         let next = peer.next_index;
         let new_match = peer.match_index;
-        if new_pace != pace {
+        if new_pace != old_pace {
             self.trace(|_| Kind::ChangedPace {
                 peer: from,
                 pace: new_pace,
                 next,
             });
         }
-        if new_match > matched {
+        if new_match > old_match {
             self.trace(|_| Kind::Matched {
                 peer: from,
                 to: new_match,

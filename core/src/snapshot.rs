@@ -25,22 +25,30 @@ pub(crate) struct Snapshots {
     /// The latest snapshot. The log starts at its end, or earlier if entries were retained.
     pub latest: Option<SnapshotMeta>,
     /// The size of the entries applied since that snapshot.
-    pub bytes: u64,
+    pub applied_bytes: u64,
     /// When the next snapshot is due.
     due: SnapshotThreshold,
-    /// A compaction that is spread over several writes: the index at which it ends, and the lagging
-    /// peer, if any, that keeps it from going further.
-    trimming: Option<(Index, Option<NodeId>)>,
+    /// The compaction in progress, which is spread over several writes.
+    compaction: Option<CompactionLimit>,
     /// `Raft::evict_applied` drops batches of applied entries from memory, but leaves them on disk.
     /// This holds the last index of each batch that is still on disk, oldest first.
     pub evicted: VecDeque<Index>,
     /// A peer needs entries that are neither in memory nor covered by `latest`, so the host must
     /// take a new snapshot.
-    pub is_needed: bool,
+    pub peer_needs_newer: bool,
     /// A received snapshot, stored apart from the log, that is neither installed nor discarded yet.
     pub staged: Option<StagedSnapshot>,
     /// Received snapshots that are not needed, reported at the next drain.
     pub discarded: Vec<SnapshotMeta>,
+}
+
+/// How far a compaction goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct CompactionLimit {
+    /// The last index to delete.
+    pub end: Index,
+    /// The lagging peer, if any, for which the entries after `end` are kept.
+    pub kept_for: Option<NodeId>,
 }
 
 /// The next snapshot is due once either value is reached.
@@ -48,30 +56,30 @@ pub(crate) struct Snapshots {
 struct SnapshotThreshold {
     /// A value of `lastApplied`.
     index: Index,
-    /// A value of `Snapshots::bytes`.
+    /// A value of `Snapshots::applied_bytes`.
     bytes: u64,
 }
 
-/// Hashes compactions and evictions only while they are in progress, because saved simulator runs
-/// contain hashes without these fields.
+/// Hashes compactions and evictions only while they are in progress. Saved simulator runs contain
+/// hashes from before these fields existed, and those hashes must still match.
 impl Hash for Snapshots {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Snapshots {
             latest,
-            bytes,
+            applied_bytes,
             due,
-            trimming,
+            compaction,
             evicted,
-            is_needed,
+            peer_needs_newer,
             staged,
             discarded,
         } = self;
-        (latest, bytes, due, staged, discarded).hash(state);
-        if let Some(trimming) = trimming {
-            trimming.hash(state);
+        (latest, applied_bytes, due, staged, discarded).hash(state);
+        if let Some(compaction) = compaction {
+            compaction.hash(state);
         }
         if !evicted.is_empty() {
-            (evicted, is_needed).hash(state);
+            (evicted, peer_needs_newer).hash(state);
         }
     }
 }
@@ -96,8 +104,8 @@ impl Snapshots {
 
     /// Makes `meta` the latest snapshot, and restarts the count toward the next one.
     pub fn replace(&mut self, meta: SnapshotMeta, limits: &Limits) {
-        self.bytes = 0;
-        self.is_needed = false;
+        self.applied_bytes = 0;
+        self.peer_needs_newer = false;
         self.schedule_next(meta.last.index, limits);
         self.latest = Some(meta);
     }
@@ -106,7 +114,7 @@ impl Snapshots {
     fn schedule_next(&mut self, from: Index, limits: &Limits) {
         self.due = SnapshotThreshold {
             index: Index(from.0.saturating_add(limits.snapshot_entries)),
-            bytes: self.bytes.saturating_add(limits.snapshot_bytes),
+            bytes: self.applied_bytes.saturating_add(limits.snapshot_bytes),
         };
     }
 
@@ -172,7 +180,7 @@ impl Raft {
         self.snapshots.replace(meta, &self.config.limits);
 
         // Entries that were applied while the snapshot was being written count toward the next one.
-        self.snapshots.bytes = self.log.size(last.index.next(), self.last_applied);
+        self.snapshots.applied_bytes = self.log.size(last.index.next(), self.last_applied);
         self.trace(|_| Kind::SnapshotTaken { last, bytes });
         self.update_unstarted_snapshot_transfers();
         self.trim_log();
@@ -195,9 +203,9 @@ impl Raft {
         let threshold = &mut self.snapshots.due.bytes;
         *threshold = threshold.saturating_sub(old_limit).saturating_add(bytes);
 
-        // A lower limit also shrinks the tail of entries that is retained behind the snapshot.
-        // There is no such tail if the log starts right after the snapshot, or if the snapshot came
-        // from the leader and has not been applied yet.
+        // Some entries that the snapshot covers are retained for lagging peers, and a lower limit
+        // allows fewer of them. None are retained if the log starts right after the snapshot, or if
+        // the snapshot came from the leader and has not been applied yet.
         let retains_entries_behind_snapshot =
             (self.log.first()..=self.last_applied).contains(&last.index);
         if bytes < old_limit && retains_entries_behind_snapshot && self.fenced.is_none() {
@@ -206,15 +214,15 @@ impl Raft {
     }
 
     /// Counts the bytes that the state machine has applied up to `index`.
-    pub(crate) fn count_applied(&mut self, index: Index) {
+    pub(crate) fn count_applied_bytes(&mut self, index: Index) {
         let from = self.last_applied.max(self.snapshots.last().index).next();
-        self.snapshots.bytes += self.log.size(from, index);
+        self.snapshots.applied_bytes += self.log.size(from, index);
     }
 
     /// Whether the log has grown past a limit since the last snapshot, or the last request for one.
     pub(crate) fn snapshot_due(&self) -> bool {
-        let Snapshots { bytes, due, .. } = self.snapshots;
-        let is_due = self.last_applied >= due.index || bytes >= due.bytes;
+        let due = self.snapshots.due;
+        let is_due = self.last_applied >= due.index || self.snapshots.applied_bytes >= due.bytes;
         is_due && self.config.switches.snapshots && self.fenced.is_none()
     }
 
@@ -223,7 +231,7 @@ impl Raft {
             return;
         }
         let at_least = self.last_applied;
-        let bytes = self.snapshots.bytes;
+        let bytes = self.snapshots.applied_bytes;
         let entries = at_least.0 - self.snapshots.last().index.0;
         self.snapshots.schedule_next(at_least, &self.config.limits);
         self.trace(|_| Kind::SnapshotDue {
@@ -250,10 +258,10 @@ impl Raft {
     fn trim_log(&mut self) {
         let limits = self.config.limits;
         let end = self.snapshots.last().index;
-        let tail =
+        let before_tail =
             self.log
                 .index_before_suffix(end, limits.retained_entries, limits.snapshot_bytes);
-        self.snapshots.trimming = Some(self.compaction_limit_for_peers(tail));
+        self.snapshots.compaction = Some(self.compaction_limit_for_peers(before_tail));
         self.continue_compaction();
     }
 
@@ -265,16 +273,15 @@ impl Raft {
             return;
         }
         let base = self.log.base().index;
-        // The compaction in progress goes up to `end`. `kept_for` is the lagging peer, if any, that
-        // keeps it from going further.
-        let trimming = self.snapshots.trimming.take();
-        let Some((end, kept_for)) = trimming.filter(|(end, _)| *end > base) else {
+        let compaction = self.snapshots.compaction.take();
+        let Some(CompactionLimit { end, kept_for }) = compaction.filter(|limit| limit.end > base)
+        else {
             return;
         };
         self.leave_steady_state();
         let to = self.log.prefix_end_within(end, TRIM_ENTRIES, TRIM_BYTES);
         // If this step does not reach `end`, the next completed write continues the compaction.
-        self.snapshots.trimming = trimming.filter(|_| to < end);
+        self.snapshots.compaction = compaction.filter(|_| to < end);
         let removed = self.log.trim(to);
         self.durability.trim(to);
         let base = self.log.base();

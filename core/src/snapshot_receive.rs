@@ -56,7 +56,8 @@ impl Raft {
             && !self.is_installing()
         {
             self.ignore_snapshot(meta, reason);
-            // Entries committed here are in the log of every leader of this term (paper 5.4).
+            // The leader has every entry that this node knows to be committed (paper 5.4), so the
+            // logs match up to the commit index.
             self.record_match(self.commit_index);
         }
     }
@@ -110,7 +111,7 @@ impl Raft {
             _ => self.assess_snapshot(&staged.meta),
         };
         // Wait until the state machine has applied the entries that it was given.
-        let busy = self.last_applied < self.applying;
+        let busy = self.last_applied < self.last_delivered;
         if matches!(verdict, SnapshotNeed::Needed(_)) && busy {
             return;
         }
@@ -167,27 +168,28 @@ impl Raft {
     /// Replaces the log by the snapshot in memory; the next write does so on disk.
     fn install(&mut self, meta: SnapshotMeta, reason: InstallReason) {
         let last = meta.last;
-        let committed = self.commit_index;
+        let old_commit_index = self.commit_index;
         let term = self.hard_state.term;
         assert!(
-            last.index > committed && last.term <= term,
+            last.index > old_commit_index && last.term <= term,
             "an installed snapshot must end after the commit index, and not in a future term"
         );
         if !matches!(self.state, State::Follower) {
-            // Its log is about to be replaced, so votes for the old one do not count.
+            // This node is campaigning. Its votes were granted for the log that is being replaced.
             self.become_follower(term, None, FollowerReason::InstallsSnapshot);
         }
-        let removed = self.log.last().index.0 - self.log.base().index.0;
+        let removed_count = self.log.last().index.0 - self.log.base().index.0;
         let old_membership = self.membership().map(|membership| membership.id);
         self.trace(|_| Kind::InstallingSnapshot {
             last,
             reason,
-            removed,
+            removed: removed_count,
         });
         self.log = Log::after(&meta);
         self.snapshots.evicted.clear();
-        self.durability.install(meta.clone(), committed);
-        // The leader of this term has everything that was committed before it (paper 5.4).
+        self.durability.install(meta.clone(), old_commit_index);
+        // A snapshot holds only committed entries, and the leader of this term has all of them
+        // (paper 5.4). So the log now matches that leader's up to the end of the snapshot.
         self.leader_match = Match {
             leader_term: term,
             index: last.index,
@@ -218,12 +220,13 @@ impl Raft {
         self.durability.index < self.log.base().index
     }
 
-    /// Schedules a reply to the leader if a completed write has made the snapshot durable. `before`
-    /// is the previous durable index.
-    pub(crate) fn reply_if_installed(&mut self, before: Index) {
+    /// Schedules a reply to the leader if a completed write has made the snapshot durable.
+    pub(crate) fn reply_if_installed(&mut self, previous_durable: Index) {
+        // An install empties the log, whose base is then the snapshot's last entry.
         let base = self.log.base().index;
         let durable = self.durability.index;
-        if before >= base || durable < base {
+        let just_became_durable = previous_durable < base && durable >= base;
+        if !just_became_durable {
             return;
         }
         self.ack.offer_reply_due = true;
@@ -257,14 +260,15 @@ impl Raft {
 
     /// Tells the host to load an installed snapshot once it is durable (Figure 13, rule 8).
     pub(crate) fn drain_install(&mut self) {
-        if self.applying >= self.snapshots.last().index || self.is_installing() {
+        // Skip this if the state machine already has these entries, or the write is still pending.
+        if self.last_delivered >= self.snapshots.last().index || self.is_installing() {
             return;
         }
         let Some(meta) = self.snapshots.latest.clone() else {
             return;
         };
         let last = meta.last;
-        self.applying = last.index;
+        self.last_delivered = last.index;
         self.trace(|_| Kind::SnapshotInstalled { last });
         let meta = meta.into();
         self.outputs.push(|| Output::Install { meta });
@@ -273,10 +277,11 @@ impl Raft {
     /// Whether more entries may be handed to the state machine.
     pub(crate) fn may_apply(&self) -> bool {
         // An installed snapshot must be loaded before the entries that follow it.
-        let awaits_load = self.applying < self.snapshots.last().index;
+        let awaits_load = self.last_delivered < self.snapshots.last().index;
         // A received (staged) snapshot can be installed only while the state machine is idle, so
         // let the state machine finish the entries that it already has.
-        let awaits_install = self.snapshots.staged.is_some() && self.last_applied < self.applying;
+        let awaits_install =
+            self.snapshots.staged.is_some() && self.last_applied < self.last_delivered;
         !awaits_load && !awaits_install
     }
 }

@@ -7,6 +7,7 @@
 use crate::io::{Output, Streamed};
 use crate::progress::OutgoingSnapshot;
 use crate::raft::Raft;
+use crate::snapshot::CompactionLimit;
 use crate::state::State;
 use crate::time::Time;
 use crate::trace::{Cause, Kind, Pace, SendEnd};
@@ -26,7 +27,7 @@ impl Raft {
             // The host has dropped applied entries from memory (`evict_applied`), so the log starts
             // later than the snapshot ends. The peer could not continue from this snapshot. Request
             // a newer one, and keep probing until it exists.
-            self.snapshots.is_needed = true;
+            self.snapshots.peer_needs_newer = true;
             return self.peer(to).give_up_snapshot(first);
         }
         let meta = self.snapshots.latest.clone();
@@ -59,7 +60,7 @@ impl Raft {
         let State::Leader(leading) = &self.state else {
             return;
         };
-        let is_unstarted = |snapshot: &OutgoingSnapshot| !snapshot.requested;
+        let is_unstarted = |snapshot: &OutgoingSnapshot| !snapshot.stream_requested;
         let peers = leading.peers.iter();
         let unstarted = peers.filter(|(_, peer)| peer.snapshot.as_ref().is_some_and(is_unstarted));
         let unstarted: Vec<NodeId> = unstarted.map(|(id, _)| *id).collect();
@@ -78,11 +79,11 @@ impl Raft {
             let Some(snapshot) = peer
                 .snapshot
                 .as_mut()
-                .filter(|snapshot| !snapshot.requested)
+                .filter(|snapshot| !snapshot.stream_requested)
             else {
                 continue;
             };
-            snapshot.requested = true;
+            snapshot.stream_requested = true;
             let to = *to;
             let meta = snapshot.meta.clone().into();
             self.outputs.push(|| Output::Stream { to, meta, lane });
@@ -101,7 +102,7 @@ impl Raft {
         match (snapshot, outcome) {
             // The peer no longer needs it, or this is another session.
             (None, _) => {}
-            (Some(snapshot), Streamed::Delivered) => snapshot.delivered = Some(now),
+            (Some(snapshot), Streamed::Delivered) => snapshot.delivered_at = Some(now),
             (Some(_), Streamed::Failed) => self.give_up_snapshot(to, SendEnd::Failed),
         }
     }
@@ -124,8 +125,8 @@ impl Raft {
         self.trace_replication_mode(to);
     }
 
-    /// Abandons delivered snapshots that the peer has not confirmed within an election timeout. It
-    /// has lost them in a crash, or needs a newer one.
+    /// Abandons delivered snapshots that the peer has not confirmed within an election timeout.
+    /// Such a peer has lost the snapshot in a crash, or needs a newer one.
     pub(crate) fn abandon_unconfirmed_snapshots(&mut self) {
         let now = self.now;
         let limit = self.config.timing.election_max;
@@ -136,7 +137,7 @@ impl Raft {
             let delivered = peer
                 .snapshot
                 .as_ref()
-                .and_then(|snapshot| snapshot.delivered);
+                .and_then(|snapshot| snapshot.delivered_at);
             delivered.is_some_and(|then| now.since(then) >= limit)
         });
         let unanswered: Vec<NodeId> = unanswered.map(|(id, _)| *id).collect();
@@ -157,7 +158,9 @@ impl Raft {
         if !self.note_reply(from, lane, round) {
             return;
         }
-        self.on_accepted(from, round, matched, matched);
+        let durable = matched;
+        let received = matched;
+        self.on_accepted(from, round, durable, received);
         self.confirm_reads();
     }
 
@@ -166,29 +169,32 @@ impl Raft {
     ///
     /// A live peer that is catching up from a snapshot needs the entries after that snapshot.
     /// Without them, the peer would need another snapshot, and might never catch up.
-    pub(crate) fn compaction_limit_for_peers(&mut self, to: Index) -> (Index, Option<NodeId>) {
+    pub(crate) fn compaction_limit_for_peers(&mut self, to: Index) -> CompactionLimit {
         let now = self.now;
         let timeout = self.config.timing.election_max;
         let snapshot_size = self.snapshots.latest.as_ref().map_or(0, |meta| meta.bytes);
         // Normally up to `Limits::snapshot_bytes` of entries are retained for the peer. If the
         // snapshot is large, retaining up to its size is still cheaper than sending another.
-        let resend_cost = if snapshot_size > LARGE_SNAPSHOT {
+        let large_snapshot_allowance = if snapshot_size > LARGE_SNAPSHOT {
             snapshot_size.min(MAX_KEPT_BYTES)
         } else {
             0
         };
-        let max_retained_bytes = self.config.limits.snapshot_bytes.max(resend_cost);
+        let normal_allowance = self.config.limits.snapshot_bytes;
+        let max_retained_bytes = normal_allowance.max(large_snapshot_allowance);
         let log = &self.log;
-        let State::Leader(leading) = &mut self.state else {
-            return (to, None);
+        let mut limit = CompactionLimit {
+            end: to,
+            kept_for: None,
         };
-        // Find the lowest index after which a peer still needs entries (`retain_after`), and that
-        // peer.
-        let mut limit_and_peer = (to, None);
+        let State::Leader(leading) = &mut self.state else {
+            return limit;
+        };
+        // Lower the limit to the lowest index after which a peer still needs entries.
         for (id, peer) in leading.peers.iter_mut() {
             let Some(needed_after) = peer
                 .retain_after
-                .map(|needed_after| needed_after.max(peer.match_index))
+                .map(|snapshot_end| snapshot_end.max(peer.match_index))
             else {
                 continue;
             };
@@ -208,10 +214,11 @@ impl Raft {
                 }
                 continue;
             }
-            if needed_after < limit_and_peer.0 {
-                limit_and_peer = (needed_after, Some(*id));
+            if needed_after < limit.end {
+                limit.end = needed_after;
+                limit.kept_for = Some(*id);
             }
         }
-        limit_and_peer
+        limit
     }
 }

@@ -37,12 +37,12 @@ use crate::time::{Span, Time};
 use crate::types::{Index, Lane, NodeId, Round};
 use std::hash::{Hash, Hasher};
 
-/// A guarantee from a leader: once the entry at `upto` is applied, the state machine includes every
-/// operation that finished before `since`.
+/// A guarantee from a leader: once the entry at `index` is applied, the state machine includes
+/// every operation that finished before `as_of`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Coverage {
-    upto: Index,
-    since: Time,
+struct Guarantee {
+    index: Index,
+    as_of: Time,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -55,10 +55,10 @@ pub(crate) struct Staleness {
     sent_in_round: Option<(Lane, Round)>,
     /// The oldest and the newest guarantee whose index is not applied yet. The oldest is kept
     /// because a node that always lags slightly would never reach the newest.
-    oldest: Option<Coverage>,
-    newest: Option<Coverage>,
+    oldest: Option<Guarantee>,
+    newest: Option<Guarantee>,
     /// The applied state includes every operation that finished before this time.
-    since: Option<Time>,
+    current_as_of: Option<Time>,
 }
 
 impl Hash for Staleness {
@@ -66,26 +66,26 @@ impl Hash for Staleness {
 }
 
 impl Staleness {
-    /// Records that once `upto` is applied, the state includes every operation that finished before
-    /// `since`.
-    fn add_coverage(&mut self, upto: Index, since: Time, applied: Index) {
-        let coverage = Some(Coverage { upto, since });
+    /// Records that once `index` is applied, the state includes every operation that finished
+    /// before `as_of`.
+    fn add_guarantee(&mut self, index: Index, as_of: Time, applied: Index) {
+        let guarantee = Some(Guarantee { index, as_of });
         match self.oldest {
-            None => self.oldest = coverage,
-            Some(_) => self.newest = coverage,
+            None => self.oldest = guarantee,
+            Some(_) => self.newest = guarantee,
         }
-        self.applied(applied);
+        self.on_applied(applied);
     }
 
-    /// Handles the state machine reaching index `applied`. Each pending guarantee (`Coverage`) up
-    /// to that index now holds, so the state is known to be current as of the guarantee's time.
-    fn applied(&mut self, applied: Index) {
+    /// Handles the state machine reaching index `applied`. Each pending guarantee up to that index
+    /// now holds, so the state is known to be current as of the guarantee's time.
+    fn on_applied(&mut self, applied: Index) {
         if self.oldest.is_none() {
             return;
         }
         for pending in [&mut self.oldest, &mut self.newest] {
-            if let Some(covered) = pending.take_if(|covered| covered.upto <= applied) {
-                self.since = self.since.max(Some(covered.since));
+            if let Some(covered) = pending.take_if(|covered| covered.index <= applied) {
+                self.current_as_of = self.current_as_of.max(Some(covered.as_of));
             }
         }
         if self.oldest.is_none() {
@@ -106,14 +106,15 @@ impl Raft {
         // A leader's state is current as of the last time that a majority confirmed it, provided
         // that it has applied everything that had finished by then.
         let own_confirmation = self.confirmed_at(now);
-        let own_confirmation = own_confirmation.filter(|_| self.covers() <= self.last_applied);
-        let since = self.staleness.since.max(own_confirmation)?;
-        Some(now.since(since))
+        let own_confirmation =
+            own_confirmation.filter(|_| self.covering_index() <= self.last_applied);
+        let current_as_of = self.staleness.current_as_of.max(own_confirmation)?;
+        Some(now.since(current_as_of))
     }
 
     /// A log index that covers every operation that had finished when a majority last confirmed
     /// this leader. A new leader uses its no-op, because its commit index may still be too low.
-    fn covers(&self) -> Index {
+    fn covering_index(&self) -> Index {
         match &self.state {
             State::Leader(leading) => self.commit_index.max(leading.noop),
             _ => self.commit_index,
@@ -127,39 +128,41 @@ impl Raft {
             return None;
         };
         let membership = self.log.membership()?;
-        let began = |node: NodeId| match leading.peers.get(&node) {
+        // A peer that has answered no recent round counts as time 0.
+        let round_start = |node: NodeId| match leading.peers.get(&node) {
             _ if node == self.config.id => now.0,
             Some(peer) => leading.lease.round_start(peer.echoed).unwrap_or_default().0,
             None => 0,
         };
-        let proven = quorum::agreed(&membership.members, began);
-        (proven > 0).then_some(Time(proven))
+        let confirmed = quorum::agreed(&membership.members, round_start);
+        (confirmed > 0).then_some(Time(confirmed))
     }
 
     /// Updates the time at which a quorum last confirmed this leader. It runs when a peer answers a
     /// new heartbeat round, and also at each heartbeat, because a sole voter has no peers.
     pub(crate) fn record_quorum_confirmation(&mut self) {
-        let covers = self.covers();
+        let covers = self.covering_index();
         let applied = self.last_applied;
-        if let Some(proven) = self.confirmed_at(self.now)
+        if let Some(confirmed) = self.confirmed_at(self.now)
             && let State::Leader(leading) = &mut self.state
-            && proven > leading.proven_at
+            && confirmed > leading.confirmed_at
         {
-            leading.proven_at = proven;
-            self.staleness.add_coverage(covers, proven, applied);
+            leading.confirmed_at = confirmed;
+            self.staleness.add_guarantee(covers, confirmed, applied);
         }
     }
 
-    /// The number to put on a reply to the leader. The leader echoes it when it reports that a
-    /// majority has confirmed it (a `Proof`), and this node dates that report by the time at which
-    /// it first sent the number.
+    /// The token (a number) to put on a reply to the leader. The leader echoes the token in its
+    /// next proof of leadership. This node remembers when it first sent the token, and so can date
+    /// that proof on its own clock.
     ///
-    /// The number changes only after the leader has echoed it, or else every echo could arrive too
-    /// late to match. It also changes at most once per heartbeat round.
+    /// A token is reused until its echo arrives. Otherwise every echo could arrive after its token
+    /// has been replaced. There is also at most one new token per heartbeat round.
     pub(crate) fn age_token(&mut self) -> AgeToken {
         let sent_in_round = Some((self.ack.lane, self.ack.round));
         let state = &mut self.staleness;
-        if state.sent_at.is_none() && state.sent_in_round != sent_in_round {
+        let is_awaiting_echo = state.sent_at.is_some();
+        if !is_awaiting_echo && state.sent_in_round != sent_in_round {
             state.token = state.token.wrapping_add(1);
             state.sent_at = Some(self.now);
             state.sent_in_round = sent_in_round;
@@ -180,18 +183,18 @@ impl Raft {
         let covers = proof.covers;
         let applied = self.last_applied;
         let state = &mut self.staleness;
-        // A majority confirmed the leader at most `proof.before` before the token reached the
-        // leader. The token was sent earlier than it arrived, so the confirmation is no older than
+        // `proof.before` is the time from the majority's confirmation to the token's arrival at the
+        // leader. The token was sent before it arrived, so the confirmation is no older than
         // `sent_at - proof.before`. Ignore the proof if that subtraction would underflow.
         if let Some(sent_at) = state.sent_at.take()
             && proof.before.0 <= sent_at.0
         {
-            state.add_coverage(covers, sent_at - proof.before, applied);
+            state.add_guarantee(covers, sent_at - proof.before, applied);
         }
     }
 
-    pub(crate) fn note_applied(&mut self) {
-        self.staleness.applied(self.last_applied);
+    pub(crate) fn update_staleness(&mut self) {
+        self.staleness.on_applied(self.last_applied);
     }
 
     /// The leader's latest confirmation, or `None` on other nodes.
@@ -200,8 +203,8 @@ impl Raft {
             return None;
         };
         Some(LeaderProof {
-            proven: leading.proven_at,
-            covers: self.covers(),
+            confirmed_at: leading.confirmed_at,
+            covers: self.covering_index(),
         })
     }
 }
@@ -210,7 +213,7 @@ impl Raft {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LeaderProof {
     /// When a majority last confirmed the leader, or `Time(0)` if none has yet.
-    proven: Time,
+    confirmed_at: Time,
     /// An index at or after every operation that had finished by then.
     covers: Index,
 }
@@ -220,14 +223,14 @@ impl LeaderProof {
     /// is relative to the arrival of the peer's latest token, so the clocks need not agree. It is
     /// empty if there is no confirmation yet, or the peer has already been sent this proof.
     pub fn standing_for(self, peer: &mut Progress) -> Standing {
-        let is_new = peer.sent_proof != (self.proven, peer.age_token);
-        if !is_new || self.proven == Time(0) {
+        let is_new = peer.sent_proof != (self.confirmed_at, peer.age_token);
+        if !is_new || self.confirmed_at == Time(0) {
             return Standing::default();
         }
-        peer.sent_proof = (self.proven, peer.age_token);
+        peer.sent_proof = (self.confirmed_at, peer.age_token);
         Standing(Some(Box::new(Proof {
             heard: peer.age_token,
-            before: peer.age_token_at.since(self.proven),
+            before: peer.age_token_at.since(self.confirmed_at),
             covers: self.covers,
         })))
     }

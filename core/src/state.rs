@@ -43,22 +43,22 @@ pub(crate) struct LeaderState {
     pub noop: Index,
     /// The voters that elected it.
     pub votes: Vec<NodeId>,
-    /// When it was elected or its members last changed. Check-quorum counts silence from here.
-    pub since: Time,
-    /// Proposals not yet settled, in log order.
-    pub pending: VecDeque<(Index, Ticket)>,
+    /// When it was elected or its members last changed. Check-quorum ignores earlier silence.
+    pub silence_counts_from: Time,
+    /// The log index and ticket of each proposal whose outcome is not reported yet, in log order.
+    pub pending_proposals: VecDeque<(Index, Ticket)>,
     /// Bytes of entries above the commit index.
-    pub uncommitted: u64,
+    pub uncommitted_bytes: u64,
     /// Last and next heartbeat.
     pub heartbeat: Deadline,
     /// The next drain sends a heartbeat to every peer that gets no entries.
     pub heartbeat_pending: bool,
     /// The last index that was traced as being on a majority but too old to commit (Figure 8).
-    pub withheld: Index,
-    /// Reads waiting for a round.
+    pub traced_withheld_index: Index,
+    /// Reads that wait for a heartbeat round to confirm this leader.
     pub reads: LeaderReads,
     /// When a majority last confirmed this leader, or `Time(0)` if none has yet.
-    pub proven_at: Time,
+    pub confirmed_at: Time,
     /// The voters' promises on which the lease depends.
     pub lease: Lease,
     /// The running leadership transfer.
@@ -69,8 +69,17 @@ pub(crate) struct LeaderState {
     pub pilot: Option<Autopilot>,
     /// Removed peers that have not learned of their removal yet.
     pub removed_peers: BTreeMap<NodeId, RemovedPeer>,
-    /// Numbers the sessions with nodes outside the membership that asked for votes.
+    /// The `Lane::generation` last given to a non-member that requested votes (see `removal`).
     pub last_outsider_generation: u64,
+}
+
+/// The membership that was last reported to the host, so that each change is reported once.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct ReportedMembers {
+    /// The index of the membership's log entry.
+    pub index: Index,
+    /// Whether it was reported as committed.
+    pub committed: bool,
 }
 
 /// A deadline and when it was set.
@@ -85,9 +94,9 @@ pub struct Deadline {
 /// The replies that a follower still has to send to its leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct AckState {
-    /// Session of the leader's last append.
+    /// The replication session of the leader's last AppendEntries.
     pub lane: Lane,
-    /// Highest round seen in it.
+    /// The highest heartbeat round seen in that session.
     pub round: Round,
     /// The next drain must send an AppendEntries result, without waiting for the disk.
     pub reply_due: bool,

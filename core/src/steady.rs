@@ -6,27 +6,29 @@
 //! it. The `self-checks` feature verifies that each short drain equals a full one.
 
 use crate::raft::Raft;
-use crate::state::State;
+use crate::state::{ReportedMembers, State};
 use std::hash::{Hash, Hasher};
 
 /// Whether the fast path applies. It is only a cache, so equality and hashing ignore it.
 #[derive(Clone, Copy, Debug, Default, Eq)]
-pub(crate) struct Steady(pub bool);
+pub(crate) struct SteadyState {
+    pub is_active: bool,
+}
 
-impl PartialEq for Steady {
-    fn eq(&self, _: &Steady) -> bool {
+impl PartialEq for SteadyState {
+    fn eq(&self, _: &SteadyState) -> bool {
         true
     }
 }
 
-impl Hash for Steady {
+impl Hash for SteadyState {
     fn hash<H: Hasher>(&self, _: &mut H) {}
 }
 
 impl Raft {
     /// Forces the next drain to be a full one.
     pub(crate) fn leave_steady_state(&mut self) {
-        self.steady = Steady(false);
+        self.steady_state.is_active = false;
     }
 
     /// Whether nothing but replication is in progress, and the host has been notified of the
@@ -42,23 +44,27 @@ impl Raft {
                     && leading.transfer.is_none()
                     && leading.removed_peers.is_empty()
                     && leading.reads.queued.is_empty()
-                    && leading.reads.open.is_empty()
+                    && leading.reads.awaiting_quorum.is_empty()
                     && !membership.members.is_joint()
                     && membership.members.is_voter(self.id())
             }
             state => *state == State::Follower,
         };
-        let is_committed = true;
+        let committed_members = ReportedMembers {
+            index: membership.index(),
+            committed: true,
+        };
         only_replicates
             && self.reported_leader == (self.hard_state.term, self.leader)
-            && self.reported_members == (membership.index(), is_committed)
+            && self.reported_members == committed_members
             // The node has not halted, has an intact log, and is not handing over leadership.
             && self.fenced.is_none()
             && self.suspect.is_none()
             && self.awaited_successor.is_none()
             // No received snapshot is waiting to be installed or loaded.
             && self.snapshots.staged.is_none()
-            && self.applying >= self.snapshots.last().index
+            && self.last_delivered >= self.snapshots.last().index
+            // No read is waiting to be sent, or to be served.
             && self.reads.queued.is_empty()
             && self.reads.ready.is_empty()
             && self.quorum_reads.queued.is_empty()
@@ -71,25 +77,27 @@ mod tests {
     use crate::overflow::{leading, settle};
     use crate::{Index, Output, ReadPath, Ticket, Time};
 
-    /// Proposals stay on the fast path (`steady`), and a read leaves it until it has been served.
+    /// Proposals stay on the fast path, and a read leaves that path until it has been served.
     #[test]
     fn commands_keep_a_leader_steady_and_a_read_does_not() {
         let mut raft = leading();
         raft.propose(Time(0), Ticket(1), [7].into()).unwrap();
-        assert!(raft.steady.0);
+        assert!(raft.steady_state.is_active);
         let outputs = settle(&mut raft);
         assert!(matches!(outputs.last(), Some(Output::Settled { .. })));
-        // `dirty` would mean that the next `poll` has to build outputs.
         raft.applied(Time(0), Index(3));
-        assert!(raft.steady.0 && !raft.dirty, "there is nothing to drain");
+        assert!(
+            raft.steady_state.is_active && !raft.must_build_outputs,
+            "there is nothing to drain"
+        );
 
         raft.read(Time(0), Ticket(2), ReadPath::Leader).unwrap();
-        assert!(!raft.steady.0);
+        assert!(!raft.steady_state.is_active);
         assert!(matches!(settle(&mut raft)[..], [Output::ReadAt { .. }]));
-        assert!(raft.steady.0);
+        assert!(raft.steady_state.is_active);
     }
 
-    /// A completed write that only compacted the log leaves no outputs to build (`dirty`).
+    /// A completed write that only compacted the log leaves no outputs to build.
     #[test]
     fn a_write_that_commits_nothing_needs_no_drain() {
         let mut raft = leading();
@@ -101,7 +109,7 @@ mod tests {
         };
         assert_eq!(raft.poll(), None);
         raft.persisted(Time(0), trim.seq);
-        assert!(raft.steady.0 && !raft.dirty);
+        assert!(raft.steady_state.is_active && !raft.must_build_outputs);
     }
 
     #[test]
@@ -110,7 +118,7 @@ mod tests {
     fn self_check_detects_skipped_work() {
         let mut raft = leading();
         raft.read(Time(0), Ticket(1), ReadPath::Leader).unwrap();
-        raft.steady.0 = true;
+        raft.steady_state.is_active = true;
         raft.poll();
     }
 }

@@ -96,17 +96,18 @@ impl Raft {
     /// A corrupt log is trusted again once it durably matches a leader's up to the last index that
     /// may have been acknowledged, or has a durable entry from a term after the corruption.
     fn reason_to_trust(&self, suspicion: Suspicion) -> Option<TrustReason> {
-        let Suspicion { to, since, .. } = suspicion;
+        let since = suspicion.since;
         let durable = self.durability.index;
         // The last index that is both durable and known to match a leader's log.
         let proven = durable.min(self.leader_match.index);
-        if let Some(to) = to.filter(|to| *to <= proven) {
+        let last_possibly_acked = suspicion.to;
+        if let Some(to) = last_possibly_acked.filter(|to| *to <= proven) {
             return Some(TrustReason::Covered { to });
         }
         // While a snapshot is being installed, the log on disk is not the one in memory.
-        let last = self.log.term_at(durable).filter(|_| !self.is_installing());
-        let newer = last.is_some_and(|term| term > since);
-        newer.then_some(TrustReason::NewerTerm { since })
+        let durable_term = self.log.term_at(durable).filter(|_| !self.is_installing());
+        let is_after_corruption = durable_term.is_some_and(|term| term > since);
+        is_after_corruption.then_some(TrustReason::NewerTerm { since })
     }
 
     /// Traces that the node started with a corrupt log (`FoundRot`). This precedes the `Booted`

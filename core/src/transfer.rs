@@ -30,9 +30,9 @@ pub(crate) struct Transfer {
     /// Whether a client asked for it, or the leader is removed or has a stalled disk.
     pub why: TransferReason,
     /// When it began and when it is aborted.
-    pub limit: Deadline,
+    pub deadline: Deadline,
     /// Whether TimeoutNow has been sent. From then on, the leader appends no entries.
-    pub sent: bool,
+    pub sent_timeout_now: bool,
 }
 
 /// A transfer for which this node has stepped down. Its ticket is settled once the new leader is
@@ -106,6 +106,7 @@ impl Raft {
                 && is_recent(peer.last_reply_at)
                 && !self.is_peer_suspect(**id)
         });
+        // The lowest ID breaks a tie.
         live.max_by_key(|(id, peer)| (peer.match_index, Reverse(**id)))
             .map(|(id, _)| *id)
     }
@@ -128,11 +129,11 @@ impl Raft {
             ticket,
             to,
             why,
-            limit: Deadline {
+            deadline: Deadline {
                 set: now,
                 due: now + span,
             },
-            sent: false,
+            sent_timeout_now: false,
         });
         let matched = leading.peers.get(&to).map(|peer| peer.match_index);
         self.trace(|_| Kind::TransferStarted {
@@ -145,7 +146,13 @@ impl Raft {
 
     /// Sends TimeoutNow once the target is up to date, or aborts if it can no longer lead.
     pub(crate) fn advance_transfer(&mut self) {
-        let Some(Transfer { to, why, sent, .. }) = self.transferring().copied() else {
+        let Some(Transfer {
+            to,
+            why,
+            sent_timeout_now,
+            ..
+        }) = self.transferring().copied()
+        else {
             return;
         };
         if !self.members().is_voter(to) {
@@ -158,15 +165,14 @@ impl Raft {
         let commit = self.commit_index;
         // Wait until the leader can apply its whole log, so that its clients get their responses
         // first. Skip that wait if its own stalled disk is the reason for the transfer.
-        let clients_responded =
-            why == TransferReason::DiskStalled || self.applicable() >= last.index;
+        let must_apply_first = why != TransferReason::DiskStalled && self.applicable() < last.index;
         let State::Leader(leading) = &self.state else {
             return;
         };
-        let Some(peer) = leading.peers.get(&to).filter(|_| !sent) else {
+        let Some(peer) = leading.peers.get(&to).filter(|_| !sent_timeout_now) else {
             return;
         };
-        let ready = peer.match_index >= last.index && commit >= last.index && clients_responded;
+        let ready = peer.match_index >= last.index && commit >= last.index && !must_apply_first;
         if !ready {
             return;
         }
@@ -175,7 +181,7 @@ impl Raft {
         if let State::Leader(leading) = &mut self.state
             && let Some(transfer) = &mut leading.transfer
         {
-            transfer.sent = true;
+            transfer.sent_timeout_now = true;
         }
         self.send(to, Body::TimeoutNow { last, lane });
         self.trace(|_| Kind::SentTimeoutNow { to, last });
@@ -183,10 +189,10 @@ impl Raft {
 
     /// Aborts a transfer that has timed out. A removed or stalled leader then steps down.
     pub(crate) fn transfer_if_due(&mut self) {
-        let Some(Transfer { why, limit, .. }) = self.transferring().copied() else {
+        let Some(Transfer { why, deadline, .. }) = self.transferring().copied() else {
             return;
         };
-        if self.now < limit.due {
+        if self.now < deadline.due {
             return;
         }
         self.cause = Cause::Timer(Timer::Transfer);
@@ -207,8 +213,9 @@ impl Raft {
         let Some(transfer) = leading.transfer.take() else {
             return;
         };
-        let sent_timeout_now = transfer.sent;
-        if sent_timeout_now && let Some(peer) = leading.peers.get_mut(&transfer.to) {
+        if transfer.sent_timeout_now
+            && let Some(peer) = leading.peers.get_mut(&transfer.to)
+        {
             // Start a new replication session (lane), so that the target can recognize a delayed
             // TimeoutNow as stale. Its `matchIndex` stays valid.
             peer.lane.generation += 1;
@@ -229,37 +236,38 @@ impl Raft {
 
     /// Handles the loss of leadership during a transfer. If TimeoutNow has been sent, the target is
     /// probably campaigning, so the result is reported only once the next leader is known.
-    pub(crate) fn leave_transfer(&mut self, transfer: Transfer) {
-        let Transfer { to, limit, .. } = transfer;
-        if !transfer.sent {
+    pub(crate) fn interrupt_transfer(&mut self, transfer: Transfer) {
+        let Transfer { to, deadline, .. } = transfer;
+        if !transfer.sent_timeout_now {
             return self.end_transfer(transfer, Abort::LeadershipLost);
         }
         self.awaited_successor = transfer.ticket.map(|ticket| AwaitedSuccessor {
             ticket,
             to,
-            due: limit.due,
+            due: deadline.due,
         });
     }
 
     /// Settles a transfer once the new leader is known, or the time limit has passed.
     pub(crate) fn finish_awaiting_successor(&mut self) {
-        let Some(handover) = self.awaited_successor else {
+        let Some(awaited) = self.awaited_successor else {
             return;
         };
         let outcome = match self.leader {
-            Some(leader) if leader == handover.to => Outcome::HandedOver(leader),
-            None if self.now < handover.due && self.fenced.is_none() => return,
+            Some(leader) if leader == awaited.to => Outcome::HandedOver(leader),
+            // No new leader is known yet, so keep waiting.
+            None if self.now < awaited.due && self.fenced.is_none() => return,
             _ => Outcome::Aborted(Abort::LeadershipLost),
         };
         self.awaited_successor = None;
-        self.settled.push_back((handover.ticket, outcome));
+        self.settled.push_back((awaited.ticket, outcome));
     }
 
     /// When a running transfer, or the wait for the new leader, is aborted.
     pub(crate) fn transfer_due(&self) -> Time {
-        let running = self.transferring().map(|transfer| transfer.limit.due);
-        let handover = self.awaited_successor.map(|handover| handover.due);
-        running.or(handover).unwrap_or(Time::NEVER)
+        let running = self.transferring().map(|transfer| transfer.deadline.due);
+        let awaited = self.awaited_successor.map(|awaited| awaited.due);
+        running.or(awaited).unwrap_or(Time::NEVER)
     }
 
     /// Handles TimeoutNow, with which the leader asks this node to start an election at once.
@@ -306,12 +314,14 @@ impl Raft {
         }
     }
 
+    /// Steps down if the disk is still stalled. It may have recovered during the transfer.
     fn step_down_stalled(&mut self) {
         if self
             .stalled_leader_deadline()
             .is_some_and(|due| self.now >= due)
         {
-            let waited = self.now.since(self.durability.oldest().unwrap_or(self.now));
+            let issued_at = self.durability.oldest_write_issued_at().unwrap_or(self.now);
+            let waited = self.now.since(issued_at);
             let term = self.hard_state.term;
             self.become_follower(term, None, FollowerReason::DiskStalled { waited });
         }

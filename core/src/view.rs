@@ -138,7 +138,7 @@ impl<'a> View<'a> {
     /// The highest index delivered in an `Apply` or `Install`.
     #[must_use]
     pub fn applying(self) -> Index {
-        self.0.applying
+        self.0.last_delivered
     }
     /// Last entry in memory.
     #[must_use]
@@ -163,7 +163,7 @@ impl<'a> View<'a> {
     /// Whether this leader needs a new snapshot for a peer, after [`Raft::evict_applied`].
     #[must_use]
     pub fn needs_snapshot(self) -> bool {
-        self.0.snapshots.is_needed && self.role() == Role::Leader
+        self.0.snapshots.peer_needs_newer && self.role() == Role::Leader
     }
     /// Whether a received snapshot has replaced the log in memory and not yet on disk.
     #[must_use]
@@ -351,8 +351,8 @@ impl<'a> View<'a> {
     pub fn transfer(self) -> Option<TransferStatus> {
         self.0.transferring().map(|transfer| TransferStatus {
             to: transfer.to,
-            sent: transfer.sent,
-            limit: transfer.limit,
+            sent: transfer.sent_timeout_now,
+            limit: transfer.deadline,
         })
     }
     /// A leader's running membership change, as it was asked for.
@@ -365,7 +365,7 @@ impl<'a> View<'a> {
         let rounds = match &change.stage {
             Stage::CatchingUp(rounds) => rounds
                 .iter()
-                .map(|(node, round)| (*node, round.round, round.goal))
+                .map(|(node, round)| (*node, round.number, round.goal))
                 .collect(),
             Stage::Joint | Stage::Final(_) => Vec::new(),
         };

@@ -94,10 +94,12 @@ impl Edit {
         };
         // Drop the context lines that both sides share at the start and at the end.
         let same = |(old, new): &(&&str, &&str)| old == new;
-        let head = old.iter().zip(&new).take_while(same).count();
-        let tails = old[head..].iter().rev().zip(new[head..].iter().rev());
-        let tail = tails.take_while(same).count();
-        let changed = at + head..at + old.len() - tail;
-        Ok((changed, new[head..new.len() - tail].to_vec()))
+        let same_at_start = old.iter().zip(&new).take_while(same).count();
+        let old_reversed = old[same_at_start..].iter().rev();
+        let new_reversed = new[same_at_start..].iter().rev();
+        let same_at_end = old_reversed.zip(new_reversed).take_while(same).count();
+        let changed = at + same_at_start..at + old.len() - same_at_end;
+        let replacement = new[same_at_start..new.len() - same_at_end].to_vec();
+        Ok((changed, replacement))
     }
 }

@@ -71,7 +71,8 @@ fn is_boundary(lines: &[&str], at: usize, level: usize) -> bool {
     is_block_end || (previous_has_ended && indent(after) == level && !continues)
 }
 
-/// Splits `if CONDITION {` or `} else if CONDITION {` into its prefix and condition.
+/// Splits `if CONDITION {` or `} else if CONDITION {` into the text before `if` and the condition.
+/// Returns `None` for `if let`, whose bindings would not reach the body from a generated branch.
 pub fn condition(line: &str) -> Option<(&str, &str)> {
     let (start, rest) = line.split_once("if ")?;
     let condition = rest
@@ -171,6 +172,7 @@ pub fn split_binding(statement: &str) -> Option<(&str, &str)> {
 
     // A `;` inside the value starts a second statement, unless it belongs to a block.
     let is_single_statement = !value.contains(";\n") || value.ends_with('}');
+    // `let PATTERN = VALUE else { .. };` cannot be split, unlike `let NAME = if .. else { .. };`.
     let is_let_else = value.contains(" else {") && !value.starts_with("if ");
     (prefix.starts_with("let ") && is_single_statement && !is_let_else).then_some((prefix, value))
 }

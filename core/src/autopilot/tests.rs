@@ -24,7 +24,7 @@ struct Fixture {
     now: Time,
     members: Members,
     /// No other membership change is running.
-    free: bool,
+    may_change: bool,
     silent: BTreeSet<u64>,
     lagging: BTreeSet<u64>,
     corrupt: BTreeSet<u64>,
@@ -38,7 +38,7 @@ impl Fixture {
             pilot: Autopilot::new(policy),
             now: Time(1_000_000),
             members,
-            free: true,
+            may_change: true,
             silent: BTreeSet::new(),
             lagging: BTreeSet::new(),
             corrupt: BTreeSet::new(),
@@ -70,7 +70,7 @@ impl Fixture {
         let observation = Observation {
             leader: NodeId(1),
             members: &self.members,
-            free: self.free,
+            free: self.may_change,
             commit: Index(5_000),
             peers,
         };
@@ -133,9 +133,10 @@ fn lagging_or_unreachable_learner_is_not_promoted() {
     let mut fixture = Fixture::new(three_voter_policy(), voters_and_learners(&[1, 2], &[4]));
     fixture.lagging.insert(4);
     assert_eq!(fixture.run_until_decision(ONE_MINUTE), None);
+    // The learner catches up, but has been steady for less than `stable_after` (2 s).
     fixture.lagging.clear();
     assert_eq!(fixture.run_until_decision(Span::millis(1_500)), None);
-    // An outage slightly longer than `contact` restarts the timer.
+    // An outage slightly longer than `contact` (300 ms) restarts the timer.
     fixture.silent.insert(4);
     assert_eq!(fixture.run_until_decision(Span::millis(400)), None);
     fixture.silent.clear();
@@ -263,16 +264,16 @@ fn shrink_demotes_the_least_healthy_voter() {
     fixture.apply(&second);
     assert_eq!(fixture.run_until_decision(ONE_MINUTE), None);
 
-    // While another membership change runs (not `free`), nothing is decided. By the time it ends,
-    // S3 has been silent for long enough to be reported as dead.
+    // While another membership change runs, nothing is decided. By the time it ends, S3 has been
+    // silent for long enough to be reported as dead.
     let mut fixture = Fixture::new(
         three_voter_policy(),
         voters_and_learners(&[1, 2, 3, 4], &[5]),
     );
-    fixture.free = false;
+    fixture.may_change = false;
     fixture.silent.insert(3);
     fixture.run_until_decision(ONE_MINUTE);
-    fixture.free = true;
+    fixture.may_change = true;
     let (_, decision) = fixture.run_until_decision(ONE_MINUTE).expect("too many");
     assert!(matches!(
         decision.reason,
@@ -336,6 +337,7 @@ fn no_decision_without_a_live_majority() {
         three_voter_policy(),
         voters_and_learners(&[1, 2, 3], &[4, 5]),
     );
+    // After `stable_after` (2 s), both learners could replace a voter.
     assert_eq!(fixture.run_until_decision(Span::millis(2_500)), None);
     fixture.silent.extend([2, 3]);
     assert_eq!(fixture.run_until_decision(ONE_MINUTE), None);
@@ -344,6 +346,8 @@ fn no_decision_without_a_live_majority() {
 #[test]
 fn paused_leader_restarts_health_timers() {
     let mut fixture = Fixture::new(three_voter_policy(), voters_and_learners(&[1, 2, 3], &[4]));
+    // S4 becomes a spare after `stable_after` (2 s). Then S3 is silent, but for less than
+    // `dead_after` (3 s).
     fixture.run_until_decision(Span::millis(2_500));
     fixture.silent.insert(3);
     assert_eq!(fixture.run_until_decision(Span::millis(2_000)), None);
@@ -403,23 +407,24 @@ fn invalid_policy_reports_each_problem() {
         assert!(Policy::server(target).wrong(&server).is_empty());
         assert!(Policy::demo(target).wrong(&demo_timing).is_empty());
     }
-    assert_eq!(Policy::server(4).wrong(&server).len(), 1);
+    let even_target = Policy::server(4);
+    assert_eq!(even_target.wrong(&server).len(), 1);
     let day = Span::millis(86_400_000);
     assert_eq!(
         Policy::server(3).forget_after,
         day,
         "a host may be down for a day"
     );
-    let none = Span(0);
+    let zero = Span(0);
     // Every rule is violated, except that `stable_after` is at least `contact`.
     let invalid = Policy {
         target: 0,
-        contact: none,
+        contact: zero,
         slack: 0,
-        stable_after: none,
+        stable_after: zero,
         dead_after: Span(1),
-        forget_after: none,
-        pause: none,
+        forget_after: zero,
+        pause: zero,
     };
     assert_eq!(
         invalid.wrong(&server).len(),
@@ -433,6 +438,7 @@ fn invalid_policy_reports_each_problem() {
 fn no_replacement_with_two_of_five_live() {
     let mut fixture = Fixture::new(Policy::demo(5), voters_and_learners(&[1, 2, 3, 4, 5], &[6]));
     fixture.silent.extend([3, 4, 5]);
+    // Five seconds are long enough for the three to count as dead, and for S6 to become a spare.
     assert_eq!(fixture.run_until_decision(Span::millis(5_000)), None);
     fixture.silent.remove(&3);
     assert!(fixture.observe().is_some(), "three are a majority");

@@ -40,12 +40,13 @@ fn settle(raft: &mut Raft) {
     }
 }
 
-fn receive(raft: &mut Raft, from: u64, term: u64, body: Body) {
+/// Delivers a message of term 1.
+fn receive_from_s2(raft: &mut Raft, body: Body) {
     let message = Message {
         cluster: ClusterId(7),
-        from: NodeId(from),
+        from: NodeId(2),
         to: NodeId(1),
-        term: Term(term),
+        term: Term(1),
         body,
     };
     raft.receive(raft.now, message);
@@ -82,7 +83,7 @@ fn leading() -> Raft {
     let mut raft = campaigning();
     raft.persisted(raft.now, WriteSeq(1));
     settle(&mut raft);
-    receive(&mut raft, 2, 1, Body::VoteReply { granted: true });
+    receive_from_s2(&mut raft, Body::VoteReply { granted: true });
     settle(&mut raft);
     assert_eq!(raft.view().role(), Role::Leader);
     raft
@@ -99,7 +100,7 @@ fn following() -> Raft {
         commit: Index(0),
         standing: crate::Standing::default(),
     };
-    receive(&mut raft, 2, 1, body);
+    receive_from_s2(&mut raft, body);
     drain(&mut raft);
     raft
 }
@@ -114,6 +115,7 @@ fn violation_after(mut raft: Raft, change: impl FnOnce(&mut Raft)) -> &'static s
 /// The commit index must be neither behind nor ahead of what a majority has on disk.
 #[test]
 fn detects_wrong_commit_index() {
+    // S2 acknowledges the leader's no-op at index 2, which commits it.
     let mut raft = leading();
     let result = AppendResult::Accepted {
         durable: Index(2),
@@ -125,18 +127,19 @@ fn detects_wrong_commit_index() {
         result,
         token: crate::AgeToken::default(),
     };
-    receive(&mut raft, 2, 1, body);
+    receive_from_s2(&mut raft, body);
     settle(&mut raft);
     assert_eq!(raft.view().commit(), Index(2));
     let behind = |raft: &mut Raft| {
         raft.commit_index = Index(0);
-        raft.applying = Index(0);
+        raft.last_delivered = Index(0);
         raft.last_applied = Index(0);
     };
     assert_eq!(
         violation_after(raft, behind),
         "a leader commits all that a majority has on disk"
     );
+    // A new leader has no acknowledgement yet, so its no-op must not be committed.
     let ahead = |raft: &mut Raft| raft.commit_index = Index(2);
     assert_eq!(
         violation_after(leading(), ahead),
@@ -144,7 +147,7 @@ fn detects_wrong_commit_index() {
     );
 }
 
-/// Each case corrupts one index. `applying` is the last index handed to the state machine.
+/// Each case corrupts one index. `last_delivered` is the last one handed to the state machine.
 #[test]
 fn detects_inconsistent_indexes() {
     let applied = |raft: &mut Raft| raft.last_applied = Index(1);
@@ -152,7 +155,7 @@ fn detects_inconsistent_indexes() {
     assert_eq!(violation_after(voter_of_three(), applied), name);
     let handed_out = |raft: &mut Raft| {
         raft.commit_index = Index(2);
-        raft.applying = Index(2);
+        raft.last_delivered = Index(2);
     };
     let name = "only durable entries are applied";
     assert_eq!(violation_after(following(), handed_out), name);
@@ -164,32 +167,32 @@ fn detects_inconsistent_indexes() {
 /// Each case corrupts the `nextIndex`, `matchIndex` or flow control window of every peer.
 #[test]
 fn detects_inconsistent_peer_progress() {
-    let change = |peer: fn(&mut Progress)| {
+    let corrupt_peers = |corrupt: fn(&mut Progress)| {
         move |raft: &mut Raft| {
             if let State::Leader(leading) = &mut raft.state {
-                leading.peers.iter_mut().for_each(|(_, known)| peer(known));
+                leading.peers.iter_mut().for_each(|(_, peer)| corrupt(peer));
             }
         }
     };
-    let early = change(|peer| peer.next_index = Index(0));
+    let next_before_log = corrupt_peers(|peer| peer.next_index = Index(0));
     assert_eq!(
-        violation_after(leading(), early),
+        violation_after(leading(), next_before_log),
         "what is sent next is in the log"
     );
     let name = "next stays above match, match inside the log";
-    let next_equals_match = change(|peer| {
+    let next_equals_match = corrupt_peers(|peer| {
         peer.next_index = Index(1);
         peer.match_index = Index(1);
     });
     assert_eq!(violation_after(leading(), next_equals_match), name);
-    let match_beyond_log = change(|peer| {
+    let match_beyond_log = corrupt_peers(|peer| {
         peer.next_index = Index(9);
         peer.match_index = Index(8);
     });
     assert_eq!(violation_after(leading(), match_beyond_log), name);
-    let bytes = change(|peer| peer.in_flight_bytes = 1);
+    let wrong_byte_count = corrupt_peers(|peer| peer.in_flight_bytes = 1);
     assert_eq!(
-        violation_after(leading(), bytes),
+        violation_after(leading(), wrong_byte_count),
         "the byte count of the window is exact"
     );
 }
@@ -242,7 +245,7 @@ fn detects_needlessly_held_vote() {
     raft.now = Time(0) + Span::millis(1_000);
     let last = raft.log.last();
     let transfer = false;
-    receive(&mut raft, 2, 1, Body::Vote { last, transfer });
+    receive_from_s2(&mut raft, Body::Vote { last, transfer });
     drain(&mut raft);
     assert_eq!(raft.held_vote, Some(NodeId(2)));
     let name = "a vote is held while the disk lacks it";
@@ -272,6 +275,7 @@ fn detects_miscounted_own_vote() {
 #[test]
 fn detects_early_or_late_acknowledgement() {
     let name = "what is on disk and proven is acknowledged";
+    // The follower has matched entry 2, which is neither durable nor acknowledged yet.
     let late = |raft: &mut Raft| raft.durability.index = Index(2);
     assert_eq!(violation_after(following(), late), name);
     let early = |raft: &mut Raft| raft.ack.acknowledged = Index(3);

@@ -49,10 +49,10 @@ impl Log {
         }
         // If the stored entries overlap the snapshot, the first one becomes the log's base (the
         // entry just before its start). Only the base's ID is kept, so that entry is skipped.
-        let first_retained = first.filter(|first| first.index <= last.index);
-        log.base = first_retained.unwrap_or(last);
+        let overlapping_first = first.filter(|first| first.index <= last.index);
+        log.base = overlapping_first.unwrap_or(last);
         log.last = log.base;
-        let skipped = usize::from(first_retained.is_some());
+        let skipped = usize::from(overlapping_first.is_some());
         log.extend(entries.into_iter().skip(skipped))?;
         log.check_start(snapshot)?;
         Ok(log)
@@ -75,6 +75,7 @@ impl Log {
                 });
             }
             self.push(entry);
+            // Keep the log's shared slices (runs) short, because compaction copies part of one.
             if self.last.index.0.is_multiple_of(RUN_ENTRIES) {
                 self.entries.seal();
             }
@@ -97,11 +98,11 @@ impl Log {
             };
             // The snapshot's membership must be the last membership among these entries. So each
             // entry either precedes it, is that very entry, or is a later entry of another kind.
-            let before = entry.id.index < membership.id.index;
+            let is_earlier = entry.id.index < membership.id.index;
             let is_same_membership =
                 entry.id == membership.id && members == Some(&membership.members);
             let is_later_command = entry.id.index > membership.id.index && members.is_none();
-            if !(before || is_same_membership || is_later_command) {
+            if !(is_earlier || is_same_membership || is_later_command) {
                 return Err(InvalidLog::MembershipConflict {
                     membership: membership.id,
                     entry: entry.id,
@@ -119,7 +120,7 @@ mod tests {
     use crate::membership::{Members, Membership};
     use crate::types::Index;
 
-    /// A snapshot whose membership, with three voters, was named at index 1.
+    /// A snapshot whose membership, with three voters, is from index 1.
     fn snapshot(term: u64, index: u64) -> SnapshotMeta {
         SnapshotMeta {
             last: LogId::new(term, index),
@@ -181,10 +182,10 @@ mod tests {
     #[test]
     fn s6_membership_must_agree_with_the_snapshot() {
         let mut meta = snapshot(2, 5);
-        let restore = |meta: &SnapshotMeta, body: Entry| {
+        let restore = |meta: &SnapshotMeta, entry_3: Entry| {
             let entries = vec![
                 noop(1, 2),
-                body,
+                entry_3,
                 noop(2, 4),
                 noop(2, 5),
                 membership_entry(2, 6, 5),
@@ -194,9 +195,7 @@ mod tests {
         // `membership_entry` takes a term, an index and a number of voters. The snapshot's
         // membership is from index 1, so the log must not have another one at index 3.
         assert!(restore(&meta, membership_entry(2, 3, 4)).is_err());
-        // Now the snapshot records three voters from term 2, index 3. `restore` puts the given
-        // entry at that index, and `membership_entry` takes a term, an index and a number of
-        // voters.
+        // Now the snapshot's membership, with three voters, is from term 2, index 3.
         meta.membership.id = LogId::new(2, 3);
         assert!(
             restore(&meta, membership_entry(2, 3, 4)).is_err(),

@@ -232,6 +232,7 @@ impl Runs {
         self.add(entries.and_then(Run::new));
     }
 
+    /// Appends a run. `Run::new` returns `None` for an empty slice, which is not stored.
     #[inline]
     fn add(&mut self, run: Option<Run>) {
         if let Some(run) = run {

@@ -101,7 +101,7 @@ impl Kind {
             Kind::TransferStarted { .. }
             | Kind::SentTimeoutNow { .. }
             | Kind::TransferAborted { .. } => "T3.10",
-            // Recovery from log corruption.
+            // Recovery from log corruption follows a paper from the FAST 2018 conference.
             Kind::Ignored {
                 reason: IgnoreReason::Suspect,
                 ..
@@ -207,12 +207,18 @@ mod tests {
     /// paper, and "T" the thesis.
     #[test]
     fn section_depends_on_the_reason() {
-        let heard = Span(1);
+        let span = Span(1);
         let id = LogId::new(1, 1);
         let leader = NodeId(1);
         let why = crate::trace::Silence::Voted;
         let refusals = [
-            (VoteRefusal::LeaderAlive { leader, heard }, "T4.2.3"),
+            (
+                VoteRefusal::LeaderAlive {
+                    leader,
+                    heard: span,
+                },
+                "T4.2.3",
+            ),
             (
                 VoteRefusal::LogBehind {
                     theirs: id,
@@ -221,7 +227,7 @@ mod tests {
                 "P5.4.1",
             ),
             (VoteRefusal::NoMembership, "T4.4"),
-            (VoteRefusal::Silent { why, left: heard }, "T6.4.1"),
+            (VoteRefusal::Silent { why, left: span }, "T6.4.1"),
             (VoteRefusal::Suspect, "FAST 2018"),
             (VoteRefusal::VotedFor(leader), "P5.2"),
         ];
@@ -230,7 +236,7 @@ mod tests {
         }
         let reasons = [
             (FollowerReason::QuorumSilent { heard: 1, need: 2 }, "T6.2"),
-            (FollowerReason::DiskStalled { waited: heard }, "T6.2"),
+            (FollowerReason::DiskStalled { waited: span }, "T6.2"),
             (FollowerReason::Removed, "T4.2.2"),
             (FollowerReason::VoteLost, "P5.2"),
             (FollowerReason::Voted { to: leader }, "T6.4.1, T9.6"),

@@ -79,22 +79,23 @@ impl<'a> View<'a> {
         let raft = self.0;
         let mut waiting = Vec::new();
         if let State::Leader(leading) = &raft.state {
-            let open = leading.reads.open.iter();
-            waiting.extend(open.map(|batch| PendingReads {
+            let batches = leading.reads.awaiting_quorum.iter();
+            waiting.extend(batches.map(|batch| PendingReads {
                 round: Some(batch.round),
                 index: Some(batch.index),
                 ..PendingReads::queued(batch.readers.len())
             }));
             waiting.push(PendingReads::queued(leading.reads.queued.len()));
         }
+        // A follower's reads that wait for the leader's read index.
         let forwarded = raft
             .reads
-            .pending
+            .in_flight
             .as_ref()
             .map_or(0, |request| request.tickets.len());
         waiting.push(PendingReads::queued(forwarded + raft.reads.queued.len()));
         let ready = raft.reads.ready.iter().map(|read| read.index);
-        waiting.extend(ready.map(PendingReads::at));
+        waiting.extend(ready.map(PendingReads::awaiting_apply));
         waiting.push(PendingReads {
             // Quorum reads that still wait for the voters' last indexes (marks).
             marks: true,
@@ -105,7 +106,7 @@ impl<'a> View<'a> {
             .awaiting_apply
             .iter()
             .map(|read| read.index);
-        waiting.extend(quorum_indexes.map(PendingReads::at));
+        waiting.extend(quorum_indexes.map(PendingReads::awaiting_apply));
         waiting.retain(|group| group.count > 0);
         waiting
     }
@@ -123,7 +124,7 @@ impl PendingReads {
     }
 
     /// One read that waits for an index to be applied.
-    fn at(index: Index) -> PendingReads {
+    fn awaiting_apply(index: Index) -> PendingReads {
         PendingReads {
             index: Some(index),
             ..PendingReads::queued(1)

@@ -61,27 +61,27 @@ fn policy_and_members() -> impl Strategy<Value = (Policy, Members)> {
     })
 }
 
-/// The model's view of a node: when it was last live, and since when it has been steady or silent.
+/// A node's true health in the model. It is steady while it replies and keeps up with the log.
 #[derive(Clone, Copy, Default)]
 struct ActualHealth {
-    live: Option<Time>,
-    steady: Option<Time>,
-    silent: Option<Time>,
+    last_live: Option<Time>,
+    steady_since: Option<Time>,
+    silent_since: Option<Time>,
 }
 
 impl ActualHealth {
     fn update(&mut self, now: Time, contact: Span, live: bool, lags: bool) {
         if live {
-            self.live = Some(now);
+            self.last_live = Some(now);
         }
-        let had_outage = self.live.is_none_or(|last| now.since(last) > contact);
-        self.steady = (!had_outage && !lags).then(|| self.steady.unwrap_or(now));
-        self.silent = (!live).then(|| self.silent.unwrap_or(now));
+        let had_outage = self.last_live.is_none_or(|last| now.since(last) > contact);
+        self.steady_since = (!had_outage && !lags).then(|| self.steady_since.unwrap_or(now));
+        self.silent_since = (!live).then(|| self.silent_since.unwrap_or(now));
     }
 
     fn reset(&mut self) {
-        self.steady = None;
-        self.silent = None;
+        self.steady_since = None;
+        self.silent_since = None;
     }
 }
 
@@ -95,23 +95,24 @@ fn run_model(
     let mut fixture = Fixture::new(policy, initial.clone());
     fixture.pilot.disabled_guard = disabled_guard;
     let mut actual: BTreeMap<u64, ActualHealth> = BTreeMap::new();
-    // When the members last changed, and the decision that is being applied.
-    let mut changed = fixture.now;
+    let mut members_changed_at = fixture.now;
+    // The latest decision, with the time at which it will take effect.
     let mut in_progress = None::<(Time, Decision)>;
-    let mut busy = false;
+    let mut other_change_runs = false;
     for action in actions {
         match action {
             Action::Silence(node) => drop(fixture.silent.insert(*node)),
             Action::Wake(node) => drop(fixture.silent.remove(node)),
             Action::Lag(node) => drop(fixture.lagging.insert(*node)),
             Action::CatchUp(node) => drop(fixture.lagging.remove(node)),
-            Action::Busy => busy = true,
-            Action::Ready => busy = false,
+            Action::Busy => other_change_runs = true,
+            Action::Ready => other_change_runs = false,
             // The leader is paused, so the model restarts every node's health timers.
             Action::Freeze(_) => actual.values_mut().for_each(ActualHealth::reset),
             Action::Wait(_) => {}
         }
-        // The number of heartbeat intervals before each observation.
+        // Each step lets this many heartbeat intervals pass, and ends with one observation. A
+        // paused leader observes nothing in between.
         let steps = match action {
             Action::Wait(heartbeats) => vec![1; usize::try_from(*heartbeats).expect("few")],
             Action::Freeze(heartbeats) => vec![*heartbeats],
@@ -119,6 +120,7 @@ fn run_model(
         };
         for step in steps {
             fixture.now = fixture.now + Span(step * HEARTBEAT.0);
+            // Update the model of every node but the leader, S1.
             for node in 2..=8 {
                 let live = !fixture.silent.contains(&node);
                 let lags = fixture.lagging.contains(&node);
@@ -131,10 +133,10 @@ fn run_model(
                 && let Some((_, decision)) = in_progress.take()
             {
                 fixture.members = decision.target;
-                changed = fixture.now;
+                members_changed_at = fixture.now;
             }
-            fixture.free = in_progress.is_none() && !busy;
-            let free = fixture.free;
+            fixture.may_change = in_progress.is_none() && !other_change_runs;
+            let may_change = fixture.may_change;
             let Some(decision) = fixture.observe() else {
                 continue;
             };
@@ -143,7 +145,10 @@ fn run_model(
                 &policy,
                 &actual,
                 &decision,
-                DecisionContext { free, changed },
+                DecisionContext {
+                    may_change,
+                    members_changed_at,
+                },
             )?;
             // A decision takes effect three heartbeat intervals later.
             in_progress = Some((fixture.now + Span(3 * HEARTBEAT.0), decision));
@@ -155,9 +160,8 @@ fn run_model(
 /// What else was going on when a decision was made.
 struct DecisionContext {
     /// No other membership change was running.
-    free: bool,
-    /// When the members last changed.
-    changed: Time,
+    may_change: bool,
+    members_changed_at: Time,
 }
 
 /// Checks that a decision is safe, and justified by the nodes' actual health.
@@ -178,9 +182,9 @@ fn check_decision(
     let now = fixture.now;
     let before = &fixture.members;
     let after = &decision.target;
-    require(context.free, "while another change is in flight")?;
+    require(context.may_change, "while another change is in flight")?;
     require(
-        now.since(context.changed) >= policy.pause,
+        now.since(context.members_changed_at) >= policy.pause,
         "too soon after a change",
     )?;
     let is_live = |node: &NodeId| {
@@ -209,10 +213,10 @@ fn check_decision(
     )?;
     require(*before != *after, "nothing changes")?;
     // The stated reason must be true of the model, not only of the autopilot's observations.
-    let span = |since: Option<Time>| since.map_or(Span(0), |since| now.since(since));
+    let elapsed = |since: Option<Time>| since.map_or(Span(0), |since| now.since(since));
     let health_of = |node: NodeId| actual.get(&node.0).copied().unwrap_or_default();
-    let steady = |node| span(health_of(node).steady) >= policy.stable_after;
-    let dead = |node| span(health_of(node).silent) >= policy.dead_after;
+    let steady = |node| elapsed(health_of(node).steady_since) >= policy.stable_after;
+    let dead = |node| elapsed(health_of(node).silent_since) >= policy.dead_after;
     match decision.reason {
         Reason::Promote { learner, .. } => require(steady(learner), "not steady")?,
         Reason::Replace {
@@ -233,7 +237,7 @@ fn check_decision(
             )?;
         }
         Reason::Forget { learner, .. } => {
-            let long = span(health_of(learner).silent) >= policy.forget_after;
+            let long = elapsed(health_of(learner).silent_since) >= policy.forget_after;
             require(long, "the learner has not been silent for long enough")?;
         }
     }
@@ -303,9 +307,9 @@ proptest! {
 #[test]
 fn without_a_guard_the_property_fails() {
     for (guard, expected) in [
-        (Guard::Free, "while another change is in flight"),
+        (Guard::NoOtherChange, "while another change is in flight"),
         (Guard::Pause, "too soon after a change"),
-        (Guard::Margin, "without a live majority"),
+        (Guard::FaultTolerance, "without a live majority"),
         (Guard::Steady, "not steady"),
         (Guard::Dead, "is not dead"),
         (Guard::Continuity, "is not dead"),
