@@ -52,8 +52,8 @@ use std::io::{self, Read, Seek};
 /// The current format version.
 pub const FORMAT: u16 = 2;
 
-/// A client sends this in `Accept` to request [`FORMAT`]. It is a header because older nodes ignore
-/// that, but reject unknown query parameters.
+/// A client sends this in the `Accept` header to request [`FORMAT`]. Older nodes ignore the header,
+/// whereas they would reject an unknown query parameter.
 pub const MEDIA_TYPE: &str = "application/vnd.raftwerk.backup.v2";
 
 /// First bytes of every backup.
@@ -70,6 +70,12 @@ const RECORD_BYTES: usize = 41;
 
 /// Set in a lease's `seconds` field if it is shared with other groups, so its [`Copies`] follow.
 const HAS_COPIES: u64 = 1 << 63;
+
+/// The byte before each key record.
+const KEY_TAG: u8 = 1;
+
+/// The byte that marks the end of a store. The checksum follows it.
+const END_TAG: u8 = 0;
 
 /// The size of the end marker and checksum.
 const TRAILER_BYTES: usize = 33;
@@ -125,8 +131,8 @@ pub struct BackupHeader {
     /// restore. The next restore adds this to the clock.
     #[serde(skip_serializing_if = "is_zero")]
     pub lead: u64,
-    /// Whether authentication was enabled. A backup of a prefix or range has no users that would
-    /// show this.
+    /// Whether authentication was enabled. A backup of a prefix or range omits the users, so only
+    /// this flag tells.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub protected: bool,
     /// For a stale backup, which one replica makes without contacting a quorum: the number of its
@@ -319,6 +325,7 @@ impl<R: Read> Reader<R> {
         if prefix.len() < PREFIX_BYTES {
             return Err(BackupError::Truncated);
         }
+        // The eight magic bytes are followed by the format (2 bytes) and the header's length (4).
         let format = u16::from_le_bytes([prefix[8], prefix[9]]);
         if format > FORMAT {
             return Err(BackupError::Newer { format });
@@ -336,7 +343,7 @@ impl<R: Read> Reader<R> {
             last_key: Payload::from([]),
             remaining_ranges: Vec::new().into_iter(),
         };
-        let header = serde_json::from_slice(&reader.bytes(length)?);
+        let header = serde_json::from_slice(&reader.read_bytes(length)?);
         reader.preamble.header =
             header.map_err(|_| BackupError::Corrupt("the header is invalid"))?;
         if reader.preamble.header.ranges.len() > MAX_RANGES {
@@ -358,6 +365,7 @@ impl<R: Read> Reader<R> {
         let Some(listed) = self.remaining_ranges.next() else {
             return Ok(None);
         };
+        // Each range's store is encoded like a backup of its own, with its own header.
         let mut next = Reader::open(self.input).map_err(|err| match err {
             BackupError::Empty => BackupError::Truncated,
             BackupError::BadMagic | BackupError::Compressed(_) => {
@@ -377,18 +385,19 @@ impl<R: Read> Reader<R> {
     }
 
     fn read_users_and_leases(&mut self) -> Result<(), BackupError> {
-        let length = read_u32(&self.take::<4>()?);
+        let length = self.read_length()?;
         if length > MAX_LARGE_VALUE_BYTES {
             return Err(BackupError::Corrupt("the user data has an invalid length"));
         }
-        self.preamble.users = self.bytes(length)?;
-        for _ in 0..u64::from_le_bytes(self.take()?) {
-            let id = i64::from_le_bytes(self.take()?);
-            let seconds = u64::from_le_bytes(self.take()?);
+        self.preamble.users = self.read_bytes(length)?;
+        let lease_count = u64::from_le_bytes(self.read_array()?);
+        for _ in 0..lease_count {
+            let id = i64::from_le_bytes(self.read_array()?);
+            let seconds = u64::from_le_bytes(self.read_array()?);
             // The top bit of the TTL field says whether the lease has copies in other groups.
             let mut lease = Lease::new(id, seconds & !HAS_COPIES);
             if seconds & HAS_COPIES != 0 {
-                lease.copies = Some(self.copies()?.into());
+                lease.copies = Some(self.read_copies()?.into());
             }
             let leases = &mut self.preamble.leases;
             if !lease.is_valid() || leases.last().is_some_and(|last| last.id >= id) {
@@ -401,12 +410,13 @@ impl<R: Read> Reader<R> {
 
     /// Reads the links of a lease that is shared between groups: the ID that all its copies have in
     /// common (`mark`), and one key that routes to each group (`anchors`).
-    fn copies(&mut self) -> Result<Copies, BackupError> {
-        let mark = u64::from_le_bytes(self.take()?);
+    fn read_copies(&mut self) -> Result<Copies, BackupError> {
+        let mark = u64::from_le_bytes(self.read_array()?);
         let mut anchors = Vec::new();
-        for _ in 0..read_u32(&self.take::<4>()?) {
-            let length = read_u32(&self.take::<4>()?);
-            anchors.push(self.bytes(length)?.into());
+        let anchor_count = self.read_length()?;
+        for _ in 0..anchor_count {
+            let length = self.read_length()?;
+            anchors.push(self.read_bytes(length)?.into());
         }
         Ok(Copies { mark, anchors })
     }
@@ -416,29 +426,29 @@ impl<R: Read> Reader<R> {
     /// # Errors
     /// The backup is corrupt or truncated. Keys that were returned earlier may be corrupt too.
     pub fn next_key(&mut self) -> Result<Option<KeyValue>, BackupError> {
-        // A tag byte precedes each key record (1) and the end of the store (0).
-        match self.take()? {
-            [1] => self.record().map(Some),
-            [0] => self.end().map(|()| None),
+        match self.read_array()? {
+            [KEY_TAG] => self.read_key_record().map(Some),
+            [END_TAG] => self.verify_end().map(|()| None),
             _ => Err(BackupError::Corrupt("a record has an unknown type")),
         }
     }
 
-    fn record(&mut self) -> Result<KeyValue, BackupError> {
+    fn read_key_record(&mut self) -> Result<KeyValue, BackupError> {
         // Create revision, mod revision and version (8 bytes each), then key and value length (4
         // each).
-        let fixed: [u8; 32] = self.take()?;
+        let fixed: [u8; 32] = self.read_array()?;
         let lease = match self.format {
+            // Format 1 has no leases. ID 0 means that the key has none.
             1 => 0,
-            _ => i64::from_le_bytes(self.take()?),
+            _ => i64::from_le_bytes(self.read_array()?),
         };
         let key_len = read_u32(&fixed[24..]);
         let value_len = read_u32(&fixed[28..]);
         if key_len == 0 || key_len > MAX_KEY_BYTES || value_len > Limits::MAX.value_bytes {
             return Err(BackupError::Corrupt("a record has an invalid length"));
         }
-        let key = self.bytes(key_len)?;
-        let value = self.bytes(value_len)?;
+        let key = self.read_bytes(key_len)?;
+        let value = self.read_bytes(value_len)?;
         if self.last_key[..] >= key[..] {
             return Err(BackupError::Corrupt("the keys are out of order"));
         }
@@ -456,7 +466,7 @@ impl<R: Read> Reader<R> {
     }
 
     /// Verifies the checksum and key count after a store's end marker.
-    fn end(&mut self) -> Result<(), BackupError> {
+    fn verify_end(&mut self) -> Result<(), BackupError> {
         let mut stored_checksum = [0; TRAILER_BYTES - 1];
         self.input.read_exact(&mut stored_checksum)?;
         if self.hasher.clone().finalize()[..] != stored_checksum {
@@ -467,6 +477,7 @@ impl<R: Read> Reader<R> {
                 "the number of keys does not match the header",
             ));
         }
+        // After the last store, the file must end.
         if self.remaining_ranges.len() == 0 && self.input.read(&mut [0])? > 0 {
             return Err(BackupError::Corrupt("unexpected trailing data"));
         }
@@ -475,7 +486,7 @@ impl<R: Read> Reader<R> {
 
     /// Reads `length` bytes. The buffer grows as they arrive, so a corrupt length cannot exhaust
     /// memory.
-    fn bytes(&mut self, length: usize) -> Result<Vec<u8>, BackupError> {
+    fn read_bytes(&mut self, length: usize) -> Result<Vec<u8>, BackupError> {
         let mut bytes = Vec::new();
         let mut limited = self.input.by_ref().take(length as u64);
         limited.read_to_end(&mut bytes)?;
@@ -486,7 +497,12 @@ impl<R: Read> Reader<R> {
         Ok(bytes)
     }
 
-    fn take<const N: usize>(&mut self) -> Result<[u8; N], BackupError> {
+    /// Reads a four-byte length or count.
+    fn read_length(&mut self) -> Result<usize, BackupError> {
+        Ok(read_u32(&self.read_array::<4>()?))
+    }
+
+    fn read_array<const N: usize>(&mut self) -> Result<[u8; N], BackupError> {
         let mut bytes = [0; N];
         self.input.read_exact(&mut bytes)?;
         self.hasher.update(bytes);

@@ -72,12 +72,14 @@ pub fn load<F: Files>(
         Lookup::NotNeeded => (None, Store::new()),
         Lookup::Snapshot(meta, store) => {
             if log.last_index() < meta.last.index {
+                // The log ends before the snapshot does, so start an empty log after the snapshot.
                 log = repair(Repair::Restart(meta.last))?;
             }
             (Some(*meta), *store)
         }
         Lookup::Incompatible(reason) => return Err(BootError::IncompatibleSnapshot(reason)),
-        // Without its snapshot the whole log is lost, so ask about all entries from index 0 on.
+        // The log is useless without its snapshot. It may be discarded only if another voter can
+        // restore all entries, from index 0 on.
         Lookup::Lost if others.cannot_restore(&log.entries, Index(0), None) => {
             return Err(BootError::SnapshotLost(corrupt));
         }
@@ -106,8 +108,8 @@ pub fn load<F: Files>(
         repairs_made.push(truncation_message(id));
     }
     // Drop a corrupt entry that the snapshot covers, so that it is never sent to a follower.
-    let kept = log.entries.partition_point(|entry| !is_needed(&entry.id));
-    if entries::first_corrupt(&log.entries[..kept]).is_some() {
+    let covered_count = log.entries.partition_point(|entry| !is_needed(&entry.id));
+    if entries::first_corrupt(&log.entries[..covered_count]).is_some() {
         log.compact_to(covered);
     }
     Ok(LoadedGroup {

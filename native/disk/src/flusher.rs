@@ -41,11 +41,11 @@ pub trait LogQueue: Send {
     fn clear_suspicion(&self);
 }
 
-/// Work for the WAL thread, which runs jobs in order.
+/// Work for the WAL thread, which runs jobs in order. Each `u32` is a group ID.
 enum Job<F: Files> {
     Write(u32, Write),
-    /// Registers a running group, or unregisters it with `None`.
-    Register(u32, Option<GroupHooks>),
+    Register(u32, GroupHooks),
+    Unregister(u32),
     Call(Call<F>),
 }
 
@@ -109,7 +109,7 @@ impl<F: Files> Flusher<F> {
         let (jobs, receiver) = channel();
         let worker = Worker {
             wal,
-            reserve,
+            reserve_bytes: reserve,
             last_reserve_attempt: Instant::now(),
             is_low_on_space: false,
             asked_for_snapshot: None,
@@ -139,7 +139,7 @@ impl<F: Files> Flusher<F> {
             report: Box::new(report),
             last_seq: WriteSeq(0),
         };
-        self.0.send(Job::Register(group, Some(hooks)));
+        self.0.send(Job::Register(group, hooks));
         GroupQueue {
             thread: Arc::clone(&self.0),
             group,
@@ -175,6 +175,7 @@ impl<F: Files> Thread<F> {
 
 impl<F: Files> Drop for Thread<F> {
     fn drop(&mut self) {
+        // Closing the channel makes the thread exit.
         self.jobs = None;
         if let Some(handle) = self.handle.take() {
             let _ = handle.join();
@@ -197,21 +198,22 @@ impl<F: Files> LogQueue for GroupQueue<F> {
 
 impl<F: Files> Drop for GroupQueue<F> {
     fn drop(&mut self) {
-        // Registering no hooks removes the group.
-        self.thread.send(Job::Register(self.group, None));
+        self.thread.send(Job::Unregister(self.group));
     }
 }
 
 /// The state of the WAL thread.
 struct Worker<F: Files> {
     wal: Wal<F>,
-    reserve: u64,
+    /// The size of the reserve, a file that the WAL deletes to gain space when the disk is full.
+    reserve_bytes: u64,
     /// When the thread last tried to restore the reserve.
     last_reserve_attempt: Instant,
     /// Whether the groups were told that the disk is full.
     is_low_on_space: bool,
     /// The group that has been asked for a snapshot and still pins old segments.
     asked_for_snapshot: Option<u32>,
+    /// When `asked_for_snapshot` was last cleared, so that the request is repeated.
     last_reminder: Instant,
     groups: BTreeMap<u32, GroupHooks>,
     on_sync: Box<dyn Fn(Duration, usize) + Send>,
@@ -219,7 +221,7 @@ struct Worker<F: Files> {
 
 impl<F: Files> Worker<F> {
     fn run(mut self, receiver: &Receiver<Job<F>>) {
-        self.wal.ensure_reserve(self.reserve);
+        self.wal.ensure_reserve(self.reserve_bytes);
         while let Some(first) = self.wait(receiver) {
             if let Err(FatalError(message)) =
                 self.run_jobs(std::iter::once(first).chain(receiver.try_iter()))
@@ -237,7 +239,8 @@ impl<F: Files> Worker<F> {
         }
     }
 
-    /// Persists the writes at the front of the queue as one batch, then runs the next other job.
+    /// Persists the writes at the front of the queue as one batch. If another kind of job follows
+    /// them, runs that one job too, and leaves the rest in the queue.
     fn run_jobs(&mut self, jobs: impl Iterator<Item = Job<F>>) -> Result<(), FatalError> {
         let mut batch = Vec::new();
         for job in jobs {
@@ -246,14 +249,17 @@ impl<F: Files> Worker<F> {
                 Job::Call(call) => return self.write(&batch).and_then(|()| call(&mut self.wal)),
                 Job::Register(group, hooks) => {
                     self.write(&batch)?;
-                    self.groups.remove(&group);
-                    if let Some(hooks) = hooks {
-                        if self.is_low_on_space {
-                            (hooks.report)(DiskReport::LowSpace(true));
-                        }
-                        self.groups.insert(group, hooks);
-                        self.wal.evict(group);
+                    if self.is_low_on_space {
+                        (hooks.report)(DiskReport::LowSpace(true));
                     }
+                    self.groups.insert(group, hooks);
+                    // The group has loaded its log by now, so the WAL can free its older entries.
+                    self.wal.evict(group);
+                    return Ok(());
+                }
+                Job::Unregister(group) => {
+                    self.write(&batch)?;
+                    self.groups.remove(&group);
                     return Ok(());
                 }
             }
@@ -280,6 +286,7 @@ impl<F: Files> Worker<F> {
                 .get_mut(group)
                 .expect("a writing group is registered")
                 .after_sync;
+            // The hook may write files too. On a full disk, it is retried with the reserved space.
             let completed = wal.with_reserve(|_| {
                 retry_on_emfile(|| after_sync(write)).map_err(|source| WalError::Io {
                     what: "write beside the log".to_string(),
@@ -296,6 +303,7 @@ impl<F: Files> Worker<F> {
             // Acknowledgments are cumulative, so each group needs only one.
             if write.seq == *last_seq {
                 report(DiskReport::Synced(*last_seq));
+                // Free the memory of old entries, which stay on disk.
                 self.wal.evict(*group);
             }
         }
@@ -309,7 +317,7 @@ impl<F: Files> Worker<F> {
         self.ask_for_snapshot();
         while self.is_low_on_space {
             if self.last_reserve_attempt.elapsed() >= RESERVE_PAUSE {
-                self.wal.ensure_reserve(self.reserve);
+                self.wal.ensure_reserve(self.reserve_bytes);
                 self.last_reserve_attempt = Instant::now();
                 self.report_space();
             }

@@ -110,7 +110,7 @@ impl Identity {
         id.ok().map(ClusterId)
     }
 
-    /// The disk ID as a number.
+    /// The disk ID as a number, or 0 (unknown) if it is corrupt.
     #[must_use]
     pub fn disk_id(&self) -> u64 {
         u64::from_str_radix(&self.disk, 16).unwrap_or(0)

@@ -170,7 +170,7 @@ pub fn inspect(
     let lock = lock(path).map_err(|err| InspectError::Lock(path.into(), err))?;
     report.in_use = matches!(lock, Lock::InUse);
     report.read_small_files(path);
-    let recorded: Option<Membership> = report.read(path, "members.json");
+    let recorded: Option<Membership> = report.read_or_report(path, "members.json");
     let log = report.read_log(path)?;
     report.summarize_log(&log);
     report.check_identity_matches_log(path, &log);
@@ -220,7 +220,7 @@ impl Inspection {
     }
 
     /// Reads a JSON file, and reports corruption if it exists but is invalid.
-    fn read<T: DeserializeOwned>(&mut self, path: &Path, name: &str) -> Option<T> {
+    fn read_or_report<T: DeserializeOwned>(&mut self, path: &Path, name: &str) -> Option<T> {
         read_json(&path.join(name)).unwrap_or_else(|err| {
             self.report_corruption(name, format!("cannot be used: {err}"));
             None
@@ -229,9 +229,13 @@ impl Inspection {
 
     /// Reads and validates the directory's JSON files.
     fn read_small_files(&mut self, path: &Path) {
-        self.identity = self.read(path, "identity.json");
-        self.removed = self.read(path, "removed.json").unwrap_or_default();
-        self.addresses = self.read(path, "addresses.json").unwrap_or_default();
+        self.identity = self.read_or_report(path, "identity.json");
+        self.removed = self
+            .read_or_report(path, "removed.json")
+            .unwrap_or_default();
+        self.addresses = self
+            .read_or_report(path, "addresses.json")
+            .unwrap_or_default();
         for (id, url) in self.addresses.clone() {
             if let Err(err) = PeerUrl::parse(&url) {
                 self.report_corruption(
@@ -242,15 +246,15 @@ impl Inspection {
         }
         // The report does not show the peers' disk IDs, or which peers say that this node lost its
         // data. Their files are read only to detect corruption.
-        let _disk_ids: Option<BTreeMap<u64, String>> = self.read(path, "peers.json");
-        let _data_loss_reports: Option<Vec<u64>> = self.read(path, "forgot.json");
+        let _disk_ids: Option<BTreeMap<u64, String>> = self.read_or_report(path, "peers.json");
+        let _data_loss_reports: Option<Vec<u64>> = self.read_or_report(path, "forgot.json");
     }
 
     /// Checks that the identity and the WAL belong together, as a starting node does.
     fn check_identity_matches_log(&mut self, path: &Path, log: &LogContent) {
         let state = log.main();
-        let hard_state = log.main().hard_state;
-        let Some(found) = &self.identity else {
+        let hard_state = state.hard_state;
+        let Some(identity) = &self.identity else {
             // A new node writes its first log entry before its identity, and resumes after a crash
             // in between. So a missing identity is an error only if the log has more than that
             // entry.
@@ -265,11 +269,12 @@ impl Inspection {
         let is_corrupt = matches!(log.end, Ending::Corruption { .. });
         // The identity exists, so the log must exist too, and belong to the same node.
         let what = match log.owner {
-            Some(owner) if !owns(found, &owner) => format!(
+            Some(owner) if !owns(identity, &owner) => format!(
                 "does not match the log, which belongs to node {} of cluster {}: the node \
                  refuses to start",
                 owner.node, owner.cluster
             ),
+            // A corrupt log can look empty too, but that corruption is already reported.
             _ if *state == State::default() && !is_corrupt => {
                 "the node has run before, but the log is empty, so it was removed: the node \
                  refuses to start"
@@ -301,7 +306,8 @@ impl Inspection {
         let log = inspect_log(&ReadOnly(path.join("log"))).map_err(|error| failed("log", error))?;
         let is_old_range_log = false;
         self.check_ending("log", &log.end, is_old_range_log);
-        if log.groups.len() > 1 {
+        let has_ranges = log.groups.len() > 1;
+        if has_ranges {
             let holds_main = true;
             self.list_ranges(path, &log, holds_main)?;
         }
@@ -379,14 +385,16 @@ impl Inspection {
         let failed = |error| InspectError::Snapshots(path.join("snapshots"), error);
         for part in ["log", "snapshots", older_versions::ranges::NESTED] {
             let names = ReadOnly(path.join(part)).names().map_err(failed)?;
-            let kept = names.iter().filter(|name| name.starts_with("damaged-"));
-            // Also list the corrupt files that earlier repairs have saved.
-            self.kept.extend(kept.map(|name| format!("{part}/{name}")));
+            // List the corrupt files that earlier repairs have kept for manual analysis.
+            let saved_copies = names.iter().filter(|name| name.starts_with("damaged-"));
+            self.kept
+                .extend(saved_copies.map(|name| format!("{part}/{name}")));
         }
+        // A snapshot must have this cluster's ID. If no file tells the ID, 0 stands in for it.
         let cluster = log.owner.map(|owner| owner.cluster);
         let cluster = cluster.or_else(|| self.identity.as_ref().and_then(Identity::cluster_id));
         let cluster = cluster.unwrap_or(ClusterId(0));
-        let (all, newest) = self.verify(path, "snapshots", cluster, log.main())?;
+        let (all, newest) = self.verify_snapshot_dir(path, "snapshots", cluster, log.main())?;
         self.snapshots = all;
         let base = log.main().base;
         if newest.as_ref().map_or(Index(0), |meta| meta.last.index) < base {
@@ -401,7 +409,7 @@ impl Inspection {
 
     /// Returns the usable snapshots in `subdir` and the newest one's metadata. Reports the others
     /// as corrupt.
-    fn verify(
+    fn verify_snapshot_dir(
         &mut self,
         path: &Path,
         subdir: &str,

@@ -164,11 +164,12 @@ impl Survivor {
                 replicas.insert(*group, GroupState::read(path, cluster, *group, state)?);
             }
         }
-        let recorded = dir.members().unwrap_or_default();
+        let recorded_membership = dir.members().unwrap_or_default();
         // `members.json` and snapshots hold only committed state.
-        let committed = recorded.index().max(main.covered);
-        let members = match recorded.index() > main.membership.index() {
-            true => recorded.members,
+        let snapshot_index = main.covered;
+        let committed = recorded_membership.index().max(snapshot_index);
+        let members = match recorded_membership.index() > main.membership.index() {
+            true => recorded_membership.members,
             false => main.membership.members.clone(),
         };
         let mut survivor = Survivor {
@@ -214,18 +215,19 @@ impl Survivor {
 
     /// Adopts each replica that holds data and is more up to date than the current choice.
     fn adopt_newer_replicas(&mut self, mut replicas: BTreeMap<u32, GroupState>) {
-        // This includes a range that owns no keys, such as the source of an unfinished merge. It
-        // may have the only complete copy of the migrating keys.
+        // `groups` includes a range that owns no keys, such as the source of an unfinished merge.
+        // That range may have the only complete copy of the migrating keys.
         for range in self.map().groups() {
-            let best = self.replicas.get(&range.group).map(GroupState::rank);
-            // Skip a replica that an earlier range recovery abandoned (its ID is at most
-            // `last_lost_replica`), an empty one, and one in the middle of a restore.
-            if let Some(state) = replicas.remove(&range.group)
-                && state.replica > range.last_lost_replica
-                && state.last.index > Index(0)
-                && !state.store.is_importing()
-                && Some(state.rank()) > best
-            {
+            let Some(state) = replicas.remove(&range.group) else {
+                continue;
+            };
+            // A range recovery abandons all replicas with IDs up to `last_lost_replica`.
+            let is_abandoned = state.replica <= range.last_lost_replica;
+            let is_empty = state.last.index == Index(0);
+            let current_rank = self.replicas.get(&range.group).map(GroupState::rank);
+            let is_newer = current_rank.is_none_or(|current| state.rank() > current);
+            // A store that is still importing a backup has only some of its keys.
+            if is_newer && !is_abandoned && !is_empty && !state.store.is_importing() {
                 self.replicas.insert(range.group, state);
             }
         }
@@ -240,6 +242,7 @@ impl Survivor {
             let range_losses = state.iter().flat_map(|state| &state.lost);
             lost.extend(range_losses.map(|loss| format!("range {}: {loss}", range.name)));
         }
+        // `map` and `stores` return copies, so this is a dry run.
         lost.extend(reconcile(&mut self.map(), &mut self.stores()));
         lost
     }
@@ -296,9 +299,11 @@ impl Survivor {
         let new_dir = switch::begin(&self.path).map_err(|err| RecoverError::Write(err.into()))?;
         let revisions = self.replicas.values().map(|state| state.store.revision());
         let clock = RevisionClock::covering(revisions.fold(self.main.store.revision(), u64::max));
-        // Continue above every revision that clients of the old cluster may have seen.
-        let next_revision =
-            |revision| clock.after_loss(revision, settings.revision_lead.unwrap_or(0));
+        // Continue above every revision that clients of the old cluster may have seen. The new
+        // revision comes from a clock, plus the amount by which the cluster was ahead of that
+        // clock.
+        let ahead_of_clock = settings.revision_lead.unwrap_or(0);
+        let next_revision = |revision| clock.after_loss(revision, ahead_of_clock);
         let mut write_new_files = || -> Result<(), Box<dyn Error + Send + Sync>> {
             let files = DirFiles::new(&new_dir.join("log"))?;
             let owner = FileIdentity {
@@ -307,10 +312,10 @@ impl Survivor {
                 node,
             };
             let (mut log, _) = Wal::open(files, owner, Sizes::default())?;
-            let first = self
-                .main
-                .bootstrap(&new_dir, cluster, MAIN, node, next_revision)?;
-            let mut writes = vec![(MAIN, first)];
+            let install_snapshot =
+                self.main
+                    .bootstrap(&new_dir, cluster, MAIN, node, next_revision)?;
+            let mut writes = vec![(MAIN, install_snapshot)];
             // A range without a surviving replica starts empty, and waits to be restored from a
             // backup.
             for range in settings.ranges.groups() {
@@ -327,9 +332,9 @@ impl Survivor {
                     },
                     Vec::new(),
                 )?;
-                let first =
+                let install_snapshot =
                     state.bootstrap(&new_dir, cluster, range.group, NodeId(id), next_revision)?;
-                writes.push((range.group, first));
+                writes.push((range.group, install_snapshot));
             }
             log.append(&writes)?;
             Ok(switch::write_identity(&new_dir, &identity)?)

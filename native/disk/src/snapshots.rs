@@ -59,12 +59,14 @@ pub trait SnapshotObserver: Send + 'static {
     fn report(&self, report: SnapshotEvent);
     /// Tells the sending node how many bytes of its snapshot have arrived.
     fn acknowledge(&self, to: u64, ack: ChunkAck);
-    /// A clone of the replica's store, or an empty one. A received store shares memory with it.
+    /// A clone of the replica's store, or an empty one. A received snapshot is decoded into a store
+    /// that shares unchanged data with this one, to save memory.
     fn store(&self) -> Store;
 }
 
 enum Job {
     Take(Box<SnapshotMeta>, Box<Store>),
+    /// The sender's ID, and the chunk that it sent.
     Chunk(u64, Box<Chunk>),
     Discard(Box<SnapshotMeta>),
     Activate(LogId),
@@ -88,7 +90,7 @@ pub struct Snapshots {
     jobs: Sender<Job>,
     thread: Option<std::thread::JoinHandle<()>>,
     chunks: ChunkQueue,
-    commit: Arc<AtomicU64>,
+    commit_index: Arc<AtomicU64>,
 }
 
 /// Accepts chunks, from any thread.
@@ -110,13 +112,13 @@ impl Snapshots {
             jobs: jobs.clone(),
             waiting: Arc::default(),
         };
-        let commit = Arc::<AtomicU64>::default();
+        let commit_index = Arc::<AtomicU64>::default();
         let worker = Worker {
             dir,
             reserve,
             observer,
             waiting: Arc::clone(&chunks.waiting),
-            commit: Arc::clone(&commit),
+            commit_index: Arc::clone(&commit_index),
             incoming: None,
             staged: Vec::new(),
         };
@@ -127,7 +129,7 @@ impl Snapshots {
             jobs,
             thread: Some(thread.expect("cannot start the snapshot thread")),
             chunks,
-            commit,
+            commit_index,
         }
     }
 
@@ -158,8 +160,8 @@ impl Snapshots {
     }
 
     /// Updates the commit index. Incoming snapshots that end at or before it are not needed.
-    pub fn set_commit_index(&self, commit: u64) {
-        self.commit.store(commit, SeqCst);
+    pub fn set_commit_index(&self, commit_index: u64) {
+        self.commit_index.store(commit_index, SeqCst);
     }
 
     /// The queue for chunks.
@@ -206,7 +208,7 @@ struct Worker<F: Files, H> {
     /// The number of received chunks in the job queue.
     waiting: Arc<AtomicUsize>,
     /// The group's commit index.
-    commit: Arc<AtomicU64>,
+    commit_index: Arc<AtomicU64>,
     incoming: Option<Incoming<F>>,
     /// Received snapshots that have been neither installed nor discarded.
     staged: Vec<SnapshotMeta>,
@@ -219,7 +221,7 @@ impl<F: Files, H: SnapshotObserver> Worker<F, H> {
                 Job::Take(meta, store) => self.take(*meta, &store),
                 Job::Chunk(from, chunk) => {
                     self.waiting.fetch_sub(1, SeqCst);
-                    self.chunk(from, *chunk);
+                    self.receive_chunk(from, *chunk);
                 }
                 Job::Discard(meta) => self.discard(&meta),
                 Job::Activate(last) => {
@@ -284,27 +286,34 @@ impl<F: Files, H: SnapshotObserver> Worker<F, H> {
     }
 
     /// Stores a received chunk, and acknowledges the number of bytes received so far.
-    fn chunk(&mut self, from: u64, chunk: Chunk) {
+    fn receive_chunk(&mut self, from: u64, chunk: Chunk) {
         let group = chunk.group;
         let lane = chunk.lane;
         let last = chunk.meta.last;
-        // `lane` identifies the leader's replication session. `staged` tells the leader that the
-        // transfer is complete.
-        let ack = |received_bytes, staged| ChunkAck {
+        // `lane` identifies the leader's replication session.
+        let progress_ack = |received_bytes| ChunkAck {
             group,
             lane,
             last,
             received_bytes,
-            staged,
+            staged: false,
         };
-        if last.index.0 <= self.commit.load(SeqCst) {
-            // The node already has these entries, and the core tells the leader so.
-            return self.observer.acknowledge(from, ack(chunk.meta.bytes, true));
+        let complete_ack = |total_bytes| ChunkAck {
+            staged: true,
+            ..progress_ack(total_bytes)
+        };
+        if last.index.0 <= self.commit_index.load(SeqCst) {
+            // The node has committed all that this snapshot covers, so end the transfer.
+            return self
+                .observer
+                .acknowledge(from, complete_ack(chunk.meta.bytes));
         }
         // This snapshot was already received in full, so repeat the acknowledgment and the report.
         if self.staged.contains(&chunk.meta) {
-            self.observer.acknowledge(from, ack(chunk.meta.bytes, true));
+            self.observer
+                .acknowledge(from, complete_ack(chunk.meta.bytes));
             let meta = chunk.meta.into();
+            // The first report has already delivered the store.
             let store = None;
             return self
                 .observer
@@ -314,15 +323,17 @@ impl<F: Files, H: SnapshotObserver> Worker<F, H> {
             self.observer.store()
         }) {
             ChunkOutcome::Ignored => {}
-            ChunkOutcome::Received(received_bytes) => {
-                self.observer.acknowledge(from, ack(received_bytes, false))
-            }
+            ChunkOutcome::Received(received_bytes) => self
+                .observer
+                .acknowledge(from, progress_ack(received_bytes)),
             ChunkOutcome::Discarded(reason) => {
                 self.observer.report(SnapshotEvent::Warning(reason));
-                self.observer.acknowledge(from, ack(0, false));
+                // The leader has to start over.
+                self.observer.acknowledge(from, progress_ack(0));
             }
             ChunkOutcome::Complete(meta, store) => {
-                self.observer.acknowledge(from, ack(meta.bytes, true));
+                self.observer.acknowledge(from, complete_ack(meta.bytes));
+                // The new file has replaced any staged snapshot with the same last entry.
                 self.staged.retain(|staged| staged.last != last);
                 self.staged.push((*meta).clone());
                 let store = Some(store);

@@ -34,7 +34,7 @@
 //!        yes: corruption.                                                     (`corruption`)
 //!          |
 //!          +- Does a later seal or segment header cover every lost record?
-//!               yes: truncate, take terms and votes from the heads, and mark
+//!               yes: truncate, take terms and votes from that record, and mark
 //!                    the affected groups as suspect.
 //!               no:  a vote may be lost. Fail, and change nothing.
 //! ```
@@ -58,7 +58,8 @@
 //! # Invariants
 //!
 //! These assume one process per directory (see `identity`), and a disk that either keeps synced
-//! data or returns bytes that fail their checksum.
+//! data or returns bytes that fail their checksum. A test prefix such as `d2_` is the ID of a
+//! pitfall in `core/tests/traps/TRAPS.md`.
 //!
 //! | Invariant | Checked in `wal::tests` by |
 //! |---|---|
@@ -111,7 +112,7 @@ pub use state::{Groups, MAIN, State};
 pub use watermark::WATERMARK;
 
 use crate::limits::{
-    BLOCK_BYTES, COPY_BYTES, EARLY_FILES, SEGMENT_BYTES, SEGMENT_GROWTH, SPARE_SEGMENTS,
+    BLOCK_BYTES, EARLY_FILES, SEGMENT_BYTES, SEGMENT_GROWTH, SPARE_SEGMENTS,
     SPARE_SEGMENTS_OF_LONG_LOG,
 };
 use crate::older_versions::suspect_file::SUSPECT_FILE;
@@ -297,7 +298,7 @@ pub struct Wal<F: Files> {
     encoder: Encoder,
     /// Whether the next write should start a new segment.
     should_roll: bool,
-    /// Whether the reserve is in use or could not be created.
+    /// Whether the disk is so full that the [`RESERVE`] file was deleted, or could not be created.
     is_low_on_space: bool,
     closed: bool,
 }
@@ -330,7 +331,8 @@ impl<F: Files> Wal<F> {
         if any(|write| write.install.is_some()) {
             self.roll_early();
         }
-        self.batch(any(needs_record), |encoder| {
+        let has_records = any(needs_record);
+        self.write_batch(has_records, |encoder| {
             for (group, write) in writes {
                 if needs_record(write) {
                     let change = Change {
@@ -369,18 +371,19 @@ impl<F: Files> Wal<F> {
             .sizes
             .segment
             .saturating_mul(SPARE_SEGMENTS_OF_LONG_LOG);
-        let (group, bytes) = self.encoder.content.pinning_group(slack)?;
-        (bytes > COPY_BYTES).then_some(group)
+        let pinning = self.encoder.content.pinning_group(slack)?;
+        (!pinning.can_be_copied).then_some(pinning.group)
     }
 
-    /// Makes the next write start a new segment, so that the active one can be deleted sooner.
+    /// Makes the next write start a new segment, so that the active one can be deleted sooner. Does
+    /// nothing if there are already many segments.
     fn roll_early(&mut self) {
         self.should_roll |= self.encoder.content.segment_count() < EARLY_FILES;
     }
 
     /// Calls `encode`, and writes and syncs its records if `has_records` is set. Then deletes the
     /// segments that no group needs.
-    fn batch(
+    fn write_batch(
         &mut self,
         has_records: bool,
         encode: impl FnOnce(&mut Encoder),
@@ -388,13 +391,14 @@ impl<F: Files> Wal<F> {
         if self.closed {
             return Err(WalError::Closed);
         }
-        // Every early return below closes the log.
+        // This is reset only at the end, so any error below leaves the WAL closed.
         self.closed = true;
         // A segment in an older format cannot take new records.
         let has_old_format = self.encoder.format != self.owner.format;
         let is_full = self.offset >= self.sizes.segment;
         if has_records && (has_old_format || self.should_roll || is_full) {
-            self.start_segment(has_old_format)?;
+            let is_required = has_old_format;
+            self.start_segment(is_required)?;
         }
         encode(&mut self.encoder);
         if has_records {
@@ -423,10 +427,12 @@ impl<F: Files> Wal<F> {
             SPARE_SEGMENTS
         };
         let slack = self.sizes.segment.saturating_mul(slack_segments);
-        // A group with more than `COPY_BYTES` of entries is asked for a snapshot instead.
-        let Some((group, ..=COPY_BYTES)) = self.encoder.content.pinning_group(slack) else {
+        let pinning = self.encoder.content.pinning_group(slack);
+        // A group that is too large to copy is asked for a snapshot instead.
+        let Some(pinning) = pinning.filter(|pinning| pinning.can_be_copied) else {
             return;
         };
+        let group = pinning.group;
         let entries = self.encoder.content.before_newest_segment(group);
         // Leave as much space again for the entries that follow.
         let needed = 2 * content::size(entries) + self.encoder.buffer.len() as u64;
@@ -449,16 +455,18 @@ impl<F: Files> Wal<F> {
         let synced = self.encoder.seal(self.offset, block);
         let end = self.offset + self.encoder.buffer.len() as u64;
         let file_end = self.with_reserve(|wal| {
+            // With preallocation, the file is extended with zeros in steps of `growth` bytes.
             let growth = wal.sizes.growth;
+            let preallocates = growth > 0 && !wal.is_low_on_space;
             let mut file_end = end;
-            let result = if growth == 0 || wal.is_low_on_space {
-                wal.file.write_at(wal.offset, &wal.encoder.buffer)
-            } else {
+            let result = if preallocates {
                 if end > wal.length {
                     file_end = end.next_multiple_of(growth);
                 }
                 wal.file
                     .append_at(wal.offset, &wal.encoder.buffer, file_end)
+            } else {
+                wal.file.write_at(wal.offset, &wal.encoder.buffer)
             };
             result.map_err(io_error(format_args!("writing the log file {}", wal.name)))?;
             Ok(file_end)
@@ -496,7 +504,8 @@ impl<F: Files> Wal<F> {
     fn start_segment(&mut self, is_required: bool) -> Result<(), WalError> {
         // The directory fsync is outside the loop, because a failed fsync must never be retried.
         let created = loop {
-            match self.with_reserve(|wal| segment::create_file(&wal.files, wal.encoder.next)) {
+            match self.with_reserve(|wal| segment::create_file(&wal.files, wal.encoder.next_record))
+            {
                 Err(error) if error.is_out_of_descriptors() && !is_required => return Ok(()),
                 Err(error) if error.is_out_of_descriptors() => {
                     std::thread::sleep(files::DESCRIPTOR_RETRY_DELAY)

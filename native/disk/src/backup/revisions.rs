@@ -47,9 +47,8 @@ impl RevisionClock {
         }
     }
 
-    /// The clock for restoring a backup. A backup from version 0.1 may already have been restored
-    /// by that version, with `UnixMicros`. This restore must continue above that one, so it uses
-    /// the same clock.
+    /// The clock for restoring a backup. A backup from version 0.1 gets `UnixMicros`, that
+    /// version's clock. Version 0.1 may have restored it before, and the revision must not go back.
     #[must_use]
     pub fn for_backup(backup: &BackupHeader) -> RevisionClock {
         match backup.version.starts_with("0.1.") {
@@ -96,18 +95,23 @@ impl RevisionClock {
                 .highest_revision()
                 .saturating_sub(self.reading(Duration::from_secs(time)))
         };
-        match backup.created {
-            // No creation time and no version: this is an etcd snapshot. Assume a fixed creation
-            // time, and round the lead up, so that different snapshots of one cluster get the same
-            // lead.
-            0 if backup.version.is_empty() => lead_at(ETCD_CREATED)
+        let has_creation_time = backup.created != 0;
+        let is_etcd_snapshot = !has_creation_time && backup.version.is_empty();
+        if is_etcd_snapshot {
+            // Assume a fixed creation time, and round the lead up, so that different snapshots of
+            // one cluster get the same lead.
+            return lead_at(ETCD_CREATED)
                 .div_ceil(ETCD_LEAD_STEP)
                 .saturating_mul(ETCD_LEAD_STEP)
-                .max(backup.lead),
-            // The revision shows a larger lead than the header records. `created` is rounded down
-            // to a second, which overstates the lead, so compare with the lead one second later.
-            time @ 1.. if lead_at(time.saturating_add(1)) > backup.lead => lead_at(time),
-            _ => backup.lead,
+                .max(backup.lead);
+        }
+        // Use the computed lead only if it is certainly larger than the one in the header.
+        // `created` is rounded down to a second, which overstates the lead, so check one second
+        // later.
+        if has_creation_time && lead_at(backup.created.saturating_add(1)) > backup.lead {
+            lead_at(backup.created)
+        } else {
+            backup.lead
         }
     }
 
@@ -186,6 +190,7 @@ mod tests {
                 assert!(after(0) > revision);
                 // The clock advances by at least 100,000 per second.
                 assert!((0..20).all(|second| after(second + 1) >= after(second) + 100_000));
+                // A revision that Lua clients can represent exactly stays that small.
                 assert_eq!(after(0) < ROUNDED_BY_LUA, revision < ROUNDED_BY_LUA);
             }
         }
@@ -225,6 +230,8 @@ mod tests {
     fn restore_never_goes_below_older_versions_clock() {
         // A revision that version 0.1.0 could have chosen in a restore just before now.
         let earlier = NOW.as_micros() as u64 - 1;
+        // Each case has the version that made the backup (empty for etcd), the revision of a range
+        // in it, and whether the restore must use the clock of version 0.1.0.
         for (version, revision, uses_unix_micros) in [
             ("0.1.0", 7, true),
             ("0.4.0", earlier, true),

@@ -16,9 +16,18 @@ pub struct BackupSource {
     pub store: Store,
     /// Empty after a linearizable read.
     pub unapplied: Unapplied,
-    /// `None` for an ordinary backup. If the replica is saved as the source of a key migration:
-    /// whether it has sealed the migrating keys (made them read-only).
-    is_sealed: Option<bool>,
+    kind: Kind,
+}
+
+/// What a replica is saved as.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    /// An ordinary backup.
+    Ordinary,
+    /// The source of a key migration, after it has sealed the migrating keys (made them read-only).
+    SealedSource,
+    /// The source of a key migration, before it has sealed those keys.
+    UnsealedSource,
 }
 
 impl BackupSource {
@@ -28,7 +37,7 @@ impl BackupSource {
         BackupSource {
             store,
             unapplied,
-            is_sealed: None,
+            kind: Kind::Ordinary,
         }
     }
 
@@ -37,11 +46,14 @@ impl BackupSource {
         // A migration starts by freezing (sealing) its keys. The store can export a chunk of them
         // only after it has applied that step. A step that is only in the log does not count,
         // because it may never have been committed.
-        self.is_sealed = Some(
-            self.store
-                .migration_chunk(id, Default::default(), 0)
-                .is_some(),
-        );
+        let max_bytes = 0;
+        let chunk = self
+            .store
+            .migration_chunk(id, Default::default(), max_bytes);
+        self.kind = match chunk {
+            Some(_) => Kind::SealedSource,
+            None => Kind::UnsealedSource,
+        };
     }
 
     /// Applies the remaining log entries to the store.
@@ -49,11 +61,11 @@ impl BackupSource {
     /// # Errors
     /// An entry cannot be read.
     pub fn apply_log(&mut self, is_main: bool) -> Result<(), ApplyLogError> {
-        match self.is_sealed {
+        match self.kind {
             // The store is saved for its migrating keys, and has their final values. Later entries
             // could only remove those keys, so skip them.
-            Some(true) => Ok(()),
-            _ => self
+            Kind::SealedSource => Ok(()),
+            Kind::Ordinary | Kind::UnsealedSource => self
                 .unapplied
                 .apply(&mut self.store, is_main)
                 .map_err(|err| ApplyLogError(err.to_string())),
@@ -70,28 +82,28 @@ impl BackupSource {
     ) -> (BackupHeader, Store) {
         // Find the bounds within which the saved store is complete. A recovery looks elsewhere for
         // the keys outside them.
-        let complete_bounds = match (self.is_sealed, map.group(group)) {
-            // The store is saved as a migration's source. It has the final values of the migrating
-            // keys only if it has frozen (sealed) them. Otherwise it may have missed writes.
-            (Some(is_sealed), _) => {
-                let migration = map.migration.as_ref().filter(|_| is_sealed);
+        let complete_bounds = match (self.kind, map.group(group)) {
+            // The migration's source has frozen the migrating keys, so it has their final values.
+            (Kind::SealedSource, _) => {
+                let migration = map.migration.as_ref();
                 migration.map(|migration| (migration.from.clone(), migration.to.clone()))
             }
-            // An ordinary backup of a range.
-            (None, Some(range)) => {
+            // The source has not frozen those keys yet, so it may have missed writes to them.
+            (Kind::UnsealedSource, _) => None,
+            (Kind::Ordinary, Some(range)) => {
                 map.complete_bounds(range, self.store.last_finished_migration_id())
             }
-            // An ordinary backup of `main`, which has no bounds.
-            (None, None) => None,
+            // The group is `main`, which has no bounds.
+            (Kind::Ordinary, None) => None,
         };
         // The source of a migration also keeps the keys that are moving out.
-        let is_migration_source = self.is_sealed.is_some();
+        let is_migration_source = self.kind != Kind::Ordinary;
         let owns = |key: &[u8]| is_migration_source || map.group_of(key) == group;
         keep_owned_keys(&mut self.store, owns, min_revision(map, group));
         let last = self.unapplied.last();
+        let has_ranges = map.groups().next().is_some();
         let header = BackupHeader {
-            // A cluster without ranges omits this field.
-            complete_intervals: map.groups().next().map(|_| Vec::from_iter(complete_bounds)),
+            complete_intervals: has_ranges.then(|| Vec::from_iter(complete_bounds)),
             omitted_entries: self.unapplied.count(),
             last_term: last.map(|last| last.term.0),
             last_index: last.map(|last| last.index.0),

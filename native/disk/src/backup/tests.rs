@@ -77,12 +77,17 @@ fn backup_holds_keys_revisions_leases_and_users() {
         },
         found,
     ) = read(&backup(&store, b"")).unwrap();
-    assert_eq!((header.revision, header.keys, header.node), (6, 4, 3));
+    // A new store is at revision 1, and `sample` does five puts, two of them to the same key.
+    assert_eq!(header.revision, 6);
+    assert_eq!(header.keys, 4);
+    assert_eq!(header.node, 3);
     assert_eq!(found, store.range(b"", None, 10).items);
     assert_eq!((users, leases), (b"{}".to_vec(), store.leases().collect()));
+    // A backup of a prefix has only its keys, and only the lease that one of them is attached to.
     let (Preamble { header, leases, .. }, found) = read(&backup(&store, b"a/")).unwrap();
     assert_eq!((header.keys, found.len(), &*header.prefix), (3, 3, "a/"));
     assert_eq!(leases, [Lease::new(-3, 9)]);
+    // An empty store can be backed up too.
     let (Preamble { header, .. }, found) = read(&backup(&Store::new(), b"")).unwrap();
     assert_eq!((header.revision, found.len()), (1, 0));
 }
@@ -111,8 +116,16 @@ fn formats_are_stable() {
     let written = |format: u8, users_and_leases: &[u8], lease: &[u8]| {
         let header =
             br#"{"cluster":"feed","node":3,"revision":2,"prefix":"","keys":1,"version":""}"#;
+        // The format has two bytes, and the header's length four.
         let start = [format, 0, header.len() as u8, 0, 0, 0];
-        let mut bytes = [&b"RWBACKUP"[..], &start, header, users_and_leases, &[1]].concat();
+        let mut bytes = [
+            &b"RWBACKUP"[..],
+            &start,
+            header,
+            users_and_leases,
+            &[KEY_TAG],
+        ]
+        .concat();
         // The key's create revision, mod revision and version.
         for number in [2_u8, 2, 1] {
             bytes.extend([number, 0, 0, 0, 0, 0, 0, 0]);
@@ -191,6 +204,7 @@ fn survivors_rank_by_last_term_then_index() {
         keys,
         ..BackupHeader::default()
     };
+    // The deposed leader has the longest log and the highest revision, but an older last term.
     let saved = [
         (header(1, 20, 18), "deposed leader"),
         (header(2, 6, 1), "up to date"),

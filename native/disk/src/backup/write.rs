@@ -35,13 +35,12 @@ impl<W: Write> Writer<W> {
 
     /// Writes a key. Keys must be written in ascending order.
     pub fn push(&mut self, item: &KeyValue) -> io::Result<()> {
-        // Tag 1 starts a key record, and tag 0 ends the store.
-        self.write(&[1])?;
+        self.write(&[super::KEY_TAG])?;
         for number in [item.create_revision, item.mod_revision, item.version] {
             self.write(&number.to_le_bytes())?;
         }
-        self.write(&length(&item.key))?;
-        self.write(&length(&item.value))?;
+        self.write(&encode_length(&item.key))?;
+        self.write(&encode_length(&item.value))?;
         if self.format > 1 {
             self.write(&item.lease.to_le_bytes())?;
         }
@@ -51,7 +50,7 @@ impl<W: Write> Writer<W> {
 
     /// Writes the end marker and checksum.
     pub fn finish(mut self) -> io::Result<W> {
-        self.write(&[0])?;
+        self.write(&[super::END_TAG])?;
         self.output.write_all(&self.hasher.finalize())?;
         self.output.flush()?;
         Ok(self.output)
@@ -79,12 +78,12 @@ impl Preamble {
         let json = serde_json::to_vec(&self.header).expect("the header is serializable");
         let mut bytes = MAGIC.to_vec();
         bytes.extend(format.to_le_bytes());
-        bytes.extend(length(&json));
+        bytes.extend(encode_length(&json));
         bytes.extend(json);
         if format == 1 {
             return bytes;
         }
-        bytes.extend(length(&self.users));
+        bytes.extend(encode_length(&self.users));
         bytes.extend(&self.users);
         bytes.extend((self.leases.len() as u64).to_le_bytes());
         for lease in &self.leases {
@@ -97,9 +96,9 @@ impl Preamble {
             // is a key that routes to one of those groups.
             bytes.extend((lease.seconds | HAS_COPIES).to_le_bytes());
             bytes.extend(copies.mark.to_le_bytes());
-            bytes.extend(length(&copies.anchors));
+            bytes.extend(encode_length(&copies.anchors));
             for key in &copies.anchors {
-                bytes.extend(length(key));
+                bytes.extend(encode_length(key));
                 bytes.extend(key.iter());
             }
         }
@@ -107,7 +106,7 @@ impl Preamble {
     }
 }
 
-fn length<T>(part: &[T]) -> [u8; 4] {
+fn encode_length<T>(part: &[T]) -> [u8; 4] {
     let length = u32::try_from(part.len());
     length.expect("field sizes are limited").to_le_bytes()
 }

@@ -95,7 +95,7 @@ mod tests {
     fn snapshot(index: u64, voters: &[u64]) -> SnapshotMeta {
         SnapshotMeta {
             last: LogId::new(1, index + 5),
-            membership: membership(index, voters, &[]),
+            membership: membership(index, voters, NO_LEARNERS),
             ..SnapshotMeta::default()
         }
     }
@@ -103,6 +103,9 @@ mod tests {
     // Values for the `addresses` argument of `others`.
     const HAS_ADDRESSES: bool = true;
     const NO_ADDRESSES: bool = false;
+
+    const NO_LEARNERS: &[u64] = &[];
+    const NO_SNAPSHOT: Option<&SnapshotMeta> = None;
 
     /// Node 1's knowledge: the content of `members.json`, and whether it has any peer address.
     fn others(recorded: Option<Membership>, addresses: bool) -> OtherNodes {
@@ -119,16 +122,16 @@ mod tests {
     fn only_voters_can_restore_data() {
         for addresses in [false, true] {
             let unknown = others(None, addresses);
-            assert!(!unknown.is_sole_voter(&[entry(1, &[1, 2, 3], &[])], None));
-            assert!(unknown.is_sole_voter(&[entry(1, &[1], &[])], None));
-            assert!(unknown.is_sole_voter(&[entry(1, &[1], &[2, 3])], None));
+            assert!(!unknown.is_sole_voter(&[entry(1, &[1, 2, 3], NO_LEARNERS)], NO_SNAPSHOT));
+            assert!(unknown.is_sole_voter(&[entry(1, &[1], NO_LEARNERS)], NO_SNAPSHOT));
+            assert!(unknown.is_sole_voter(&[entry(1, &[1], &[2, 3])], NO_SNAPSHOT));
             assert!(
-                !unknown.is_sole_voter(&[entry(1, &[2], &[1])], None),
+                !unknown.is_sole_voter(&[entry(1, &[2], &[1])], NO_SNAPSHOT),
                 "a learner"
             );
             assert!(!unknown.is_sole_voter(&[], Some(&snapshot(7, &[1, 2, 3]))));
-            let recorded = others(Some(membership(3, &[1, 2], &[])), addresses);
-            assert!(!recorded.is_sole_voter(&[], None));
+            let recorded = others(Some(membership(3, &[1, 2], NO_LEARNERS)), addresses);
+            assert!(!recorded.is_sole_voter(&[], NO_SNAPSHOT));
             let mut joint = members(&[1], &[]);
             joint.outgoing = vec![NodeId(1), NodeId(2)];
             let leaving = Entry {
@@ -136,35 +139,37 @@ mod tests {
                 body: EntryBody::Membership(joint.into()),
             };
             assert!(
-                !unknown.is_sole_voter(&[leaving], None),
+                !unknown.is_sole_voter(&[leaving], NO_SNAPSHOT),
                 "outgoing voters count"
             );
         }
-        assert!(others(None, NO_ADDRESSES).is_sole_voter(&[], None));
-        assert!(!others(None, HAS_ADDRESSES).is_sole_voter(&[], None));
+        // Without any known membership, a peer address counts as another voter.
+        assert!(others(None, NO_ADDRESSES).is_sole_voter(&[], NO_SNAPSHOT));
+        assert!(!others(None, HAS_ADDRESSES).is_sole_voter(&[], NO_SNAPSHOT));
     }
 
     /// A voter that is added only in the truncated entries may never have joined the cluster.
     #[test]
     fn voter_added_in_truncated_entries_cannot_restore() {
         let log = [
-            entry(1, &[1], &[]),
+            entry(1, &[1], NO_LEARNERS),
             entry(6, &[1], &[2]),
-            entry(9, &[1, 2], &[]),
+            entry(9, &[1, 2], NO_LEARNERS),
         ];
-        // Each entry has an index, voters and learners: node 2 becomes a learner at index 6, and a
-        // voter at index 9. If only the first change is known to be committed, node 2 cannot help.
+        // Node 2 becomes a learner at index 6, and a voter at index 9. The log is truncated between
+        // the two. If only the first change is known to be committed, node 2 cannot help.
+        let truncate_from = Index(7);
         let saw_learner = others(Some(membership(6, &[1], &[2])), HAS_ADDRESSES);
-        assert!(!saw_learner.is_sole_voter(&log, None));
-        assert!(saw_learner.cannot_restore(&log, Index(7), None));
-        assert!(saw_learner.cannot_restore(&log, Index(0), None));
-        assert!(saw_learner.cannot_restore(&log, Index(7), Some(&snapshot(1, &[1]))));
+        assert!(!saw_learner.is_sole_voter(&log, NO_SNAPSHOT));
+        assert!(saw_learner.cannot_restore(&log, truncate_from, NO_SNAPSHOT));
+        assert!(saw_learner.cannot_restore(&log, Index(0), NO_SNAPSHOT));
+        assert!(saw_learner.cannot_restore(&log, truncate_from, Some(&snapshot(1, &[1]))));
         // If the promotion is known to be committed, node 2 is a voter even without that entry.
-        let saw_voter = others(Some(membership(9, &[1, 2], &[])), NO_ADDRESSES);
-        assert!(!saw_voter.cannot_restore(&log, Index(7), None));
+        let saw_voter = others(Some(membership(9, &[1, 2], NO_LEARNERS)), NO_ADDRESSES);
+        assert!(!saw_voter.cannot_restore(&log, truncate_from, NO_SNAPSHOT));
         // If the truncated entries remove the other voters, those cannot help either.
-        let log = [entry(1, &[1, 2], &[]), entry(9, &[1], &[])];
-        assert!(others(None, HAS_ADDRESSES).cannot_restore(&log, Index(7), None));
+        let log = [entry(1, &[1, 2], NO_LEARNERS), entry(9, &[1], NO_LEARNERS)];
+        assert!(others(None, HAS_ADDRESSES).cannot_restore(&log, truncate_from, NO_SNAPSHOT));
     }
 
     /// The newest membership wins, whether it is in the log, the snapshot or `members.json`.
@@ -172,23 +177,26 @@ mod tests {
     fn newest_membership_decides() {
         let one = &[1][..];
         let three = &[1, 2, 3][..];
-        for (older, newer, alone) in [(one, three, false), (three, one, true)] {
-            let recorded = others(Some(membership(9, newer, &[])), NO_ADDRESSES);
-            assert_eq!(recorded.is_sole_voter(&[entry(1, older, &[])], None), alone);
+        for (older, newer, is_sole_voter) in [(one, three, false), (three, one, true)] {
+            let recorded = others(Some(membership(9, newer, NO_LEARNERS)), NO_ADDRESSES);
+            assert_eq!(
+                recorded.is_sole_voter(&[entry(1, older, NO_LEARNERS)], NO_SNAPSHOT),
+                is_sole_voter
+            );
             assert_eq!(
                 recorded.is_sole_voter(&[], Some(&snapshot(4, older))),
-                alone
+                is_sole_voter
             );
-            let recorded = others(Some(membership(2, older, &[])), NO_ADDRESSES);
-            let log = [entry(1, older, &[]), entry(8, newer, &[])];
-            assert_eq!(recorded.is_sole_voter(&log, None), alone);
+            let recorded = others(Some(membership(2, older, NO_LEARNERS)), NO_ADDRESSES);
+            let log = [entry(1, older, NO_LEARNERS), entry(8, newer, NO_LEARNERS)];
+            assert_eq!(recorded.is_sole_voter(&log, NO_SNAPSHOT), is_sole_voter);
             assert_eq!(
                 recorded.is_sole_voter(&log, Some(&snapshot(1, older))),
-                alone
+                is_sole_voter
             );
             assert_eq!(
                 recorded.is_sole_voter(&[], Some(&snapshot(8, newer))),
-                alone
+                is_sole_voter
             );
         }
     }

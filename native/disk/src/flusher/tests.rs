@@ -8,6 +8,7 @@ use raftwerk_wire::record::{FORMAT, FileIdentity, Replica};
 use std::sync::Mutex;
 
 const RANGE: u32 = 7;
+const NO_RESERVE: u64 = 0;
 
 const SIZES: Sizes = Sizes {
     segment: u64::MAX,
@@ -32,6 +33,7 @@ fn open(files: &MemFiles) -> Wal<MemFiles> {
     wal
 }
 
+/// A write with this sequence number, which sets the term to the same number.
 fn write(seq: u64) -> Write {
     Write {
         seq: WriteSeq(seq),
@@ -68,7 +70,7 @@ fn queued_writes_of_all_groups_share_one_sync() {
     let held = gate.lock().unwrap();
     let thread_gate = Arc::clone(&gate);
     // The sync callback blocks on `gate`, which pauses the thread after its first batch.
-    let flusher = Flusher::start(wal, 0, move |_, writes| {
+    let flusher = Flusher::start(wal, NO_RESERVE, move |_, writes| {
         batch_sender.send(writes).unwrap();
         drop(thread_gate.lock());
     });
@@ -96,6 +98,7 @@ fn queued_writes_of_all_groups_share_one_sync() {
     let calls = files.calls() - calls;
     assert_eq!(calls, 2 * 3, "write, sync and watermark, twice");
     let wal = open(&files);
+    // Each write has set its group's term to its sequence number.
     let terms = [MAIN, RANGE].map(|group| wal.group(group).hard_state.term);
     assert_eq!(terms, [Term(40), Term(5)]);
 }
@@ -106,19 +109,24 @@ fn queued_writes_of_all_groups_share_one_sync() {
 fn d7_every_group_is_told_about_disk_space() {
     let files = MemFiles::default();
     let wal = open(&files);
-    files.set_space(Some(files.used() + 2_000));
-    let flusher = Flusher::start(wal, 1_000, |_, _| ());
+    // The reserve is created only if twice its size is free.
+    let reserve_bytes = 1_000;
+    files.set_space(Some(files.used() + 2 * reserve_bytes));
+    let flusher = Flusher::start(wal, reserve_bytes, |_, _| ());
     let (main, reports) = queue(&flusher, MAIN);
     main.write(write(1));
     assert!(matches!(next(&reports), DiskReport::Synced(WriteSeq(1))));
+    // The disk fills up, so the next write uses the reserve.
     files.set_space(Some(files.used()));
     main.write(write(2));
     assert!(matches!(next(&reports), DiskReport::Synced(WriteSeq(2))));
     assert!(matches!(next(&reports), DiskReport::LowSpace(true)));
+    // A group that starts later is told too.
     let (_range, range_reports) = queue(&flusher, RANGE);
     assert!(matches!(next(&range_reports), DiskReport::LowSpace(true)));
     main.write(write(3));
     assert!(matches!(next(&reports), DiskReport::Synced(WriteSeq(3))));
+    // Space is freed.
     files.set_space(None);
     assert!(matches!(next(&reports), DiskReport::LowSpace(false)));
     assert!(matches!(next(&range_reports), DiskReport::LowSpace(false)));
@@ -132,7 +140,7 @@ fn failure_is_reported_to_every_group_and_not_retried() {
     let wal = open(&files);
     // The write succeeds, and the fsync after it fails.
     files.fail_after(1);
-    let flusher = Flusher::start(wal, 0, |_, _| ());
+    let flusher = Flusher::start(wal, NO_RESERVE, |_, _| ());
     let (main, main_reports) = queue(&flusher, MAIN);
     let (_range, range_reports) = queue(&flusher, RANGE);
     main.write(write(1));

@@ -49,6 +49,7 @@ fn encode(group: u32, applied: LogId) -> String {
 pub fn decode(bytes: &[u8]) -> Applied {
     let text = String::from_utf8_lossy(bytes);
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
+    // A record is the same line twice. It is valid only if encoding it again gives both lines.
     let record = |pair: &[&str]| {
         // Each number follows its label: "term T index I", then "group G" except for `main`.
         let mut words = pair[0].split_whitespace();
@@ -288,6 +289,7 @@ fn run_writer(path: &Path, mailbox: &Mailbox, initial: &Applied) {
         }
         if last_sync.elapsed() >= SYNC_INTERVAL {
             let _ = file.as_ref().map(File::sync_data);
+            // Writes to a deleted file still succeed, so check that the file still has its name.
             let exists = path.try_exists().unwrap_or(true);
             mailbox.is_missing.store(file.is_some() && !exists, Relaxed);
             last_sync = Instant::now();
@@ -307,7 +309,8 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let path = temp.path().join(APPLIED);
         let mut expected = Applied::new();
-        for (group, last_index) in [(7, 5), (MAIN, 9), (MAIN, 123_456)] {
+        let range = 7;
+        for (group, last_index) in [(range, 5), (MAIN, 9), (MAIN, 123_456)] {
             let before = expected.insert(group, LogId::new(3, last_index));
             let mut tracker =
                 AppliedRecorder::start(&path).tracker(group, |found| Some(found) == before);
@@ -321,7 +324,7 @@ mod tests {
             let mut corrupt = original.clone();
             corrupt[offset] ^= 1;
             for found in [decode(&corrupt), decode(&original[..offset])] {
-                assert!(found.len() < 2, "byte {offset}");
+                assert!(found.len() < expected.len(), "byte {offset}");
                 assert!(found.iter().all(|(group, entry)| expected[group] == *entry));
             }
         }

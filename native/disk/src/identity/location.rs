@@ -56,8 +56,8 @@ const AFTER_IDENTITY: [&str; 11] = [
     older_versions::ranges::NESTED_LOG_FLAG, "removed.json", "snapshots", "used.json",
 ];
 
-/// Name prefixes of files that a node writes before `identity.json`. The server checks the log
-/// separately.
+/// Name prefixes of files that can exist without `identity.json`. `before-re` matches the old files
+/// in `before-recovery` and `before-removal`. The server checks the log separately.
 const BEFORE_IDENTITY: [&str; 3] = ["before-re", "identity.json", JOINING_FILE];
 
 /// Name prefixes of other harmless files: hidden files, READMEs, the binary, and node output from

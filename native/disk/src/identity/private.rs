@@ -101,7 +101,7 @@ mod tests {
         let message = ensure_private_dir(&new).unwrap().unwrap();
         assert!(message.contains("755") && mode(&new) == 0o700, "{message}");
 
-        // A home directory, or /tmp, given by mistake.
+        // A home directory, or /tmp, given by mistake. Its mode stays, and the user gets a warning.
         for (name, original_mode) in [("other", 0o755), ("log", 0o1777)] {
             let shared = temp.path().join(name);
             std::fs::create_dir_all(shared.join("photos")).unwrap();

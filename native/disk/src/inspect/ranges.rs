@@ -56,9 +56,11 @@ pub struct Replica {
 impl Inspection {
     /// Fills in range names from the newest settings in the log of `main`.
     pub(super) fn name_ranges_from(&mut self, main: &State) {
-        if self.shared.is_none() {
+        let has_ranges = self.shared.is_some();
+        if !has_ranges {
             return;
         }
+        // The newest update so far: the settings revision that it expects, and the new settings.
         let mut newest: Option<(u64, Payload)> = None;
         for entry in &main.entries {
             if let EntryBody::Command(bytes) = &entry.body
@@ -77,7 +79,8 @@ impl Inspection {
 
     /// Fills in range names and replica placement from these encoded settings.
     pub(super) fn name_ranges(&mut self, settings: &[u8]) {
-        let ranges = Settings::read(0, settings).ranges;
+        let unused_revision = 0;
+        let ranges = Settings::read(unused_revision, settings).ranges;
         for replica in self.shared.iter_mut().flat_map(|log| &mut log.replicas) {
             if let Some(range) = ranges.group(replica.group) {
                 replica.range.get_or_insert_with(|| range.name.clone());
@@ -125,14 +128,12 @@ impl Inspection {
         state: &State,
     ) -> Result<Replica, InspectError> {
         let dir = snapshot_dir_name(group);
-        let (snapshots, _) = self.verify(path, &dir, group_cluster_id(cluster, group), state)?;
-        if snapshots
-            .iter()
-            .map(|snapshot| snapshot.last)
-            .max()
-            .unwrap_or(0)
-            < state.base.0
-        {
+        let (snapshots, _) =
+            self.verify_snapshot_dir(path, &dir, group_cluster_id(cluster, group), state)?;
+        let last_indexes = snapshots.iter().map(|snapshot| snapshot.last);
+        let covered_by_snapshots = last_indexes.max().unwrap_or(0);
+        // The log starts after `base`.
+        if covered_by_snapshots < state.base.0 {
             self.report_corruption(
                 dir,
                 format!("no snapshot matches the log. {LOST_SNAPSHOT_OUTCOME}"),

@@ -108,6 +108,7 @@ pub fn convert(data: &Path, identity: FileIdentity) -> Result<bool, WalError> {
         let root = DirFiles::new(data).map_err(failed())?;
         let log = DirFiles::new(&data.join("log")).map_err(failed())?;
         let nested_dir = DirFiles::new(&nested).map_err(failed())?;
+        // Free the disk space that the old log had reserved, to make room for the conversion.
         free_reserve(&nested_dir);
         merge(&root, &log, &nested_dir, identity)?;
         // Rename before deleting, so that a crash cannot leave a partial nested log.
@@ -120,9 +121,9 @@ pub fn convert(data: &Path, identity: FileIdentity) -> Result<bool, WalError> {
     }
 }
 
-/// Writes the groups from the nested log, version 0.1.0's separate WAL for ranges in `nested_dir`,
-/// to the ordinary WAL in `log`. `root` is the data directory. It is safe to run again after a
-/// crash.
+/// Copies the groups from `nested_dir` to the ordinary WAL in `log`. `nested_dir` holds the nested
+/// log, which is version 0.1.0's separate WAL for ranges. `root` is the data directory. This is
+/// safe to run again after a crash.
 fn merge<F: Files + Clone>(
     root: &F,
     log: &F,
@@ -217,13 +218,14 @@ fn read<F: Files>(root: &F, log: &F, nested_dir: &F) -> Result<Nested, WalError>
     // A copy of `main` in the nested log is outdated unless `main` has moved there.
     let main = groups.remove(&NESTED_MAIN).filter(|_| holds_main);
     applied.retain(|group, _| groups.contains_key(group));
-    let was_created = holds_main || has(root, NESTED_LOG_FLAG)?;
+    // Two files outside the nested log can show that it once existed: the marker and the flag.
+    let nested_log_existed = holds_main || has(root, NESTED_LOG_FLAG)?;
     let lost = if matches!(found.end, Ending::Corruption { .. }) {
         // The caller sees a corrupt record in `found.end`, so it is not reported a second time.
         None
     } else if outer.suspicion.is_some() {
         Some("an earlier start found that the log is damaged")
-    } else if (was_created && !has_sentinel) || (holds_main && main.is_none()) {
+    } else if (nested_log_existed && !has_sentinel) || (holds_main && main.is_none()) {
         Some("files of the log were deleted")
     } else {
         None

@@ -15,6 +15,11 @@ pub const SUSPECT_FILE: &str = "suspect";
 const MAGIC: [u8; 4] = *b"RWS1";
 const BYTES: usize = 60;
 
+// The bits of the file's flags field.
+const IS_TRUNCATED: u32 = 1;
+const HAS_LOST_RANGE_END: u32 = 1 << 1;
+const HAS_VOTE: u32 = 1 << 2;
+
 /// The decoded `suspect` file. Version 0.1.0 repairs a corrupt log by writing this file, and then
 /// truncating the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,10 +110,11 @@ impl SuspectRecord {
             hard_state: HardState { term, vote },
             is_truncated,
         } = *self;
-        // Layout: magic, flags, five 64-bit words, checksum. Flag bits: 0 truncated, 1 the end of
-        // the lost range is known, 2 there is a vote.
-        let flags =
-            u32::from(is_truncated) | u32::from(to.is_some()) << 1 | u32::from(vote.is_some()) << 2;
+        let flag_if = |is_set: bool, flag: u32| if is_set { flag } else { 0 };
+        let flags = flag_if(is_truncated, IS_TRUNCATED)
+            | flag_if(to.is_some(), HAS_LOST_RANGE_END)
+            | flag_if(vote.is_some(), HAS_VOTE);
+        // Layout: magic (4 bytes), flags (4), five words (8 each), checksum (4).
         let mut bytes = [0; BYTES];
         bytes[..4].copy_from_slice(&MAGIC);
         bytes[4..8].copy_from_slice(&flags.to_le_bytes());
@@ -146,19 +152,18 @@ impl SuspectRecord {
         if bytes[..4] != MAGIC || u32_at(BYTES - 4) != checksum(&bytes[..BYTES - 4]) {
             return None;
         }
-        // Flag bits: 0 truncated, 1 the end of the lost range is known, 2 there is a vote.
         let flags = u32_at(4);
         Some(SuspectRecord {
             suspicion: Suspicion {
                 from: Index(word(0)),
-                to: (flags & 2 != 0).then_some(Index(word(1))),
+                to: (flags & HAS_LOST_RANGE_END != 0).then_some(Index(word(1))),
                 since: Term(word(2)),
             },
             hard_state: HardState {
                 term: Term(word(3)),
-                vote: (flags & 4 != 0).then_some(NodeId(word(4))),
+                vote: (flags & HAS_VOTE != 0).then_some(NodeId(word(4))),
             },
-            is_truncated: flags & 1 != 0,
+            is_truncated: flags & IS_TRUNCATED != 0,
         })
     }
 }
@@ -208,6 +213,7 @@ mod tests {
             }
             assert_eq!(SuspectRecord::decode(&bytes[..BYTES - 1]), None);
             assert!(!is_newer(&bytes) && !is_newer(&bytes[..BYTES - 1]));
+            // A newer version's file: another magic number, an extra field, and a valid checksum.
             let mut newer = [b"RWS2", &bytes[4..BYTES - 4], b"more"].concat();
             newer.extend(checksum(&newer).to_le_bytes());
             assert!(is_newer(&newer) && !is_newer(&newer[1..]));

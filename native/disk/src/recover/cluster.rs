@@ -37,15 +37,15 @@ pub fn reconcile(map: &mut RangeMap, stores: &mut Stores) -> Vec<String> {
     {
         let mut role = Role::Sealed;
         if source.last_migration_id() < migration.id {
-            // This store stopped before the migration's first step, which freezes (seals) the keys,
-            // so it may lack their latest writes. End any earlier migration in it, and then perform
-            // that step.
+            // The source stopped before the migration's first step, which freezes (seals) the keys,
+            // so it may lack their latest writes. That step is performed now. An earlier migration
+            // must end first. Its keys are kept if they now belong to the source or the target.
             source.clear_migrations(|key| {
                 [migration.source, migration.target].contains(&map.group_of(key))
             });
             // A source that is left without an interval is being merged into the target.
             let is_merge = migration.is_unrouted(migration.source);
-            // Copies of its leases find the source by a key that it owns.
+            // The leases that are copied to the target store this key as the source's address.
             let source_key = map.key_of(migration.source);
             source.seal_late(migration.id, migration.intervals(), is_merge, &source_key);
             role = Role::Partial;
@@ -91,6 +91,7 @@ fn rebuild(
     donor: Option<&(Role, Store)>,
     keeps_outgoing_keys: bool,
 ) -> Vec<Keys> {
+    // The planner reads from this copy, while `store` receives the result.
     let mut own_store = store.as_deref().cloned().unwrap_or_default();
     let mut planner = Planner::new(map, group);
     let mut last_finished_id = own_store.last_finished_migration_id();
@@ -107,8 +108,8 @@ fn rebuild(
         }
     }
     if store.is_none() {
-        // `raftwerk recover` reports a range without a replica separately, so do not also report
-        // the keys of its finished migrations as missing.
+        // `raftwerk recover` already reports a range without a replica. To avoid a second report of
+        // missing keys, pretend that it has finished the last migration that it `received`.
         last_finished_id = map.group(group).map_or(0, |range| range.received);
     }
     // The intervals in which this store has every key, and so needs no donor.
@@ -134,8 +135,8 @@ fn rebuild(
         if let Some((Role::Partial, source)) = donor
             && !has_staged_all_keys
         {
-            // The plan takes this store's last key in each interval for the end of the copy. That
-            // may be an old key that was never copied, or the copy may end in a later interval.
+            // The copy was interrupted, and the source lags behind. `plan` has to guess where the
+            // copy stopped, but here `last_copied_key` tells exactly.
             items = complete_copy(&own_store, source, last_copied_key.as_ref());
         } else {
             let scanned = plan.scan(&mut |item| {
@@ -156,19 +157,19 @@ fn rebuild(
         store.skip_to(plan.revision().max(migration.revision) + 1);
         store.adopt(leases.expect("the stores are in memory"), items);
     }
-    // Bring the store's migration state in line with the map, so that it rejects keys that have
-    // moved away.
+    // Mark all migrations as finished, and make the store reject the keys that have left the range.
     if let Some(range) = map.group(group) {
         store.recover_migrations(map.migration_count, range.fenced_keys());
     }
     plan.missing
 }
 
-/// Returns all keys of `target`, and the keys of a lagging `source` that the migration had not
-/// reached. If both stores have a key, the target's value is kept.
+/// Completes an interrupted migration from a lagging `source`. Returns all keys of `target`, and
+/// the source's keys after `last_copied_key`. If both stores have a key, the target's value is
+/// kept.
 ///
-/// A migration copies in ascending order, so a key up to `last_copied_key` that only the source has
-/// was deleted before the migration began.
+/// A migration copies in ascending order. Suppose the source has `n`, `o` and `p`, and only `o` was
+/// copied. Then `n` must have been deleted before the migration, so the result is `o` and `p`.
 fn complete_copy(
     target: &Store,
     source: &Store,
@@ -198,6 +199,7 @@ fn advance_map(map: &mut RangeMap, stores: &Stores) -> Vec<String> {
     let mut losses = Vec::new();
     let mut has_switched = false;
     for (group, store) in stores {
+        // The migration that the map shows as copying, if this store has already finished it.
         let finished =
             copying.filter(|migration| migration.id == store.last_finished_migration_id());
         if let Some(migration) = finished {

@@ -48,18 +48,19 @@ impl GroupState {
         let files = ReadOnly(path.join(snapshot_dir_name(group)));
         let dir = SnapshotDir::new(files, group_cluster_id(cluster, group));
         let (meta, mut store) = load_newest_snapshot(&dir, log, &mut lost)?;
-        let covered = meta.as_ref().map_or(LogId::ORIGIN, |meta| meta.last);
+        let snapshot_last = meta.as_ref().map_or(LogId::ORIGIN, |meta| meta.last);
         let mut membership = meta.map(|meta| meta.membership).unwrap_or_default();
-        let mut last = covered;
+        let mut last = snapshot_last;
         let mut settings = Settings::of(&store);
-        for entry in entries_after(log, covered, &mut lost) {
+        for entry in entries_after(log, snapshot_last, &mut lost) {
             match &entry.body {
                 EntryBody::Command(bytes) if Request::is_newer(bytes) => {
                     return Err(RecoverError::NewerEntry(entry.id));
                 }
                 // As in a running node, `main` skips commands that its current settings reject.
                 EntryBody::Command(bytes) if group != MAIN || settings.admit(bytes, &store) => {
-                    store.apply(entry.id.index.0, 0, bytes);
+                    let timestamp = 0;
+                    store.apply(entry.id.index.0, timestamp, bytes);
                     // Decode the settings again only if this command has changed them.
                     if store
                         .settings()
@@ -81,7 +82,7 @@ impl GroupState {
         Ok(GroupState {
             store,
             last,
-            covered: covered.index,
+            covered: snapshot_last.index,
             membership,
             lost,
             replica: log.replica.id,
@@ -101,7 +102,8 @@ impl GroupState {
         let value = value.into();
         let entry = Request::from(Command::SetSettings { expect, value }).encode();
         self.last.index = self.last.index.next();
-        match self.store.apply(self.last.index.0, 0, &entry) {
+        let timestamp = 0;
+        match self.store.apply(self.last.index.0, timestamp, &entry) {
             CommandResult::Compared {
                 succeeded: true, ..
             } => Ok(()),
@@ -164,20 +166,21 @@ fn load_newest_snapshot(
     Ok((None, Store::new()))
 }
 
-/// The entries after the snapshot, up to the first missing or corrupt one.
-fn entries_after<'a>(log: &'a State, covered: LogId, lost: &mut Vec<String>) -> &'a [Entry] {
+/// The entries after the snapshot, up to the first missing or corrupt one. If there is such an
+/// entry, a message about it is added to `lost`.
+fn entries_after<'a>(log: &'a State, snapshot_last: LogId, lost: &mut Vec<String>) -> &'a [Entry] {
     let entries = &log.entries;
-    if log.base > covered.index {
+    if log.base > snapshot_last.index {
         lost.push(format!(
             "the log starts after entry {}, and no readable snapshot covers the earlier entries: \
              the state ends with entry {}",
-            log.base, covered.index
+            log.base, snapshot_last.index
         ));
         return &[];
     }
     let from = entries
         .iter()
-        .position(|entry| entry.id.index > covered.index);
+        .position(|entry| entry.id.index > snapshot_last.index);
     let rest = &entries[from.unwrap_or(entries.len())..];
     match entries::first_corrupt(rest) {
         None => rest,

@@ -124,14 +124,14 @@ impl<'a> NewLeases<'a> {
             return Ok(());
         }
         let contains = |parts: &[Keys], key: &[u8]| parts.iter().any(|part| part.contains(key));
-        // Find the leases of the taken keys, and the groups that own each lease's other keys.
+        // Sort the store's keys into those that this group takes, and those that other groups own.
         let mut leases_of_taken_keys = BTreeSet::new();
-        let mut lease_groups = BTreeSet::new();
+        let mut lease_and_group_of_other_keys = BTreeSet::new();
         store.scan(&mut |item| {
             if contains(taken_intervals, &item.key) {
                 leases_of_taken_keys.insert(item.lease);
             } else if contains(store_intervals, &item.key) {
-                lease_groups.insert((item.lease, map.group_of(&item.key)));
+                lease_and_group_of_other_keys.insert((item.lease, map.group_of(&item.key)));
             }
             Ok(())
         })?;
@@ -142,19 +142,19 @@ impl<'a> NewLeases<'a> {
         let hash = Sha256::digest(&renewal_key.unwrap_or_default()[..]);
         let mark = u64::from_le_bytes(std::array::from_fn(|index| hash[index])) ^ store.revision();
         for lease in leases {
-            // Skip a lease that this group does not need. It needs one if a taken key is attached
-            // to it, if other copies look for it at a key in the taken intervals (an anchor), or if
-            // its clients now renew it in this group.
-            if !leases_of_taken_keys.contains(&lease.id)
-                && !lease.is_anchored_in(taken_intervals)
-                && renewal_group != Some(self.group)
-            {
+            let has_taken_key = leases_of_taken_keys.contains(&lease.id);
+            // Copies of a lease address each other by keys (anchors). If this group takes such a
+            // key, the other copies expect to find the lease here.
+            let is_expected_here = lease.is_anchored_in(taken_intervals);
+            let is_renewed_here = renewal_group == Some(self.group);
+            if !(has_taken_key || is_expected_here || is_renewed_here) {
                 continue;
             }
             // Another group that is down will get a copy too, if it is recovered from the same
             // backup and either owns one of the lease's keys or receives its renewals.
             let will_get_copy = |group: &&u32| {
-                renewal_group == Some(**group) || lease_groups.contains(&(lease.id, **group))
+                renewal_group == Some(**group)
+                    || lease_and_group_of_other_keys.contains(&(lease.id, **group))
             };
             let groups = self
                 .copies
@@ -186,9 +186,9 @@ impl<'a> NewLeases<'a> {
 impl Candidates {
     /// Merges all known leases with this ID into one.
     ///
-    /// They are usually copies of one lease, but the same ID may also have been granted more than
-    /// once, for example by two groups. A migration that brought their keys together left at most
-    /// one of those leases. A backup does not show which, so the result gets the longest TTL.
+    /// They are usually copies of one lease. But two groups may have granted the same ID, and then
+    /// at most one of those leases survived the migration that brought their keys together. A
+    /// backup does not show which one, so the result gets the longest TTL.
     fn merge(self, id: i64) -> Lease {
         let saved = &self.saved;
         let running_copies = &self.running_copies;
@@ -197,10 +197,12 @@ impl Candidates {
             .chain(running_copies)
             .map(|lease| lease.seconds);
         let mut lease = Lease::new(id, seconds.fold(0, u64::max));
-        // Now collect the groups that have a copy. Copies of one lease have a common number, the
-        // mark. `link` adopts the mark of the first copy that it is given, and ignores copies with
-        // another mark. So the order below is one of preference: first the running groups' copies
-        // whose mark is also in the saved data, then their other copies, then the saved leases.
+        // `link` adds the groups that another copy lists. All copies of one lease have the same
+        // number, the mark. `link` adopts the first mark that it sees and ignores all others, so
+        // the most trustworthy copies go first:
+        // 1. copies in running groups whose mark is also that of a saved lease,
+        // 2. the other copies in running groups,
+        // 3. the saved leases.
         let matching_copies = running_copies.iter().filter(|copy| {
             saved
                 .iter()

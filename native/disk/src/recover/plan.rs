@@ -74,7 +74,7 @@ pub enum Role {
 struct Source<'a, S> {
     role: Role,
     /// The key intervals that the store holds.
-    keys: Vec<Keys>,
+    intervals: Vec<Keys>,
     store: &'a S,
 }
 
@@ -100,7 +100,8 @@ impl<'a, S: SavedStore> Planner<'a, S> {
         }
     }
 
-    /// Abandons the group's own keys, so that only those of an incoming migration are recovered.
+    /// Gives up the group's own keys: their intervals count as complete, so no store has to supply
+    /// them. Only the keys of an incoming migration are still recovered.
     pub fn discard_own(&mut self) {
         let incoming = self
             .map
@@ -113,14 +114,21 @@ impl<'a, S: SavedStore> Planner<'a, S> {
     }
 
     /// Adds a store that holds the keys of these intervals.
-    pub fn add(&mut self, role: Role, keys: Vec<Keys>, store: &'a S) {
+    pub fn add(&mut self, role: Role, intervals: Vec<Keys>, store: &'a S) {
         if role == Role::Own {
-            self.complete_intervals.clone_from(&keys);
+            self.complete_intervals.clone_from(&intervals);
         }
         // Keep `sources` in order of preference. Within a role, the store that is added last is the
         // newest, so it goes first.
         let position = self.sources.partition_point(|other| other.role < role);
-        self.sources.insert(position, Source { role, keys, store });
+        self.sources.insert(
+            position,
+            Source {
+                role,
+                intervals,
+                store,
+            },
+        );
     }
 
     /// Adds a backup of one group or of a whole cluster. `store` is the backup's first store, and
@@ -142,15 +150,15 @@ impl<'a, S: SavedStore> Planner<'a, S> {
         );
         // In a backup of one group, the header says which intervals `store` holds. Otherwise
         // `store` is that of `main`, which holds every key outside the ranges.
-        let keys = match &header.complete_intervals {
+        let first_store_intervals = match &header.complete_intervals {
             Some(bounds) => {
                 Vec::from_iter(bounds.iter().flat_map(|(from, to)| range_keys(from, to)))
             }
             None => subtract(&[Keys::all()], &range_intervals.concat()),
         };
-        self.add(role_of(&header.range), keys, store);
-        for ((range, keys), store) in header.ranges.iter().zip(range_intervals).zip(ranges) {
-            self.add(role_of(&range.name), keys, store);
+        self.add(role_of(&header.range), first_store_intervals, store);
+        for ((range, intervals), store) in header.ranges.iter().zip(range_intervals).zip(ranges) {
+            self.add(role_of(&range.name), intervals, store);
         }
     }
 
@@ -170,9 +178,9 @@ impl<'a, S: SavedStore> Planner<'a, S> {
         self.add(role, migration.intervals(), store);
     }
 
-    /// Returns the migration into this group, if its keys must be taken from the source. That is so
-    /// if the own store may lack some of them, or has a lower revision than the source had reached,
-    /// in which case its values may be outdated.
+    /// Returns the migration into this group, if the migrating keys must be taken from the source
+    /// group. That is so if this group's saved store may lack some of those keys. It is also so if
+    /// that store's revision is below the source's, because its values may then be outdated.
     #[must_use]
     pub fn pending_migration(&self) -> Option<&'a KeyMigration> {
         let revision = self
@@ -197,14 +205,14 @@ impl<'a, S: SavedStore> Planner<'a, S> {
     #[must_use]
     pub fn plan(&self) -> Plan<'_, S> {
         let owned_intervals = owned_keys(self.map, self.group);
-        // Step 1: find the intervals that the group owns, but for which its own saved store is not
-        // enough. That includes the keys of an incoming migration if its source had frozen (sealed)
-        // them, because that source has their final values.
+        // Step 1: find the intervals that the group needs from other stores. Its own store may have
+        // the keys of an incoming migration. But if the migration's source had frozen (sealed)
+        // those keys, the source has their final values, and supplies them instead.
         let sealed_source = self
             .sources
             .iter()
             .find(|source| source.role == Role::Sealed);
-        let sealed_intervals: &[Keys] = sealed_source.map_or(&[], |source| &source.keys);
+        let sealed_intervals: &[Keys] = sealed_source.map_or(&[], |source| &source.intervals);
         let complete_intervals = subtract(&self.complete_intervals, sealed_intervals);
         let mut needed = subtract(&owned_intervals, &complete_intervals);
         // Step 2: the own store supplies all its keys, except those that now belong to another
@@ -227,19 +235,21 @@ impl<'a, S: SavedStore> Planner<'a, S> {
             .iter()
             .filter(|source| source.role != Role::Own)
         {
-            let still_needed = subtract(&needed, &donor.keys);
+            let still_needed = subtract(&needed, &donor.intervals);
             let from_donor = subtract(&needed, &still_needed);
             needed = still_needed;
             from_own_store = subtract(&from_own_store, &from_donor);
             for interval in from_donor {
-                // This donor may lack keys or have outdated ones. A migration copies in ascending
-                // order, so use the keys that have already reached the own store, and the donor
-                // only for the keys after those.
+                // A partial donor, such as the source of an unfinished migration, may be outdated.
+                // A migration copies keys in ascending order. So the interval is assigned twice:
+                // the own store supplies the keys that it has, and the donor only the keys after
+                // those. If the own store has `c`, and the donor `b`, `c` and `d`, only `d` is
+                // added.
                 //
-                // A backup does not record which keys were copied, so this is a guess. An old key
-                // in the own store hides the donor's lower keys. If the copy ended in a later
-                // interval, the donor may add deleted keys to this one. Looking at later intervals
-                // would prevent that, but would let an old key hide even more.
+                // This assumes that the copy stopped at `c`, which a backup does not record. If `c`
+                // is an old key that was never copied, `b` is lost. If the copy stopped in a later
+                // interval, `d` is a deleted key that reappears. Looking at later intervals would
+                // prevent the second error, but let one old key hide even more of the donor's keys.
                 if donor.role == Role::Partial {
                     assignments.extend(self.own_source().map(|source| (interval.clone(), source)));
                     missing.push(interval.clone());
@@ -253,6 +263,7 @@ impl<'a, S: SavedStore> Planner<'a, S> {
                 .filter_map(|interval| Some((interval, self.own_source()?))),
         );
         assignments.sort_by_key(|(interval, _)| interval.first().clone());
+        // No store has the intervals that are still needed.
         missing.append(&mut needed);
         Plan {
             planner: self,
@@ -301,14 +312,13 @@ impl<S: SavedStore> Plan<'_, S> {
     pub fn leases(&self, copies: &LeaseCopies) -> Result<Vec<Lease>, BackupError> {
         let mut leases = NewLeases::new(self.planner.map, self.planner.group, copies);
         for source in &self.planner.sources {
-            // The intervals that this store supplies.
+            // The intervals whose keys the group takes from this store.
             let taken_intervals = self
                 .assignments
                 .iter()
                 .filter(|(_, assigned_source)| std::ptr::eq(*assigned_source, source));
             let taken_intervals = Vec::from_iter(taken_intervals.map(|(keys, _)| keys.clone()));
-            // All of the group's own leases are kept. From another store, only those are kept that
-            // would have migrated with the intervals that it supplies.
+            // The group keeps every lease of its own store.
             if source.role == Role::Own {
                 source
                     .store
@@ -316,10 +326,11 @@ impl<S: SavedStore> Plan<'_, S> {
                     .into_iter()
                     .for_each(|lease| leases.add_saved(lease));
             }
+            // Taking keys from a store is like a migration, which brings their leases along.
             if !taken_intervals.is_empty() {
                 leases.add_migrated(
                     source.store,
-                    &source.keys,
+                    &source.intervals,
                     source.renewal_key(),
                     &taken_intervals,
                 )?;
@@ -330,18 +341,18 @@ impl<S: SavedStore> Plan<'_, S> {
 }
 
 impl<S> Source<'_, S> {
-    /// Identifies the group in which this store's clients now renew their leases. The store's group
-    /// may have been split or merged since it was saved, so its ID is of no use. One of its keys is
-    /// returned instead, and the renewals go to that key's current owner. `None` means unknown.
+    /// Returns a key whose current owner now receives the lease renewals of this store's clients,
+    /// or `None` if that is unknown. A group ID would not do, because the store's group may have
+    /// been split or merged since the store was saved.
     fn renewal_key(&self) -> Option<Payload> {
-        // The DNS prefix always stays in `main`, so a store that holds it is a store of `main`.
         let dns = DNS_PREFIX.as_bytes();
         match self.role {
-            // The intervals of these stores need not identify their group. A migration's source,
-            // for example, is listed only with the keys that are leaving it.
+            // These stores' intervals may lead to the wrong group. For example, the intervals of a
+            // migration's source are only the keys that are leaving it, and lead to the target.
             Role::Sealed | Role::Partial => None,
-            _ if self.keys.iter().any(|keys| keys.contains(dns)) => Some(dns.into()),
-            _ => self.keys.first().map(|keys| keys.first().clone()),
+            // The DNS prefix always stays in `main`, so it is the key to use for a store of `main`.
+            _ if self.intervals.iter().any(|keys| keys.contains(dns)) => Some(dns.into()),
+            _ => self.intervals.first().map(|keys| keys.first().clone()),
         }
     }
 }
@@ -360,18 +371,19 @@ pub fn owned_keys(map: &RangeMap, group: u32) -> Vec<Keys> {
     }
 }
 
-/// The intervals that a group owns, without those that migrated into it after a replica stopped.
-/// That replica has finished the migrations up to ID `last_finished`.
+/// The intervals in which a stopped replica of `group` is sure to have every key. The replica has
+/// finished the migrations up to ID `last_finished`, and lacks the keys that later ones brought in.
 #[must_use]
 pub fn complete_keys(map: &RangeMap, group: u32, last_finished: u64) -> Vec<Keys> {
-    // `received` is the ID of the last completed migration into the range. The map no longer has
-    // that migration's bounds, so a replica that missed it may lack keys anywhere.
+    // Case 1: the replica missed a migration that has ended (`received` is the ID of the last one
+    // into this range). The map no longer says which keys it moved, so any key may be missing.
     if map
         .group(group)
         .is_some_and(|range| last_finished < range.received)
     {
         return Vec::new();
     }
+    // Case 2: the replica missed at most the running migration, whose intervals are known.
     let incoming = map
         .incoming_migration(group)
         .filter(|migration| migration.id > last_finished);

@@ -43,7 +43,8 @@ fn reconcile_stores<const N: usize>(
 fn store_after(commands: &[Command]) -> Store {
     let mut store = Store::new();
     for (index, command) in (1..).zip(commands) {
-        store.apply(index, 0, &Request::from(command.clone()).encode());
+        let timestamp = 0;
+        store.apply(index, timestamp, &Request::from(command.clone()).encode());
     }
     store
 }
@@ -150,16 +151,20 @@ fn migrated_keys_are_kept_or_reported_missing() {
     // - a part of the expected warning: a store is "further" along than the map, or has "missed
     //   part" of the migration,
     // - the group that ends up with the key `n` (`None` if the key is lost).
-    for (phase, source, target, loss, owner) in [
+    for (phase, source, target, warning, owner) in [
         (copying, &sealed, &copied, None, Some(SOURCE)),
         (copying, &sealed, &activated, Some("further"), Some(TARGET)),
         (copying, &dropped, &copied, Some("further"), Some(TARGET)),
+        // The map has switched to the target. The key survives if either store still has it.
         (switched, &sealed, &new, None, Some(TARGET)),
         (switched, &sealed, &receiving, None, Some(TARGET)),
         (switched, &unsealed, &activated, None, Some(TARGET)),
         (switched, &dropped, &copied, None, Some(TARGET)),
+        // The source had not sealed the key, so its value may be outdated.
         (switched, &unsealed, &new, Some("missed part"), Some(TARGET)),
+        // The source has deleted the key, and the target never got it.
         (switched, &dropped, &receiving, Some("missed part"), None),
+        // The map says that the migration has ended, but one of the stores lags behind.
         (None, &unsealed, &activated, None, Some(TARGET)),
         (None, &dropped, &copied, Some("missed part"), Some(TARGET)),
         (None, &dropped, &new, Some("missed part"), None),
@@ -167,9 +172,16 @@ fn migrated_keys_are_kept_or_reported_missing() {
         let mut map = split_map(phase);
         let mut source = source.clone();
         let mut target = target.clone();
-        let lost = reconcile_stores(&mut map, [(SOURCE, &mut source), (TARGET, &mut target)]);
-        assert_eq!(lost.len(), usize::from(loss.is_some()), "{lost:?}");
-        assert!(loss.is_none_or(|loss| lost[0].contains(loss)), "{lost:?}");
+        let warnings = reconcile_stores(&mut map, [(SOURCE, &mut source), (TARGET, &mut target)]);
+        assert_eq!(
+            warnings.len(),
+            usize::from(warning.is_some()),
+            "{warnings:?}"
+        );
+        assert!(
+            warning.is_none_or(|text| warnings[0].contains(text)),
+            "{warnings:?}"
+        );
         assert_eq!(map.migration, None);
         assert_eq!(map.group_of(b"n"), owner.unwrap_or(TARGET));
         // Unless the source kept the key, it must reject requests for it.
@@ -351,10 +363,9 @@ fn both_halves_of_split_share_restored_lease() {
     assert_eq!(source_leases, target_leases);
 }
 
-/// A migration has copied lease 7 to the target. If the source's store stopped before that
-/// migration, its lease 7 is the original, and must become shared with the target. If the store
-/// took part in the migration, the original would be shared already. An unshared lease 7 was then
-/// granted later, so it is unrelated and must stay unshared.
+/// A migration has copied lease 7 to the target, and the recovered source has an unshared lease 7.
+/// If the source stopped before the migration, that lease is the original, and must become shared.
+/// If the source finished the migration, that lease was granted afterwards, and must stay unshared.
 #[test]
 fn survivor_links_leases_only_for_missed_migrations() {
     let step = |step| Command::Migration { id: 1, step };
@@ -399,7 +410,9 @@ fn old_key_in_target_does_not_hide_unsealed_keys() {
         &mut split_map(Some(MigrationPhase::Switched)),
         [(SOURCE, &mut source), (TARGET, &mut target)],
     );
-    assert_eq!((target.keys(), target.keys_of_lease(7).count()), (2, 1));
+    // The target now has `z` and `n`, and `n` has kept its lease.
+    assert_eq!(target.keys(), 2);
+    assert_eq!(target.keys_of_lease(7).count(), 1);
 }
 
 /// The source's store stopped before `n` and `p` were deleted and the other keys were updated. It
@@ -425,6 +438,7 @@ fn lagging_source_does_not_restore_deleted_keys() {
         // Without a copied key, nothing shows that a key was deleted.
         (vec![Command::put("q", "2")], "n0o0p0q2r0"),
         (copy(0), "n0o0p0q0r0"),
+        // The copy started with `o`, so `n` was deleted. Once it reaches `q`, so was `p`.
         (copy(1), "o1p0q0r0"),
         (copy(2), "o1q1r0"),
         (copy(3), "o1q1r1"),

@@ -92,8 +92,8 @@ pub trait Driver {
     /// Fails unless the operator accepts the loss.
     fn accept(&mut self, loss: Loss) -> Result<(), Self::Error>;
 
-    /// Saves a node's replica to a file, including its log. It is the replica of the recovered
-    /// range, or with `source_of`, of the group that this migration takes its keys from.
+    /// Saves a replica on `node` to a file, including its log. Normally that is the replica of the
+    /// range being recovered. If `source_of` is given, it is that of the migration's source group.
     async fn save(
         &mut self,
         node: u64,
@@ -122,7 +122,8 @@ pub trait Driver {
     /// Returns the resulting map.
     async fn replace_group(&mut self) -> Result<RangeMap, Self::Error>;
 
-    /// Imports a store that includes the keys of the migration with this ID.
+    /// Imports the store into the new group. If keys were migrating into the range, `migration` is
+    /// the ID of that migration, and the store includes its keys.
     async fn import(
         &mut self,
         store: Self::Staged,
@@ -135,13 +136,13 @@ pub async fn recover<D: Driver>(
     driver: &mut D,
     view: &RangesView,
     range: &KeyRange,
-    data: &RecoverySource<D::Backup>,
+    restore_from: &RecoverySource<D::Backup>,
 ) -> Result<D::Output, RangeRecoveryError<D::Error>> {
     let survivors = survivors(driver, view, range).await?;
     // Declared before the planner, which borrows them.
     let (best_survivor_store, migration_source_store);
     let mut planner = Planner::<D::Backup>::new(&view.map, range.group);
-    match data {
+    match restore_from {
         RecoverySource::Backup(backup) => driver.add_stores(&mut planner, backup)?,
         RecoverySource::Empty => planner.discard_own(),
         RecoverySource::Survivors if survivors.is_empty() => return Err(no_survivor(range)),
@@ -161,7 +162,7 @@ pub async fn recover<D: Driver>(
             Err(ReplicaUnavailable(reason)) => driver.accept(Loss::Unsaved(node, &reason))?,
         }
     }
-    if let RecoverySource::Survivors = data {
+    if let RecoverySource::Survivors = restore_from {
         let Some((_, best)) = open_best(driver, &saved)? else {
             return Err(no_survivor(range));
         };
@@ -188,11 +189,11 @@ pub async fn recover<D: Driver>(
     if map.named(&range.name).map(KeyRange::keys) != Some(range.keys()) {
         return Err(RangeRecoveryError::BoundsChanged);
     }
-    let migration = view
+    let migration_id = view
         .map
         .incoming_migration(range.group)
         .map(|migration| migration.id);
-    Ok(driver.import(store, migration).await?)
+    Ok(driver.import(store, migration_id).await?)
 }
 
 /// Checks that the range needs a recovery, and returns the nodes that have a replica from before the loss.
@@ -233,9 +234,9 @@ async fn survivors<D: Driver>(
     Ok(alive)
 }
 
-/// Saves and opens a replica of the group from which keys are migrating. It prefers a replica that
-/// has made those keys read-only (sealed them), and so has their final values. Otherwise it takes
-/// the most up-to-date one.
+/// Saves and opens a replica of a migration's source group. The first choice is a replica that has
+/// made the migrating keys read-only (sealed them), because it has their final values. The second
+/// choice is the most up-to-date replica.
 async fn save_source<D: Driver>(
     driver: &mut D,
     view: &RangesView,
@@ -263,7 +264,8 @@ fn open_best<D: Driver>(
     driver: &mut D,
     saved: &[(BackupHeader, D::File)],
 ) -> Result<Option<(BackupHeader, D::Backup)>, D::Error> {
-    // A corrupt log may have been the most up to date, so the operator must accept each one.
+    // A replica that lost entries to corruption (a `suspect` one) may have had the newest writes,
+    // so the operator must accept each such loss.
     for (header, _) in saved {
         if let Some(lost) = &header.suspect {
             driver.accept(Loss::Corrupt(header.node, lost))?;

@@ -15,10 +15,10 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 const NEW: &str = "recovery.new";
-const READY: &str = "recovery";
-/// The subdirectory of `recovery` that receives the old files, and its name once all have been
-/// moved.
+const COMMITTED: &str = "recovery";
+/// The subdirectory of `recovery` into which the old files are moved.
 const OLD_MOVING: &str = "before.new";
+/// The name of that subdirectory once it has all the old files.
 const OLD_MOVED: &str = "before";
 const IDENTITY: &str = "identity.json";
 
@@ -41,14 +41,14 @@ pub fn write_identity(new: &Path, identity: &Identity) -> io::Result<()> {
 /// Commits the new files, which must be complete and durable.
 pub fn commit(path: &Path) -> io::Result<()> {
     sync(&path.join(NEW))?;
-    rename(path.join(NEW), path.join(READY))?;
+    rename(path.join(NEW), path.join(COMMITTED))?;
     sync(path)
 }
 
 /// Whether committed files still have to be moved into place.
 #[must_use]
 pub fn is_pending(path: &Path) -> bool {
-    path.join(READY).is_dir()
+    path.join(COMMITTED).is_dir()
 }
 
 /// Moves committed files into place. Returns whether there were any. It is safe to call again after
@@ -63,7 +63,7 @@ pub fn finish(path: &Path) -> io::Result<bool> {
             sync(changed.parent().unwrap_or(path))?;
         }
     }
-    remove_dir(path.join(READY))?;
+    remove_dir(path.join(COMMITTED))?;
     sync(path)?;
     Ok(true)
 }
@@ -75,14 +75,14 @@ pub fn finish(path: &Path) -> io::Result<bool> {
 /// 3. Each new file moves from `recovery` to the data directory.
 /// 4. `recovery/before` becomes `before-recovery` in the data directory.
 pub(super) fn next(path: &Path) -> io::Result<Option<(PathBuf, PathBuf)>> {
-    let ready = path.join(READY);
-    let old_moving = ready.join(OLD_MOVING);
-    let old_moved = ready.join(OLD_MOVED);
+    let committed = path.join(COMMITTED);
+    let old_moving = committed.join(OLD_MOVING);
+    let old_moved = committed.join(OLD_MOVED);
     let step = |from: &Path, to: &Path, name: &str| Ok(Some((from.join(name), to.join(name))));
     if old_moving.exists() {
-        // Everything in the directory is old, except these.
+        // Steps 1 and 2. Everything in the data directory is old, except these.
         let stays = |name: &String| {
-            [READY, "lock", "lost+found", "tls"].contains(&name.as_str())
+            [COMMITTED, "lock", "lost+found", "tls"].contains(&name.as_str())
                 || name.starts_with("before-")
         };
         return match names(path)?.into_iter().find(|name| !stays(name)) {
@@ -90,12 +90,13 @@ pub(super) fn next(path: &Path) -> io::Result<Option<(PathBuf, PathBuf)>> {
             None => Ok(Some((old_moving, old_moved))),
         };
     }
-    let mut new = names(&ready)?;
+    // Steps 3 and 4.
+    let mut new = names(&committed)?;
     new.retain(|name| name != OLD_MOVED);
     // The identity comes last, because a node without one does not start.
     new.sort_by_key(|name| name == IDENTITY);
     match new.first() {
-        Some(name) => step(&ready, path, name),
+        Some(name) => step(&committed, path, name),
         None if old_moved.exists() => Ok(Some((old_moved, free_name(path)))),
         None => Ok(None),
     }

@@ -121,7 +121,7 @@ fn survivor_becomes_single_node_cluster_with_all_data() {
 /// `switch::finish` must then complete it and keep the old files.
 #[test]
 fn switch_can_be_interrupted_anywhere() {
-    for stop in 0.. {
+    for max_renames in 0.. {
         let temp = tempfile::tempdir().unwrap();
         let path = temp.path();
         survivor(path, 3);
@@ -138,7 +138,7 @@ fn switch_can_be_interrupted_anywhere() {
         assert!(path.join("log").join(crate::wal::segment_name(1)).exists());
         switch::commit(path).unwrap();
         let mut steps = 0;
-        while steps < stop
+        while steps < max_renames
             && let Some((from, to)) = switch::next(path).unwrap()
         {
             std::fs::rename(from, to).unwrap();
@@ -152,12 +152,13 @@ fn switch_can_be_interrupted_anywhere() {
         assert_eq!(
             names,
             ["identity.json", "log/a", "snapshots/b"].map(Path::new),
-            "after {stop} steps"
+            "after {max_renames} steps"
         );
         kept.retain(|name, _| before.contains_key(name));
         assert_eq!(kept, before);
         assert!(!switch::finish(path).unwrap());
-        if steps < stop {
+        if steps < max_renames {
+            // The switch ran out of renames, so every interruption point has been tried.
             return;
         }
     }
@@ -168,7 +169,8 @@ fn corruption_is_reported() {
     let temp = tempfile::tempdir().unwrap();
     let path = temp.path();
     survivor(path, 50);
-    // The second block holds the batch with all entries, and the watermark covers it.
+    // Flip a bit in the record that holds all entries, which ends in the segment's second block. It
+    // was acknowledged, so this counts as corruption and not as a torn write.
     let log = path.join("log").join(crate::wal::segment_name(1));
     let mut bytes = std::fs::read(&log).unwrap();
     let two_blocks = 2 * 4096;

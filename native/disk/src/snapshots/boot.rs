@@ -58,10 +58,12 @@ pub fn find<F: Files>(
     let mut found = None;
     let mut corrupt = Vec::new();
     for last in candidates(dir, pending_install)? {
-        // There is a gap between the log and this snapshot, and so all older ones too.
+        // This snapshot ends before the log starts, which leaves a gap. So do all older snapshots.
         if last.index < log.base {
             break;
         }
+        // A corrupt snapshot is reported under its active name, because a staged one is renamed
+        // below.
         let name = active_name(last);
         let file_name = if pending_install == Some(last) {
             staged_name(last)
@@ -95,6 +97,7 @@ pub fn find<F: Files>(
             dir.remove_older(meta.last)?;
             Lookup::Snapshot(Box::new(meta), Box::new(store))
         }
+        // The log was never compacted.
         None if log.base.0 == 0 => Lookup::NotNeeded,
         None => Lookup::Lost,
     };

@@ -61,10 +61,10 @@ pub fn temp_name(name: &str) -> String {
     format!("{name}.new")
 }
 
-/// Parses a file name with the extension `kind` into the snapshot's last entry.
+/// Parses a file name with this extension into the snapshot's last entry.
 #[must_use]
-pub fn parse(name: &str, kind: &str) -> Option<LogId> {
-    let (index, term) = name.strip_suffix(kind)?.split_once('-')?;
+pub fn parse(name: &str, extension: &str) -> Option<LogId> {
+    let (index, term) = name.strip_suffix(extension)?.split_once('-')?;
     let last = LogId::new(term.parse().ok()?, index.parse().ok()?);
     // Accept only the canonical spelling of the numbers.
     [active_name(last), staged_name(last)]
@@ -169,17 +169,17 @@ impl<F: Files> SnapshotDir<F> {
         Err(io::Error::new(io::ErrorKind::NotFound, message))
     }
 
-    /// Verifies and decodes a snapshot. The new store shares unchanged data with `older`.
+    /// Verifies and decodes a snapshot. The new store shares unchanged data with `current_store`.
     pub fn load(
         &self,
         name: &str,
-        older: &Store,
+        current_store: &Store,
     ) -> io::Result<Result<(SnapshotMeta, Store), SnapshotError>> {
         load(
             self.files.open(name)?,
             name,
             self.cluster,
-            older,
+            current_store,
             &self.progress,
         )
     }
@@ -189,10 +189,10 @@ impl<F: Files> SnapshotDir<F> {
         self.rename(name, &format!("damaged-{name}"))
     }
 
-    /// Deletes the active snapshots that end before `than`.
-    pub fn remove_older(&self, than: LogId) -> io::Result<()> {
+    /// Deletes the active snapshots that end before `newest`.
+    pub fn remove_older(&self, newest: LogId) -> io::Result<()> {
         for old in self.active()? {
-            if old.index < than.index {
+            if old.index < newest.index {
                 self.files.remove(&active_name(old))?;
             }
         }

@@ -37,12 +37,12 @@ pub enum ChunkOutcome {
 
 impl<F: Files> Incoming<F> {
     /// Adds a chunk to the transfer in `slot`, replacing a transfer of another snapshot. After the
-    /// last chunk, `older` supplies the current store, with which the new one shares memory.
+    /// last chunk, the snapshot is decoded into a store that shares memory with `current_store`.
     pub fn receive(
         slot: &mut Option<Incoming<F>>,
         dir: &SnapshotDir<F>,
         chunk: Chunk,
-        older: impl FnOnce() -> Store,
+        current_store: impl FnOnce() -> Store,
     ) -> ChunkOutcome {
         if chunk.meta.bytes > SNAPSHOT_BYTES {
             return ChunkOutcome::Ignored;
@@ -87,7 +87,7 @@ impl<F: Files> Incoming<F> {
             *slot = Some(incoming);
             return ChunkOutcome::Received(received);
         }
-        match incoming.finish(dir, &older()) {
+        match incoming.finish(dir, &current_store()) {
             Ok(Ok(store)) => ChunkOutcome::Complete(chunk.meta.into(), store),
             Ok(Err(err)) => discarded("was corrupted in transit", &err),
             Err(error) => discarded("cannot be stored", &error),
@@ -124,11 +124,11 @@ impl<F: Files> Incoming<F> {
     fn finish(
         &mut self,
         dir: &SnapshotDir<F>,
-        older: &Store,
+        current_store: &Store,
     ) -> std::io::Result<Result<Box<Store>, SnapshotError>> {
         self.file.sync()?;
         let name = temp_name(&staged_name(self.meta.last));
-        let read = dir.load(&name, older)?.and_then(|(meta, store)| {
+        let read = dir.load(&name, current_store)?.and_then(|(meta, store)| {
             if meta != self.meta {
                 return Err(SnapshotError::Corrupt(
                     "its file describes another snapshot".to_string(),

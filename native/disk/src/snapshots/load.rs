@@ -18,7 +18,7 @@ pub(super) fn load(
     mut file: impl LogFile,
     name: &str,
     cluster: ClusterId,
-    older: &Store,
+    current_store: &Store,
     progress: &Progress,
 ) -> io::Result<Result<(SnapshotMeta, Store), SnapshotError>> {
     let unusable = |err: SnapshotFileError| match err {
@@ -51,7 +51,7 @@ pub(super) fn load(
             progress.report(blocks.offset, length);
         }
     };
-    let store = Store::decode_chunked(&mut next, older);
+    let store = Store::decode_chunked(&mut next, current_store);
     // Check the hash first, so that corruption is not mistaken for a newer version's format.
     if blocks.finish()? != header.meta.hash {
         return Ok(Err(unusable(SnapshotFileError::BadHash)));

@@ -47,8 +47,13 @@ fn write(files: &MemFiles, term: u64, index: u64) -> std::io::Result<()> {
     snapshot_dir(files).write(&meta, &state)
 }
 
-/// An empty log that starts after index `base`.
-fn log(base: u64, installed: Option<LogId>) -> State {
+/// An empty log that is compacted up to index `base`.
+fn log_after(base: u64) -> State {
+    log_after_install(base, None)
+}
+
+/// Like [`log_after`]. `installed` is the last entry of the snapshot that the WAL has installed.
+fn log_after_install(base: u64, installed: Option<LogId>) -> State {
     State {
         base: Index(base),
         installed,
@@ -56,12 +61,19 @@ fn log(base: u64, installed: Option<LogId>) -> State {
     }
 }
 
-/// Returns the last index of the snapshot that startup selects (0 if none is needed, `None` if it
-/// is lost), and the number of corrupt snapshots.
-fn startup_snapshot(files: &MemFiles, log: &State) -> (Option<u64>, usize) {
+/// The snapshot that a starting node selects.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Selected {
+    NotNeeded,
+    UpTo(u64),
+    Lost,
+}
+
+/// Returns the snapshot that startup selects, and the number of corrupt snapshots.
+fn startup_snapshot(files: &MemFiles, log: &State) -> (Selected, usize) {
     let (found, corrupt_files) = find(&snapshot_dir(files), log).unwrap();
     let found = match found {
-        Lookup::NotNeeded => Some(0),
+        Lookup::NotNeeded => Selected::NotNeeded,
         Lookup::Snapshot(meta, found) => {
             assert_eq!(
                 *found,
@@ -69,9 +81,9 @@ fn startup_snapshot(files: &MemFiles, log: &State) -> (Option<u64>, usize) {
                 "state and meta belong together"
             );
             assert_eq!(meta.membership.members.voters.len(), 3);
-            Some(meta.last.index.0)
+            Selected::UpTo(meta.last.index.0)
         }
-        Lookup::Lost => None,
+        Lookup::Lost => Selected::Lost,
         other => panic!("{other:?}"),
     };
     (found, corrupt_files.len())
@@ -80,21 +92,26 @@ fn startup_snapshot(files: &MemFiles, log: &State) -> (Option<u64>, usize) {
 /// Startup skips corrupt snapshots, and uses an older one only if it reaches the start of the log.
 #[test]
 fn s4_newest_readable_snapshot_without_gap_is_used() {
-    // `log(base, ..)` is a log that is compacted up to `base`. Each expected pair has the last
-    // index of the chosen snapshot (0 if none is needed), and the number of corrupt snapshots
-    // found.
+    // The second value of each result is the number of corrupt snapshots.
     let files = MemFiles::default();
-    assert_eq!(startup_snapshot(&files, &log(0, None)), (Some(0), 0));
     assert_eq!(
-        startup_snapshot(&files, &log(1, None)),
-        (None, 0),
+        startup_snapshot(&files, &log_after(0)),
+        (Selected::NotNeeded, 0)
+    );
+    assert_eq!(
+        startup_snapshot(&files, &log_after(1)),
+        (Selected::Lost, 0),
         "the snapshot is missing"
     );
     for index in [9, 20, 100] {
         write(&files, 1, index).unwrap();
     }
     let all = files.crash(Crash::Lose);
-    assert_eq!(startup_snapshot(&all, &log(15, None)), (Some(100), 0));
+    assert_eq!(
+        startup_snapshot(&all, &log_after(15)),
+        (Selected::UpTo(100), 0)
+    );
+    // Startup has deleted the older snapshots.
     assert_eq!(all.names().unwrap(), ["100-1.snap"]);
     let corrupt_file = |name: &str| {
         let mut corrupt = files.bytes(name);
@@ -104,10 +121,14 @@ fn s4_newest_readable_snapshot_without_gap_is_used() {
     };
     // With snapshot 100 corrupt, snapshot 20 is used unless the log is compacted beyond it.
     corrupt_file("100-1.snap");
-    for (base, expected) in [(20, Some(20)), (21, None), (0, Some(20))] {
+    for (base, expected) in [
+        (20, Selected::UpTo(20)),
+        (21, Selected::Lost),
+        (0, Selected::UpTo(20)),
+    ] {
         let copy = files.crash(Crash::Lose);
         assert_eq!(
-            startup_snapshot(&copy, &log(base, None)),
+            startup_snapshot(&copy, &log_after(base)),
             (expected, 1),
             "{base}"
         );
@@ -115,8 +136,8 @@ fn s4_newest_readable_snapshot_without_gap_is_used() {
     corrupt_file("20-1.snap");
     corrupt_file("9-1.snap");
     assert_eq!(
-        startup_snapshot(&files, &log(0, None)),
-        (Some(0), 3),
+        startup_snapshot(&files, &log_after(0)),
+        (Selected::NotNeeded, 3),
         "an uncompacted log needs no snapshot"
     );
     let names = files.names().unwrap();
@@ -154,7 +175,10 @@ fn multi_block_snapshot_loads() {
     let files = MemFiles::default();
     write(&files, 1, 5_000).unwrap();
     assert!(files.bytes("5000-1.snap").len() > 3 * SnapshotHasher::BLOCK);
-    assert_eq!(startup_snapshot(&files, &log(0, None)), (Some(5_000), 0));
+    assert_eq!(
+        startup_snapshot(&files, &log_after(0)),
+        (Selected::UpTo(5_000), 0)
+    );
 }
 
 /// A snapshot from a newer version or another cluster is intact, so it must cause an error and stay
@@ -218,7 +242,8 @@ fn foreign_or_newer_snapshot_is_not_treated_as_corrupt() {
             // It is reported whether or not one of the older snapshots reaches the start of the
             // log.
             for base in [0, 25, 90] {
-                let found = find(&snapshot_dir(&files), &log(base, installed)).unwrap();
+                let found =
+                    find(&snapshot_dir(&files), &log_after_install(base, installed)).unwrap();
                 let (Lookup::Incompatible(message), []) = (&found.0, &found.1[..]) else {
                     panic!("{found:?}");
                 };
@@ -243,19 +268,20 @@ fn s3_staged_snapshot_is_used_only_if_installed() {
     for (log, expected) in [
         // The WAL records no installation, that of another snapshot, or that of the received one.
         // Only in the last case does the node start from the received snapshot, at index 50.
-        (log(3, None), Some(9)),
-        (log(3, Some(LogId::new(1, 50))), Some(9)),
-        (log(50, Some(meta.last)), Some(50)),
+        (log_after(3), Selected::UpTo(9)),
+        (
+            log_after_install(3, Some(LogId::new(1, 50))),
+            Selected::UpTo(9),
+        ),
+        (log_after_install(50, Some(meta.last)), Selected::UpTo(50)),
     ] {
         for mode in [Crash::Process, Crash::Lose] {
             let copy = files.crash(mode);
-            assert_eq!(startup_snapshot(&copy, &log).0, expected, "{log:?}");
+            let (selected, _) = startup_snapshot(&copy, &log);
+            assert_eq!(selected, expected, "{log:?}");
             assert!(!copy.names().unwrap().contains(&staged_name(meta.last)));
-            assert_eq!(
-                startup_snapshot(&copy, &log).0,
-                expected,
-                "a second start should agree"
-            );
+            let (selected_again, _) = startup_snapshot(&copy, &log);
+            assert_eq!(selected_again, expected, "a second start should agree");
         }
     }
 }
@@ -291,17 +317,23 @@ fn snapshot_write_is_atomic() {
             files.fail_after(call);
             assert!(write(&files, 1, 30).is_err());
             let files = files.crash(mode);
-            let (found, corrupt_files) = startup_snapshot(&files, &log(5, None));
+            let (found, corrupt_files) = startup_snapshot(&files, &log_after(5));
             assert!(
-                matches!(found, Some(9 | 30)),
+                matches!(found, Selected::UpTo(9 | 30)),
                 "call {call}, {mode:?}: {found:?}"
             );
             assert_eq!(corrupt_files, 0, "call {call}, {mode:?}");
         }
     }
     let files = fault_free.crash(Crash::Lose);
-    assert_eq!(startup_snapshot(&files, &log(5, None)), (Some(30), 0));
+    assert_eq!(
+        startup_snapshot(&files, &log_after(5)),
+        (Selected::UpTo(30), 0)
+    );
 }
+
+/// The node that sends the chunks.
+const SENDER: u64 = 2;
 
 /// Forwards the snapshot thread's reports and acknowledgments to the test.
 struct TestObserver(Sender<SnapshotEvent>, Sender<ChunkAck>);
@@ -312,7 +344,7 @@ impl SnapshotObserver for TestObserver {
     }
 
     fn acknowledge(&self, to: u64, ack: ChunkAck) {
-        assert_eq!(to, 2);
+        assert_eq!(to, SENDER);
         let _ = self.1.send(ack);
     }
 
@@ -347,6 +379,9 @@ fn harness() -> Harness {
     }
 }
 
+/// The term of the first leader that sends a snapshot.
+const TERM: u64 = 2;
+
 /// The replication session of the leader of this term.
 fn lane(term: u64) -> Lane {
     Lane {
@@ -355,11 +390,18 @@ fn lane(term: u64) -> Lane {
     }
 }
 
+/// What the receiver acknowledges, with the number of bytes that it has.
+#[derive(Debug, PartialEq)]
+enum Ack {
+    Partial(u64),
+    /// The snapshot is complete and verified.
+    Staged(u64),
+}
+
 impl Harness {
     fn send(&self, term: u64, meta: &SnapshotMeta, offset: usize, bytes: &[u8]) {
-        let sender = 2;
         self.snapshots.chunks().push(
-            sender,
+            SENDER,
             Chunk {
                 group: 0,
                 lane: lane(term),
@@ -370,14 +412,17 @@ impl Harness {
         );
     }
 
-    /// Sends a chunk as the leader of `term`. Returns the acknowledged byte count, and whether the
-    /// snapshot is staged (complete and verified).
-    fn exchange(&self, term: u64, meta: &SnapshotMeta, offset: usize, bytes: &[u8]) -> (u64, bool) {
+    /// Sends a chunk as the leader of `term`, and waits for the acknowledgment.
+    fn exchange(&self, term: u64, meta: &SnapshotMeta, offset: usize, bytes: &[u8]) -> Ack {
         self.send(term, meta, offset, bytes);
         let ack = self.acks.recv_timeout(Duration::from_secs(20));
         let ack = ack.expect("an acknowledgment");
         assert_eq!((ack.lane, ack.last), (lane(term), meta.last));
-        (ack.received_bytes, ack.staged)
+        if ack.staged {
+            Ack::Staged(ack.received_bytes)
+        } else {
+            Ack::Partial(ack.received_bytes)
+        }
     }
 
     fn report(&self) -> SnapshotEvent {
@@ -389,40 +434,44 @@ impl Harness {
 /// Sends lost, duplicated and reordered chunks, and restarts the transfer from another leader.
 #[test]
 fn s7_transfer_resumes_at_received_offset() {
-    // `exchange` takes the leader's term, the metadata, the chunk's offset and its bytes. It
-    // returns the acknowledged byte count, and whether the snapshot is staged.
     let harness = harness();
     let (meta, state) = snapshot(2, 40);
     let total = state.len() as u64;
     assert_eq!(
-        harness.exchange(2, &meta, 0, &[]),
-        (0, false),
+        harness.exchange(TERM, &meta, 0, &[]),
+        Ack::Partial(0),
         "an empty chunk is a probe"
     );
     // A chunk that leaves a gap is ignored.
     assert_eq!(
-        harness.exchange(2, &meta, 100, &state[100..200]),
-        (0, false)
+        harness.exchange(TERM, &meta, 100, &state[100..200]),
+        Ack::Partial(0)
     );
-    assert_eq!(harness.exchange(2, &meta, 0, &state[..300]), (300, false));
     assert_eq!(
-        harness.exchange(2, &meta, 0, &state[..300]),
-        (300, false),
+        harness.exchange(TERM, &meta, 0, &state[..300]),
+        Ack::Partial(300)
+    );
+    assert_eq!(
+        harness.exchange(TERM, &meta, 0, &state[..300]),
+        Ack::Partial(300),
         "a duplicate is ignored"
     );
     // So is a chunk that overlaps the received bytes, or runs past the end of the snapshot.
     assert_eq!(
-        harness.exchange(2, &meta, 200, &state[200..500]),
-        (300, false)
+        harness.exchange(TERM, &meta, 200, &state[200..500]),
+        Ack::Partial(300)
     );
     let oversized = [&state[300..], &[0]].concat();
-    assert_eq!(harness.exchange(2, &meta, 300, &oversized), (300, false));
-    // Another leader has the same snapshot. The old leader is ignored from now on.
-    assert_eq!(harness.exchange(3, &meta, 0, &[]), (300, false));
-    harness.send(2, &meta, 300, &state[300..]);
     assert_eq!(
-        harness.exchange(3, &meta, 300, &state[300..]),
-        (total, true)
+        harness.exchange(TERM, &meta, 300, &oversized),
+        Ack::Partial(300)
+    );
+    // Another leader has the same snapshot. The old leader is ignored from now on.
+    assert_eq!(harness.exchange(TERM + 1, &meta, 0, &[]), Ack::Partial(300));
+    harness.send(TERM, &meta, 300, &state[300..]);
+    assert_eq!(
+        harness.exchange(TERM + 1, &meta, 300, &state[300..]),
+        Ack::Staged(total)
     );
     let SnapshotEvent::Staged {
         lane: reported_lane,
@@ -434,18 +483,21 @@ fn s7_transfer_resumes_at_received_offset() {
     };
     assert_eq!(
         (reported_lane, &*reported, *found),
-        (lane(3), &meta, store(40))
+        (lane(TERM + 1), &meta, store(40))
     );
     // A repeated probe is acknowledged again, and reported to the core again.
-    assert_eq!(harness.exchange(3, &meta, 0, &[]), (total, true));
+    assert_eq!(
+        harness.exchange(TERM + 1, &meta, 0, &[]),
+        Ack::Staged(total)
+    );
     assert!(matches!(
         harness.report(),
         SnapshotEvent::Staged { store: None, .. }
     ));
     harness.snapshots.set_commit_index(40);
     assert_eq!(
-        harness.exchange(4, &meta, 0, &[]),
-        (total, true),
+        harness.exchange(TERM + 2, &meta, 0, &[]),
+        Ack::Staged(total),
         "a committed snapshot is acknowledged without being stored"
     );
     assert!(harness.reports.try_recv().is_err());
@@ -457,11 +509,9 @@ fn s7_transfer_resumes_at_received_offset() {
 fn s7_invalid_snapshot_is_never_staged() {
     let harness = harness();
     let (meta, state) = snapshot(2, 40);
-    // `exchange` takes the leader's term, the metadata, the chunk's offset and its bytes. It
-    // returns the acknowledged byte count, and whether the snapshot is staged.
     let mut corrupt = state.clone();
     corrupt[90] ^= 4;
-    assert_eq!(harness.exchange(2, &meta, 0, &corrupt), (0, false));
+    assert_eq!(harness.exchange(TERM, &meta, 0, &corrupt), Ack::Partial(0));
     assert!(
         matches!(harness.report(), SnapshotEvent::Warning(message) if message.contains("in transit"))
     );
@@ -469,14 +519,14 @@ fn s7_invalid_snapshot_is_never_staged() {
     let mut other = meta.clone();
     set_length_and_hash(&mut other, b"no state at all");
     assert_eq!(
-        harness.exchange(2, &other, 0, b"no state at all"),
-        (0, false)
+        harness.exchange(TERM, &other, 0, b"no state at all"),
+        Ack::Partial(0)
     );
     assert!(matches!(harness.report(), SnapshotEvent::Warning(_)));
     // The state is newer than the snapshot's last entry.
     let mut short = meta.clone();
     short.last.index = Index(39);
-    assert_eq!(harness.exchange(2, &short, 0, &state), (0, false));
+    assert_eq!(harness.exchange(TERM, &short, 0, &state), Ack::Partial(0));
     assert!(
         matches!(harness.report(), SnapshotEvent::Warning(message) if message.contains("newer than"))
     );
@@ -485,8 +535,11 @@ fn s7_invalid_snapshot_is_never_staged() {
         bytes: SNAPSHOT_BYTES + 1,
         ..meta.clone()
     };
-    harness.send(2, &huge, 0, &state);
-    assert_eq!(harness.exchange(2, &meta, 0, &state), (meta.bytes, true));
+    harness.send(TERM, &huge, 0, &state);
+    assert_eq!(
+        harness.exchange(TERM, &meta, 0, &state),
+        Ack::Staged(meta.bytes)
+    );
     assert_eq!(harness.files.names().unwrap(), [staged_name(meta.last)]);
 }
 
@@ -494,15 +547,16 @@ fn s7_invalid_snapshot_is_never_staged() {
 fn disk_error_fails_only_the_snapshot() {
     let harness = harness();
     let (meta, state) = snapshot(2, 40);
-    // Taking a snapshot has six operations: create, write header, write state, sync, rename, sync
-    // directory.
-    for call in 0..7 {
+    // Fail each operation of taking a snapshot: create, write header, write state, sync, rename and
+    // sync directory. In the last round, none fails.
+    let operations = 6;
+    for call in 0..=operations {
         harness.files.fail_after(call);
         harness.snapshots.take(meta.clone(), store(40));
         match harness.report() {
-            SnapshotEvent::Failed(_) => assert!(call < 6, "{call}"),
+            SnapshotEvent::Failed(_) => assert!(call < operations, "{call}"),
             SnapshotEvent::Taken(taken) => {
-                assert_eq!((call, &*taken), (6, &meta));
+                assert_eq!((call, &*taken), (operations, &meta));
             }
             other => panic!("{other:?}"),
         }
@@ -511,10 +565,10 @@ fn disk_error_fails_only_the_snapshot() {
     // a snapshot, until one attempt succeeds.
     harness.snapshots.set_active(LogId::new(2, 41));
     for call in 0..5 {
-        harness.exchange(2, &meta, 0, &[]);
+        // An empty chunk makes the receiver create its file, before the fault is scheduled.
+        harness.exchange(TERM, &meta, 0, &[]);
         harness.files.fail_after(call);
-        let (_, is_staged) = harness.exchange(2, &meta, 0, &state);
-        if is_staged {
+        if let Ack::Staged(_) = harness.exchange(TERM, &meta, 0, &state) {
             assert_eq!(call, 4, "write, sync, rename and directory sync");
             return;
         }

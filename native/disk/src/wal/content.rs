@@ -46,10 +46,18 @@ struct SegmentInfo {
     name: String,
     /// The total size of the segment's records.
     bytes: u64,
-    /// Each group's *base*: all its entries after this index are in this segment or a newer one. If
-    /// older segments hold entries 1 to 5 and this one starts with 6, the base is 5. A replica that
-    /// was created after this segment was started is absent.
-    bases: BTreeMap<u32, Index>,
+    /// For each group, the index after which all its entries are in this segment or a newer one. If
+    /// older segments hold entries 1 to 5 and this one starts with 6, the index is 5. A replica
+    /// that was created after this segment was started is absent.
+    starts_after: BTreeMap<u32, Index>,
+}
+
+/// A group whose entries keep the oldest segment from being deleted.
+pub(super) struct PinningGroup {
+    pub group: u32,
+    /// Whether its entries can be copied to the newest segment. They must all be in memory, and
+    /// take at most [`COPY_BYTES`].
+    pub can_be_copied: bool,
 }
 
 impl Default for Content {
@@ -109,8 +117,9 @@ impl Content {
         self.segments.push_back(SegmentInfo {
             name: name.to_string(),
             bytes: 0,
-            bases: self.heads().map(|head| (head.group, head.end)).collect(),
+            starts_after: self.heads().map(|head| (head.group, head.end)).collect(),
         });
+        // The header must agree with what the earlier segments say about each group.
         heads.iter().all(|head| {
             let state = self.state(head.group);
             state.is_some_and(|state| {
@@ -142,7 +151,7 @@ impl Content {
                 if existing.state.replica != replica {
                     *existing = Group::default();
                     for segment in &mut self.segments {
-                        segment.bases.remove(&group);
+                        segment.starts_after.remove(&group);
                     }
                 }
                 existing.state.replica = replica;
@@ -180,15 +189,14 @@ impl Content {
         } else {
             size(&group.state.entries)
         };
-        // A segment's base is the index after which all of the group's entries are in that segment
-        // or a newer one. Discarded entries no longer count. For example, a base of 5 becomes 3
-        // after a truncation from index 4, because the new entries 4 and 5 will go into the newest
-        // segment.
+        // The segments no longer hold the discarded entries. For example, a segment started after
+        // entry 5, and the log is truncated from index 4. The segment now starts after entry 3,
+        // because the new entries 4 and 5 will not go into an older segment.
         if let Some(last) = installed_snapshot {
-            self.update_bases(group_id, |_| last.index);
+            self.update_segment_starts(group_id, |_| last.index);
         }
         if let Some(cut_from) = cut_from {
-            self.update_bases(group_id, |base| base.min(cut_from.prev()));
+            self.update_segment_starts(group_id, |after| after.min(cut_from.prev()));
         }
         true
     }
@@ -210,23 +218,26 @@ impl Content {
         };
         group.bytes += size(&group.state.entries[..prepended_count]);
         // The copy is in the newest segment, so older segments are no longer needed for these
-        // entries. For example, a segment that starts with entry 6 has the base 5. After a copy of
-        // entries 3 to 5, its base is 2. A base of 8 would stay, because entries 6 to 8 were not
-        // copied.
-        let lowered = |base: Index| match base {
-            base if base <= last_copied => base.min(first_copied.prev()),
-            base => base,
+        // entries. For example, entries 3 to 5 are copied. A segment that started after entry 5 now
+        // starts after entry 2. One that starts after entry 8 is unaffected, because entries 6 to 8
+        // are still only in older segments.
+        let lowered = |starts_after: Index| {
+            if starts_after <= last_copied {
+                starts_after.min(first_copied.prev())
+            } else {
+                starts_after
+            }
         };
-        self.update_bases(group_id, lowered);
+        self.update_segment_starts(group_id, lowered);
         true
     }
 
-    /// Updates a group's base in every segment: the index after which all its entries are in that
+    /// In every segment, updates the index after which all of the group's entries are in that
     /// segment or a newer one.
-    fn update_bases(&mut self, group: u32, update: impl Fn(Index) -> Index) {
+    fn update_segment_starts(&mut self, group: u32, update: impl Fn(Index) -> Index) {
         let segments = self.segments.iter_mut();
-        for base in segments.filter_map(|segment| segment.bases.get_mut(&group)) {
-            *base = update(*base);
+        for after in segments.filter_map(|segment| segment.starts_after.get_mut(&group)) {
+            *after = update(*after);
         }
     }
 
@@ -239,7 +250,8 @@ impl Content {
             ..
         }) = self.groups.get_mut(&group)
         {
-            // The evicted entries, which are only on disk, end where those in memory begin.
+            // The evicted entries are only on disk, and end at `state.base`. Keep those after
+            // `covered`.
             evicted.retain(covered, state.base);
             let entries = &state.entries;
             *bytes -= size(&entries[..entries.partition_point(|entry| entry.id.index <= covered)]);
@@ -287,20 +299,18 @@ impl Content {
     /// Returns a group that keeps (pins) the oldest segment from being deleted, because it has
     /// entries that are neither in a newer segment nor covered by a snapshot.
     fn group_needing_oldest(&self) -> Option<u32> {
-        // A group's base in the second segment is its last index that is only in the oldest
-        // segment. Those entries are needed unless a snapshot covers them.
+        // If the second segment starts after a group's entry 5, its entries up to 5 are only in the
+        // oldest segment. They are needed unless a snapshot covers them.
         let second_oldest = self.segments.get(1)?;
-        let mut bases = second_oldest.bases.iter();
-        let pinning = bases.find(|(group, base)| **base > self.groups[*group].covered());
+        let mut starts = second_oldest.starts_after.iter();
+        let pinning = starts.find(|(group, after)| **after > self.groups[*group].covered());
         pinning.map(|(group, _)| *group)
     }
 
-    /// If the WAL wastes too much space, returns a group that pins the oldest segment, and the size
-    /// of that group's entries. The size is `u64::MAX` if some of them are no longer in memory, and
-    /// so cannot be copied to a newer segment.
+    /// If the WAL wastes too much space, returns a group that pins the oldest segment.
     ///
     /// The WAL may take twice the size of all entries that no snapshot covers, plus `slack` bytes.
-    pub fn pinning_group(&self, slack: u64) -> Option<(u32, u64)> {
+    pub fn pinning_group(&self, slack: u64) -> Option<PinningGroup> {
         let on_disk: u64 = self.segments.iter().map(|segment| segment.bytes).sum();
         let beyond_slack = on_disk.checked_sub(slack)?;
         let live_bytes = self
@@ -313,24 +323,20 @@ impl Content {
         let group = self.group_needing_oldest()?;
         let Group { bytes, evicted, .. } = &self.groups[&group];
         let has_evicted_entries = evicted.base().is_some();
-        Some((
+        Some(PinningGroup {
             group,
-            if has_evicted_entries {
-                u64::MAX
-            } else {
-                *bytes
-            },
-        ))
+            can_be_copied: !has_evicted_entries && *bytes <= COPY_BYTES,
+        })
     }
 
     /// The entries of a group that are not in the newest segment.
     pub fn before_newest_segment(&self, group: u32) -> &[Entry] {
         let entries = &self.groups[&group].state.entries;
-        let base = self
+        let starts_after = self
             .segments
             .back()
-            .map_or(Index(0), |segment| segment.bases[&group]);
-        &entries[..entries.partition_point(|entry| entry.id.index <= base)]
+            .map_or(Index(0), |segment| segment.starts_after[&group]);
+        &entries[..entries.partition_point(|entry| entry.id.index <= starts_after)]
     }
 }
 

@@ -15,6 +15,7 @@
 //! search result is accepted only if the watermark covers its number, and consecutive records lead
 //! from it to the end of the segment.
 
+use super::encoder::ALL_RECORDS;
 use super::scan::{Corruption, Scan, first_record, is_known_synced, is_same_wal, read_start};
 use super::segment::Segment;
 use super::{Groups, State, end_after};
@@ -39,7 +40,8 @@ pub(super) fn repair<F>(
         _ => corruption.record,
     };
     let heads = scan_after_corruption(segments, intact, corruption, first_lost_record)?;
-    // Only groups that changed at or after the corruption have lost anything.
+    // Only groups that changed at or after the corruption have lost anything. `head.record` is the
+    // last record that changed the group.
     for head in heads
         .into_values()
         .filter(|head| head.record >= first_lost_record)
@@ -49,6 +51,7 @@ pub(super) fn repair<F>(
         if state.replica != head.replica {
             *state = State::default();
         }
+        // Terms never decrease, so such a record cannot be trusted.
         if head.hard_state.term < state.hard_state.term {
             return None;
         }
@@ -77,7 +80,7 @@ fn scan_after_corruption<F>(
     let mut tail = TailScan {
         intact,
         format: stored_owner.map_or(FORMAT, |stored_owner| stored_owner.format),
-        next: corruption.record,
+        next_record: corruption.record,
         first_unresolved_loss: Some(first_lost_record),
         heads: intact
             .content
@@ -95,7 +98,7 @@ fn scan_after_corruption<F>(
             // A segment is named after the number of its first record. If that record was already
             // read, the segments overlap and cannot be trusted. If it is further on, the records in
             // between are lost.
-            if segment.first < tail.next {
+            if segment.first < tail.next_record {
                 return None;
             }
             tail.skip_to(segment.first);
@@ -106,7 +109,8 @@ fn scan_after_corruption<F>(
     // The terms and votes in `heads` are the latest ones only if two things hold. The scan must
     // have passed the last record that is known to be synced. And each lost record must be followed
     // by a readable one that repeats the terms and votes that it may have changed.
-    (tail.next > intact.last_synced && tail.first_unresolved_loss.is_none()).then_some(tail.heads)
+    (tail.next_record > intact.last_synced && tail.first_unresolved_loss.is_none())
+        .then_some(tail.heads)
 }
 
 /// The state of the scan after the corruption.
@@ -115,7 +119,7 @@ struct TailScan<'a> {
     /// The format of the current segment.
     format: u16,
     /// The number of the next expected record.
-    next: u64,
+    next_record: u64,
     /// The number of the first lost record that may still hide a term or vote. The loss is resolved
     /// by a later seal (the record that ends a batch) or segment header, if that repeats the term
     /// and vote of every group that the lost records may have changed.
@@ -126,25 +130,26 @@ struct TailScan<'a> {
 }
 
 impl TailScan<'_> {
-    /// Marks the unread records before number `next` as lost.
-    fn skip_to(&mut self, next: u64) {
-        if next > self.next {
-            self.first_unresolved_loss.get_or_insert(self.next);
-            self.next = next;
+    /// Marks the unread records before this number as lost.
+    fn skip_to(&mut self, number: u64) {
+        if number > self.next_record {
+            self.first_unresolved_loss.get_or_insert(self.next_record);
+            self.next_record = number;
         }
     }
 
     /// Scans a segment from `offset` to its end. Returns `None` if it belongs to another WAL.
     fn read(&mut self, bytes: &[u8], mut offset: usize, has_next_segment: bool) -> Option<()> {
         while !is_zeros(bytes.get(offset..).unwrap_or_default()) {
-            let header = Header::read(&bytes[offset..]).filter(|header| header.number == self.next);
+            let header =
+                Header::read(&bytes[offset..]).filter(|header| header.number == self.next_record);
             let body = header.and_then(|header| header.body(&bytes[offset..]));
             if let (Some(header), Some(body)) = (header, body) {
                 self.read_heads(header.kind, body)?;
-                self.next = self.next.checked_add(1)?;
+                self.next_record = self.next_record.checked_add(1)?;
                 offset += header.record_bytes();
             } else if !has_next_segment
-                && !is_known_synced(bytes, offset, self.next, self.intact.last_synced)
+                && !is_known_synced(bytes, offset, self.next_record, self.intact.last_synced)
             {
                 // Nothing shows that this record was synced, so it is a torn write.
                 return Some(());
@@ -158,7 +163,7 @@ impl TailScan<'_> {
             } else {
                 // The rest of this segment is unreadable, but a later segment's header may still
                 // supply the terms and votes.
-                self.skip_to(self.next.checked_add(1)?);
+                self.skip_to(self.next_record.checked_add(1)?);
                 return Some(());
             }
         }
@@ -170,15 +175,15 @@ impl TailScan<'_> {
     /// Returns `None` if the record cannot be decoded, or belongs to another WAL.
     fn read_heads(&mut self, kind: RecordKind, body: &[u8]) -> Option<()> {
         // `heads` lists every group that was changed by record number `complete_from` or a later
-        // one. With 0, it lists all groups.
+        // one.
         let (complete_from, heads) = match kind {
             RecordKind::Open => {
-                let start = read_start(self.next, body)?;
+                let start = read_start(self.next_record, body)?;
                 if !is_same_wal(start.identity, self.intact.owner) {
                     return None;
                 }
                 self.format = start.identity.format;
-                (0, start.heads)
+                (ALL_RECORDS, start.heads)
             }
             RecordKind::Record => match record::read_body(body)? {
                 // A seal ends a batch, and lists the recently changed groups.
@@ -191,14 +196,14 @@ impl TailScan<'_> {
             // A record of an older format, which has only one group.
             RecordKind::Change => {
                 let change = older_versions::records::read_change(self.format, body)?;
-                let head = older_versions::records::head_after(self.next, &change);
-                (0, Vec::from_iter(head))
+                let head = older_versions::records::head_after(self.next_record, &change);
+                (ALL_RECORDS, Vec::from_iter(head))
             }
         };
-        if heads.is_empty() && complete_from == 0 {
+        if heads.is_empty() && complete_from == ALL_RECORDS {
             // The record should list every group, but lists none, as in format 1. The latest term
             // and vote are then unknown, as if all records so far were lost.
-            self.first_unresolved_loss = Some(0);
+            self.first_unresolved_loss = Some(ALL_RECORDS);
         } else {
             // The loss is resolved, unless it began before `complete_from`. Such an early record
             // may have changed a group that `heads` omits.
@@ -236,7 +241,7 @@ impl TailScan<'_> {
     fn track_change(&mut self, group: u32, change: &Change) {
         let head = self.heads.entry(group).or_default();
         head.group = group;
-        head.record = self.next;
+        head.record = self.next_record;
         head.hard_state = change.hard_state.unwrap_or(head.hard_state);
         head.installed = change.after.or(head.installed);
         head.end = end_after(change).unwrap_or(head.end);
@@ -256,7 +261,7 @@ impl TailScan<'_> {
             // be synced, so allow one more number for it.
             let may_be_seal = kind == RecordKind::Record && self.format >= record::SHARED_FORMAT;
             let max_number = self.intact.last_synced.saturating_add(may_be_seal.into());
-            let is_plausible = number > self.next && number <= max_number;
+            let is_plausible = number > self.next_record && number <= max_number;
             (is_plausible && chains_to_end(bytes, offset)).then_some((offset, number))
         })
     }
@@ -277,7 +282,8 @@ fn chains_to_end(bytes: &[u8], mut offset: usize) -> bool {
         offset = end.min(bytes.len());
         // Padding must be zeros. Otherwise a header that a client forged inside a value could
         // declare the real records after it to be padding, and so skip them.
-        if !is_zeros(&bytes[(end - header.padding as usize).min(offset)..offset]) {
+        let padding_start = (end - header.padding as usize).min(offset);
+        if !is_zeros(&bytes[padding_start..offset]) {
             return false;
         }
     }

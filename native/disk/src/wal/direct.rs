@@ -44,6 +44,7 @@ impl Direct {
     /// Switches the file back to buffered I/O, which reads and unaligned writes require.
     pub fn disable(&mut self, file: &File) -> io::Result<()> {
         self.end = None;
+        // The buffer is allocated only while direct I/O is on.
         if self.buffer.is_empty() {
             return Ok(());
         }
@@ -97,6 +98,7 @@ impl Direct {
             prefix_len = 0;
             bytes = remaining;
         }
+        // The trailing partial block becomes the cached prefix of the next write.
         buffer[..BLOCK].copy_from_slice(&last_block);
         self.end = Some(end);
         Ok(())
@@ -141,7 +143,11 @@ mod tests {
         let temp_file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(temp_file.path(), b"abc").unwrap();
         let mut direct = Direct::default();
-        direct.write(temp_file.as_file(), 8, b"d", 0).unwrap();
+        let offset = 8;
+        let zeros_until = 0;
+        direct
+            .write(temp_file.as_file(), offset, b"d", zeros_until)
+            .unwrap();
         let found = std::fs::read(temp_file.path()).unwrap();
         assert!(found.starts_with(b"abc\0\0\0\0\0d"));
     }
@@ -167,16 +173,17 @@ mod tests {
             let file = temp_file.as_file();
             let mut content = Vec::new();
             let mut direct = Direct { unsupported, ..Direct::default() };
-            for (length, zeros, disables) in writes {
+            for (length, preallocated_zeros, is_followed_by_read) in writes {
                 let offset = content.len();
+                // Non-zero bytes, with a period that is not a multiple of the block size.
                 content.extend((offset..offset + length).map(|position| (position % 251 + 1) as u8));
-                let until = content.len() as u64 + zeros;
+                let until = content.len() as u64 + preallocated_zeros;
                 direct.write(file, offset as u64, &content[offset..], until).unwrap();
                 let found = std::fs::read(temp_file.path()).unwrap();
                 prop_assert!(found.len() as u64 >= until);
                 prop_assert!(found.starts_with(&content));
                 prop_assert!(found[content.len()..].iter().all(|byte| *byte == 0));
-                if disables {
+                if is_followed_by_read {
                     direct.disable(file).unwrap();
                     file.read_exact_at(&mut [0], 0).unwrap();
                 }

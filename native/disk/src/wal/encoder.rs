@@ -7,6 +7,9 @@ use raftwerk_wire::record::{
 };
 use serde::Serialize;
 
+/// A number below that of the first record. A seal of the changes since then lists every group.
+pub(super) const ALL_RECORDS: u64 = 0;
+
 /// The maximum total [`Entry::size`] per record. A larger entry gets a record of its own.
 const CHUNK_BYTES: u64 = 1 << 20;
 
@@ -26,25 +29,25 @@ pub(super) struct Encoder {
     /// The offset of the last record in `buffer`.
     last_offset: usize,
     /// The number of the next record.
-    pub next: u64,
+    pub next_record: u64,
     /// The number of the last durable record.
     pub synced: u64,
     /// A seal is the record that ends a batch and repeats terms and votes. The next one must list
-    /// every group that this record number or a later one has changed. 0 means all groups.
-    first_unsealed: u64,
+    /// every group that this record number or a later one has changed.
+    next_seal_since: u64,
 }
 
 impl Encoder {
-    /// Creates an encoder whose first record will have the number `next`.
-    pub fn new(content: Content, format: u16, next: u64) -> Encoder {
+    /// Creates an encoder whose first record will have the number `next_record`.
+    pub fn new(content: Content, format: u16, next_record: u64) -> Encoder {
         Encoder {
             content,
             format,
             buffer: Vec::new(),
             last_offset: 0,
-            next,
-            synced: next - 1,
-            first_unsealed: 0,
+            next_record,
+            synced: next_record - 1,
+            next_seal_since: ALL_RECORDS,
         }
     }
 
@@ -63,7 +66,7 @@ impl Encoder {
         );
         // Make the next seal list all groups. Once older segments are deleted, an idle group's vote
         // would otherwise be stored only in this header, which could get corrupted.
-        self.first_unsealed = 0;
+        self.next_seal_since = ALL_RECORDS;
     }
 
     /// Encodes the header of a segment that continues the existing WAL.
@@ -87,6 +90,7 @@ impl Encoder {
         let mut entries = entries.peekable();
         loop {
             change.append = take_chunk(&mut entries);
+            // Only the first record gets the vote, snapshot and truncation. The rest only append.
             let change = std::mem::take(&mut change);
             self.record(Record::Change { group, change });
             if entries.peek().is_none() {
@@ -112,7 +116,7 @@ impl Encoder {
 
     /// Encodes a record, and applies it to `content` just as recovery would.
     pub fn record(&mut self, record: Record) {
-        let number = self.next;
+        let number = self.next_record;
         self.push(RecordKind::Record, &record);
         let is_consistent = self.content.apply(number, record);
         assert!(is_consistent, "the core must not leave gaps in the log");
@@ -127,8 +131,7 @@ impl Encoder {
         if self.buffer.is_empty() {
             // Padding belongs to the last record, so an empty batch needs a record to pad. A seal
             // of all groups serves, because it changes nothing.
-            let first_record = 0;
-            self.record(self.seal_since(first_record));
+            self.record(self.seal_since(ALL_RECORDS));
         }
         let end = offset + self.buffer.len() as u64;
         let padding = u32::try_from(end.next_multiple_of(block) - end).expect("blocks are small");
@@ -136,11 +139,11 @@ impl Encoder {
         // List the groups that have changed since the previous seal, and also those that the last
         // `SEAL_REACH` records have changed. A vote is then repeated even if its own seal is lost.
         let first_record = self
-            .first_unsealed
-            .min(self.next.saturating_sub(SEAL_REACH));
+            .next_seal_since
+            .min(self.next_record.saturating_sub(SEAL_REACH));
         let seal = self.seal_since(first_record);
-        let seal_number = self.next;
-        self.first_unsealed = seal_number;
+        let seal_number = self.next_record;
+        self.next_seal_since = seal_number;
         self.record(seal);
         seal_number - 1
     }
@@ -170,8 +173,8 @@ impl Encoder {
 
     fn push<T: Serialize>(&mut self, kind: RecordKind, body: &T) {
         self.last_offset = self.buffer.len();
-        record::push(&mut self.buffer, kind, self.next, self.synced, body);
-        self.next += 1;
+        record::push(&mut self.buffer, kind, self.next_record, self.synced, body);
+        self.next_record += 1;
     }
 }
 

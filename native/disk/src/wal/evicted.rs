@@ -42,7 +42,6 @@ impl Evicted {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::COPY_BYTES;
     use crate::wal::{MAIN, content::Content};
     use raftwerk_core::{Entry, EntryBody, LogId, rng::Rng};
     use raftwerk_wire::record::{Change, Record};
@@ -101,7 +100,7 @@ mod tests {
                 // A group that has evicted entries must count as too large to copy forward.
                 let slack = 0;
                 let pinning = evicting.pinning_group(slack);
-                assert!(pinning.is_none_or(|(_, bytes)| bytes > COPY_BYTES));
+                assert!(pinning.is_none_or(|pinning| !pinning.can_be_copied));
             }
         }
         assert!(evictions > 1_000, "{evictions}");

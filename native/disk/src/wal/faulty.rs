@@ -52,8 +52,8 @@ pub struct MemFile {
 /// What a crash does to bytes that were written and not synced.
 #[derive(Clone, Copy, Debug)]
 pub enum Crash {
-    /// Only the process dies, so the page cache survives, including data that a failed fsync
-    /// dropped.
+    /// Only the process dies, so the page cache survives. Reads still return data that a failed
+    /// fsync never wrote to the disk.
     Process,
     /// All unsynced data is lost.
     Lose,
@@ -114,6 +114,11 @@ impl MemFiles {
         } else {
             Ok(())
         }
+    }
+
+    /// Returns an independent copy of the files, as a restarted process would find them.
+    pub fn duplicate(&self) -> MemFiles {
+        self.crash(Crash::Process)
     }
 
     /// Returns a new file system with the data that survives this kind of crash.
@@ -224,6 +229,7 @@ fn garbled(content: &Content, block: usize, rng: &mut Rng) -> Vec<u8> {
         let differs = (start..end).any(|at| content.durable.get(at) != content.visible.get(at));
         let mut dirty = content.dirty.iter();
         if differs || dirty.any(|range| range.start < end && start < range.end) {
+            // The block was being written. It becomes zeros or noise, or is left as it is.
             match rng.below(3) {
                 0 => chunk.fill(0),
                 1 => chunk.fill_with(|| rng.bits().to_le_bytes()[0]),
@@ -343,6 +349,7 @@ impl LogFile for MemFile {
     fn sync(&mut self) -> io::Result<()> {
         let result = self.disk.count_call();
         let mut content = self.content();
+        // As on Linux, even a failed fsync marks the data as clean, so a retry does not write it.
         let dirty = std::mem::take(&mut content.dirty);
         if result.is_ok() {
             let Content {

@@ -74,14 +74,14 @@ pub fn inspect_log<F: Files>(files: &F) -> Result<LogContent, WalError> {
         Err(error) => (recovered.scan.content.to_groups(), Some(error)),
     };
     let segments = recovered.segments.iter();
-    let next = recovered.scan.next;
+    let next_record = recovered.scan.next_record;
     Ok(LogContent {
         owner: recovered.owner,
         groups,
         records: recovered
             .segments
             .first()
-            .map_or(0, |segment| next - segment.first),
+            .map_or(0, |segment| next_record - segment.first),
         files: segments
             .map(|segment| (segment.name.clone(), segment.bytes.len()))
             .collect(),

@@ -74,14 +74,15 @@ impl<F: Files> Wal<F> {
             files.remove(&name).map_err(io_error(what))?;
         }
         let watermark = watermark::open(&files)?;
-        let mut encoder = Encoder::new(scan.content, scan.format, scan.next);
+        let mut encoder = Encoder::new(scan.content, scan.format, scan.next_record);
         let (name, file, offset, length) = match segments.pop().zip(end) {
             Some((mut last, end)) => {
                 let length = sync_tail(&mut last, &end)?;
                 (last.name, last.file, end.offset as u64, length)
             }
+            // The WAL has no record yet, so start its first segment.
             None => {
-                let (name, file) = create_file(&files, scan.next)?;
+                let (name, file) = create_file(&files, scan.next_record)?;
                 encoder.continue_in(&name, identity);
                 (name, file, 0, 0)
             }
@@ -107,12 +108,16 @@ impl<F: Files> Wal<F> {
         // A new segment's header record is still only in the buffer.
         let is_new_segment = offset == 0;
         if is_new_segment || lacks_seal {
+            // This writes the buffer, and appends a seal.
             wal.flush()?;
         } else {
             // Record that the log is durable, except for a trailing seal: the next batch rewrites
             // the seal's block, so a torn write may still destroy it.
-            let last_record = scan.next - 1;
-            wal.advance_watermark(last_record - u64::from(scan.ends_with_seal))?;
+            let mut last_safe_record = scan.next_record - 1;
+            if scan.ends_with_seal {
+                last_safe_record -= 1;
+            }
+            wal.advance_watermark(last_safe_record)?;
         }
         Ok(wal)
     }

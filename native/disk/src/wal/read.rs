@@ -56,6 +56,7 @@ pub(super) fn read<F: Files>(
         .iter()
         .filter_map(|segment| first_record(&segment.bytes));
     let stored_owner = headers.find_map(record::read_identity);
+    // A placeholder, for when the caller names no owner and no segment header is readable.
     let unknown_owner = FileIdentity {
         format: FORMAT,
         cluster: ClusterId(0),

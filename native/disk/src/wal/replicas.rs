@@ -52,6 +52,7 @@ impl<F: Files> Wal<F> {
         let mut change = Change::default();
         let suspicion = match repair {
             Repair::Restart(last) => {
+                // Continue with an empty log after the snapshot that ends with `last`.
                 change.after = Some(last);
                 state.suspicion
             }
@@ -63,8 +64,8 @@ impl<F: Files> Wal<F> {
             }
             Repair::DiscardFrom(from) => {
                 change.cut_from = Some(from);
-                let lost = state.entries.iter().filter(|entry| entry.id.index == from);
-                if let Some((_, bytes)) = entries::first_corrupt_with_bytes(lost) {
+                let first_lost = state.entries.iter().filter(|entry| entry.id.index == from);
+                if let Some((_, bytes)) = entries::first_corrupt_with_bytes(first_lost) {
                     save_corrupt_copy(&self.files, &format!("entry-{from}"), bytes)?;
                 }
                 // Later entries may have been acknowledged too, so save them for manual recovery.
@@ -84,7 +85,7 @@ impl<F: Files> Wal<F> {
         change: Change,
     ) -> Result<(), WalError> {
         let has_records = true;
-        self.batch(has_records, |encoder| {
+        self.write_batch(has_records, |encoder| {
             encoder.record(Record::Replica {
                 group,
                 replica,

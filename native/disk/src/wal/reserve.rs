@@ -20,8 +20,8 @@ pub const RESERVE: &str = "reserve";
 const CHUNK: usize = 1 << 20;
 
 impl WalError {
-    /// Whether a write failed for lack of space. Always false for a failed fsync, which may have
-    /// lost data and must not be retried.
+    /// Whether a write failed for lack of space. Always false for [`WalError::Sync`], because a
+    /// failed fsync may have lost data and must not be retried.
     #[must_use]
     pub fn is_full(&self) -> bool {
         let WalError::Io { source, .. } = self else {
@@ -36,8 +36,9 @@ impl WalError {
 }
 
 impl<F: Files> Wal<F> {
-    /// Creates or restores a reserve of this size. 0 removes it. Twice the size must be free, so
-    /// that newly freed space is not consumed again immediately.
+    /// Creates the reserve file with this size, unless it exists. A size of 0 removes it.
+    ///
+    /// If less than twice that size is free, no file is created, and the WAL is low on space.
     pub fn ensure_reserve(&mut self, bytes: u64) {
         self.is_low_on_space = match bytes {
             0 => {

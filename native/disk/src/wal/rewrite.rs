@@ -57,6 +57,7 @@ fn encode(name: &str, first: u64, identity: FileIdentity, groups: &Groups) -> En
             format: FORMAT,
             ..identity
         },
+        // Recovery ignores all earlier segments.
         replaces: true,
         heads: heads.collect(),
     };

@@ -67,20 +67,20 @@ pub(super) struct Scan {
     /// The format of the current segment.
     pub format: u16,
     /// The number of the next expected record.
-    pub next: u64,
+    pub next_record: u64,
     /// Whether the last record was a seal, which ends a batch.
     pub ends_with_seal: bool,
 }
 
 impl Scan {
-    /// Prepares to scan a WAL whose first record has the number `next`.
-    pub fn new(owner: FileIdentity, last_synced: u64, next: u64) -> Scan {
+    /// Prepares to scan a WAL whose first record has the number `next_record`.
+    pub fn new(owner: FileIdentity, last_synced: u64, next_record: u64) -> Scan {
         Scan {
             owner,
             last_synced,
             content: Content::default(),
             format: owner.format,
-            next,
+            next_record,
             ends_with_seal: false,
         }
     }
@@ -94,7 +94,7 @@ impl Scan {
         }
         let mut end = None;
         for (index, segment) in segments.iter().enumerate() {
-            if segment.first != self.next {
+            if segment.first != self.next_record {
                 return Err(self.corruption(index, segment, 0, "is missing, and so is its file"));
             }
             let found = self.replay_segment(index, segment)?;
@@ -102,7 +102,7 @@ impl Scan {
             // the very next record number, because no record can then be missing.
             let next_is_contiguous = segments
                 .get(index + 1)
-                .is_some_and(|next| next.first == self.next);
+                .is_some_and(|following| following.first == self.next_record);
             let has_header = found.offset > 0;
             let is_complete = has_header && (!found.has_trailing_bytes || next_is_contiguous);
             if is_complete {
@@ -115,11 +115,15 @@ impl Scan {
             //
             // The header of the oldest segment cannot be torn unless it is record 1, because
             // earlier segments are deleted only after that header is durable.
-            let is_durable_header = !has_header && index == 0 && self.next != 1;
+            let is_durable_header = !has_header && index == 0 && self.next_record != 1;
             let is_last_segment = index + 1 == segments.len();
             let must_be_complete = !is_last_segment || is_durable_header;
-            let was_synced =
-                is_known_synced(&segment.bytes, found.offset, self.next, self.last_synced);
+            let was_synced = is_known_synced(
+                &segment.bytes,
+                found.offset,
+                self.next_record,
+                self.last_synced,
+            );
             if was_synced || must_be_complete {
                 return Err(self.corruption(index, segment, found.offset, "cannot be read"));
             }
@@ -130,9 +134,10 @@ impl Scan {
             break;
         }
         // The log looks complete, but ends before the last record that is known to be synced.
-        if self.last_synced >= self.next {
+        if self.last_synced >= self.next_record {
             let (index, offset) = end.as_ref().map_or((0, 0), |end| (end.segment, end.offset));
             let Some(segment) = segments.get(index) else {
+                // There is no segment at all, so report the first one as missing.
                 return Err(ScanError::Corruption(Corruption {
                     segment: 0,
                     file: segment_name(1),
@@ -157,7 +162,7 @@ impl Scan {
         // The number and offset of each record that is not known to be synced.
         let mut unsynced = std::collections::VecDeque::new();
         while let Some(header) = bytes.get(offset..).and_then(Header::read) {
-            if header.number != self.next {
+            if header.number != self.next_record {
                 return Err(self.corruption(index, segment, offset, "has the wrong number"));
             }
             let Some(body) = header.body(&bytes[offset..]) else {
@@ -171,7 +176,7 @@ impl Scan {
                     "contradicts the records before it",
                 ));
             }
-            unsynced.push_back((self.next, offset));
+            unsynced.push_back((self.next_record, offset));
             // Each record's header says up to which number the log was synced when it was written.
             let synced = self.last_synced.max(header.synced);
             while unsynced
@@ -180,7 +185,7 @@ impl Scan {
             {
                 unsynced.pop_front();
             }
-            self.next += 1;
+            self.next_record += 1;
             offset += header.record_bytes();
             self.content.set_length(offset as u64);
         }
@@ -205,17 +210,18 @@ impl Scan {
         kind: RecordKind,
         body: &[u8],
     ) -> Result<bool, ScanError> {
-        // A segment starts with an `Open` record. The kind of all others depends on its format.
-        let record = match (kind, offset, self.format) {
-            // A segment's header record is at offset 0, and all other records come after it.
-            (RecordKind::Open, 0, _) => {
-                let start = read_start(self.next, body);
+        // A segment starts with an `Open` record, its header. The kind of all other records depends
+        // on whether the segment's format can hold several groups.
+        let is_header = offset == 0;
+        let has_groups = self.format >= record::SHARED_FORMAT;
+        let record = match kind {
+            RecordKind::Open if is_header => {
+                let start = read_start(self.next_record, body);
                 let start = start.ok_or_else(|| segment.newer(0, "an unknown first record"))?;
                 return self.replay_header(&segment.name, &start);
             }
-            (RecordKind::Record, 1.., record::SHARED_FORMAT..) => record::read_body(body),
-            // Older formats have only one group.
-            (RecordKind::Change, 1.., ..record::SHARED_FORMAT) => {
+            RecordKind::Record if !is_header && has_groups => record::read_body(body),
+            RecordKind::Change if !is_header && !has_groups => {
                 let change = older_versions::records::read_change(self.format, body);
                 change.map(|change| Record::Change {
                     group: MAIN,
@@ -226,7 +232,7 @@ impl Scan {
         };
         let record = record.ok_or_else(|| segment.newer(offset, "an unknown kind of entry"))?;
         self.ends_with_seal = matches!(record, Record::Seal { .. });
-        Ok(self.content.apply(self.next, record))
+        Ok(self.content.apply(self.next_record, record))
     }
 
     /// Replays a segment's header record. Returns false if it contradicts earlier records.
@@ -239,8 +245,10 @@ impl Scan {
         self.ends_with_seal = false;
         // A format 1 header has no term, vote or last index (`heads`), so its segment is unusable
         // without the segments before it.
+        let has_earlier_segment = self.content.segment_count() > 0;
+        let is_start_of_wal = self.next_record == 1;
         let is_prior_state_known =
-            !start.heads.is_empty() || self.content.segment_count() > 0 || self.next == 1;
+            !start.heads.is_empty() || has_earlier_segment || is_start_of_wal;
         Ok(is_prior_state_known && self.content.add_segment(name, &start.heads))
     }
 
@@ -256,7 +264,7 @@ impl Scan {
             segment: index,
             file: segment.name.clone(),
             offset,
-            record: self.next,
+            record: self.next_record,
             reason,
         })
     }
@@ -291,12 +299,12 @@ pub(super) fn is_same_wal(found: FileIdentity, expected: FileIdentity) -> bool {
     known && (found.cluster, found.node) == (cluster, node)
 }
 
-/// Whether record `next`, expected at `offset`, is known to be synced: either the watermark or the
-/// header of a later record says so.
-pub(super) fn is_known_synced(bytes: &[u8], offset: usize, next: u64, last_synced: u64) -> bool {
+/// Whether record `number`, expected at `offset`, is known to be synced: either the watermark or
+/// the header of a later record says so.
+pub(super) fn is_known_synced(bytes: &[u8], offset: usize, number: u64, last_synced: u64) -> bool {
     let mut later_headers = (record::aligned(offset)..bytes.len())
         .step_by(8)
         .take_while(|position| position + HEADER_BYTES <= bytes.len())
         .filter_map(|position| Header::read(&bytes[position..]));
-    last_synced >= next || later_headers.any(|header| header.synced >= next)
+    last_synced >= number || later_headers.any(|header| header.synced >= number)
 }

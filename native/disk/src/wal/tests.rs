@@ -75,11 +75,13 @@ fn script(count: u64) -> Vec<Write> {
             last -= 2;
             term += 1;
         }
+        // Each write appends between zero and three entries.
         let append: Vec<Entry> = (1..=step % 4)
             .map(|offset| entry(term, last + offset, &format!("value {step}.{offset}")))
             .collect();
         last += append.len() as u64;
-        writes.push(write(cut.map(|_| term), cut, append));
+        let new_term = cut.is_some().then_some(term);
+        writes.push(write(new_term, cut, append));
     }
     writes
 }
@@ -95,8 +97,8 @@ fn perform(state: &mut State, write: &Write) {
     assert!(state.replay(change), "the script must be valid");
 }
 
-/// The state after each prefix of the writes.
-fn states(writes: &[Write]) -> Vec<State> {
+/// The state after each prefix of the writes. Element `n` is the state after `n` writes.
+fn states_after_each(writes: &[Write]) -> Vec<State> {
     let mut state = State::default();
     let mut expected_states = vec![state.clone()];
     for write in writes {
@@ -145,10 +147,11 @@ fn writes_survive_reopening() {
             drop(wal);
             let (reopened, found) = open(&files, sizes).unwrap();
             assert_eq!(found.torn, None);
-            assert_eq!(Some(&found.state), states(&written).last());
+            assert_eq!(Some(&found.state), states_after_each(&written).last());
             wal = reopened;
         }
         let names = files.names().unwrap();
+        // Only tiny segments make the writes spill over into many files.
         assert_eq!(names.len() > 3, sizes.segment == SMALL.segment, "{names:?}");
     }
 }
@@ -195,18 +198,18 @@ fn only_file(files: &MemFiles) -> String {
 #[test]
 fn torn_last_record_is_truncated() {
     let writes = script(12);
-    let expected_states = states(&writes);
+    let expected_states = states_after_each(&writes);
     let files = MemFiles::default();
     let (mut wal, _) = open(&files, ONE_FILE).unwrap();
     let (last, rest) = writes.split_last().unwrap();
     append(&mut wal, rest).unwrap();
     let watermark = files.bytes(WATERMARK);
     let name = only_file(&files);
-    let before = files.bytes(&name).len();
+    let length_before_write = files.bytes(&name).len();
     append(&mut wal, std::slice::from_ref(last)).unwrap();
     let complete = files.bytes(&name);
-    let seal_offset = records(&complete).last().unwrap().0;
-    for length in before..complete.len() {
+    let (seal_offset, _) = records(&complete).pop().unwrap();
+    for length in length_before_write..complete.len() {
         for zero_filled in [false, true] {
             let mut bytes = complete[..length].to_vec();
             if zero_filled {
@@ -218,22 +221,23 @@ fn torn_last_record_is_truncated() {
             // The seal is the record that follows the write and ends its batch. If the file ends
             // before the seal, the write is incomplete. If it ends within the seal, the write is
             // complete.
-            if length < seal_offset - 8 {
+            let max_padding = 8;
+            if length < seal_offset - max_padding {
+                assert_eq!(found.state, expected_states[rest.len()], "length {length}");
                 assert_eq!(
-                    found.state,
-                    expected_states[expected_states.len() - 2],
+                    found.torn.is_some(),
+                    length > length_before_write,
                     "length {length}"
                 );
-                assert_eq!(found.torn.is_some(), length > before, "length {length}");
             } else if length >= seal_offset {
                 assert_eq!(
                     found.state,
-                    expected_states[expected_states.len() - 1],
+                    expected_states[writes.len()],
                     "length {length}"
                 );
             } else {
                 // Only the record's alignment padding may be missing, so either outcome is valid.
-                assert!(expected_states[expected_states.len() - 2..].contains(&found.state));
+                assert!(expected_states[rest.len()..].contains(&found.state));
             }
             let (_, reopened) = open(&files, ONE_FILE).expect("the truncation should be durable");
             assert_eq!((reopened.state, reopened.torn), (found.state, None));
@@ -250,7 +254,7 @@ fn acknowledged_last_record_is_not_truncated() {
     append(&mut wal, &script(12)).unwrap();
     let name = only_file(&files);
     let complete = files.bytes(&name);
-    let seal_offset = records(&complete).last().unwrap().0;
+    let (seal_offset, _) = records(&complete).pop().unwrap();
     // Stop before the last eight bytes of the record, which may be only alignment padding.
     for length in 0..seal_offset - 8 {
         files.set_bytes(&name, complete[..length].to_vec());
@@ -283,14 +287,14 @@ fn corruption_never_yields_wrong_data() {
         for batch in writes.chunks(2) {
             append(&mut wal, batch).unwrap();
         }
-        let expected_states = states(&writes);
+        let expected_states = states_after_each(&writes);
         let mut reported_losses = 0;
         let mut bytes = 0;
         for name in log_files(&files) {
             let original = files.bytes(&name);
             for offset in 0..original.len() {
                 bytes += 1;
-                let copy = files.crash(Crash::Process);
+                let copy = files.duplicate();
                 let mut corrupt = original.clone();
                 corrupt[offset] ^= 1 << (offset % 8);
                 copy.set_bytes(&name, corrupt);
@@ -315,12 +319,12 @@ fn corruption_never_yields_wrong_data() {
 }
 
 /// Appends writes in batches until a call fails. Returns how many were acknowledged.
-fn run(files: &MemFiles, sizes: Sizes, writes: &[Write], batch: usize) -> usize {
+fn append_in_batches(files: &MemFiles, sizes: Sizes, writes: &[Write], batch_size: usize) -> usize {
     let Ok((mut wal, _)) = open(files, sizes) else {
         return 0;
     };
     let mut acknowledged = 0;
-    for batch in writes.chunks(batch) {
+    for batch in writes.chunks(batch_size) {
         if append(&mut wal, batch).is_err() {
             assert!(
                 matches!(append(&mut wal, batch), Err(WalError::Closed)),
@@ -333,15 +337,21 @@ fn run(files: &MemFiles, sizes: Sizes, writes: &[Write], batch: usize) -> usize 
     acknowledged
 }
 
-/// Appends `writes` in batches of three, failing each file operation in turn and then crashing in
-/// each mode. `check` receives a description of the case, the number of acknowledged writes, the
+/// The number of writes per batch in [`for_each_fault`].
+const FAULT_BATCH_SIZE: usize = 3;
+
+/// Appends `writes` in batches, failing each file operation in turn and then crashing in each
+/// mode. `check` receives a description of the case, the number of acknowledged writes, the
 /// surviving files and the recovered WAL.
-fn each_fault(
+fn for_each_fault(
     writes: &[Write],
     mut check: impl FnMut(&str, usize, &MemFiles, (Wal<MemFiles>, Recovered)),
 ) {
     let fault_free = MemFiles::default();
-    assert_eq!(run(&fault_free, SMALL, writes, 3), writes.len());
+    assert_eq!(
+        append_in_batches(&fault_free, SMALL, writes, FAULT_BATCH_SIZE),
+        writes.len()
+    );
     for call in 0..fault_free.calls() {
         for mode in [
             Crash::Process,
@@ -351,7 +361,7 @@ fn each_fault(
         ] {
             let files = MemFiles::default();
             files.fail_after(call);
-            let acknowledged = run(&files, SMALL, writes, 3);
+            let acknowledged = append_in_batches(&files, SMALL, writes, FAULT_BATCH_SIZE);
             let case = format!("call {call}, {mode:?}");
             let after = files.crash(mode);
             let opened = open(&after, SMALL).unwrap_or_else(|error| panic!("{case}: {error}"));
@@ -363,11 +373,15 @@ fn each_fault(
 #[test]
 fn acknowledged_writes_survive_any_io_error() {
     let writes = script(30);
-    let expected_states = states(&writes);
-    each_fault(&writes, |case, acknowledged, _, (_, found)| {
-        // Any prefix of the failed batch of three writes may have survived too.
-        let kept = &expected_states[acknowledged..(acknowledged + 4).min(expected_states.len())];
-        assert!(kept.contains(&found.state), "{case}, {acknowledged}");
+    let expected_states = states_after_each(&writes);
+    for_each_fault(&writes, |case, acknowledged, _, (_, found)| {
+        // Any prefix of the failed batch may have survived too.
+        let attempted = (acknowledged + FAULT_BATCH_SIZE).min(writes.len());
+        let possible_states = &expected_states[acknowledged..=attempted];
+        assert!(
+            possible_states.contains(&found.state),
+            "{case}, {acknowledged}"
+        );
     });
 }
 
@@ -375,29 +389,34 @@ proptest! {
     /// Cuts the power twice at random operations, tearing unsynced data. Recovery must return a
     /// prefix of the writes that includes every acknowledged one.
     #[test]
-    fn acknowledged_writes_survive_power_loss(batch in 1usize..5, first in 0u64..120, second in 0u64..60, seed: u64) {
+    fn acknowledged_writes_survive_power_loss(batch_size in 1usize..5, first_failure in 0u64..120, second_failure in 0u64..60, seed: u64) {
         let writes = script(30);
-        let expected_states = states(&writes);
+        let expected_states = states_after_each(&writes);
+        // The number of writes that a recovered state includes.
+        let count_writes = |found: &Recovered| {
+            let count = expected_states.iter().rposition(|state| *state == found.state);
+            count.expect("the state should match a prefix of the writes")
+        };
         let files = MemFiles::default();
-        files.fail_after(first);
-        let acknowledged = run(&files, SMALL, &writes, batch);
+        files.fail_after(first_failure);
+        let acknowledged = append_in_batches(&files, SMALL, &writes, batch_size);
         let files = files.crash(Crash::Tear(seed));
         // The second crash may hit recovery itself.
-        files.fail_after(second);
+        files.fail_after(second_failure);
         if let Ok((mut wal, found)) = open(&files, SMALL) {
-            let recovered_writes = expected_states.iter().rposition(|state| *state == found.state).expect("the state should match a prefix of the writes");
+            let recovered_writes = count_writes(&found);
             prop_assert!(recovered_writes >= acknowledged);
             let more = writes[recovered_writes..].iter().take(3).cloned().collect::<Vec<_>>();
-            let done = append(&mut wal, &more).is_ok();
+            let is_acknowledged = append(&mut wal, &more).is_ok();
             let files = files.crash(Crash::Tear(!seed));
             let (_, found) = open(&files, SMALL).expect("a torn write should be recoverable");
-            let at_least = if done { recovered_writes + more.len() } else { recovered_writes };
-            let recovered_writes = expected_states.iter().rposition(|state| *state == found.state).expect("the state should match a prefix of the writes");
+            let at_least = if is_acknowledged { recovered_writes + more.len() } else { recovered_writes };
+            let recovered_writes = count_writes(&found);
             prop_assert!(recovered_writes >= at_least, "{recovered_writes} < {at_least}");
         } else {
             let files = files.crash(Crash::Tear(!seed));
             let (_, found) = open(&files, SMALL).expect("a torn write should be recoverable");
-            let recovered_writes = expected_states.iter().rposition(|state| *state == found.state).expect("the state should match a prefix of the writes");
+            let recovered_writes = count_writes(&found);
             prop_assert!(recovered_writes >= acknowledged);
         }
     }

@@ -67,8 +67,11 @@ impl<R: Read + Seek> Database<R> {
     /// Visits a bucket's entries in file order. Returns whether the bucket exists.
     pub fn scan_bucket(&mut self, name: &str, visit: Visit) -> Result<bool, BackupError> {
         let mut found = None;
+        // A valid scan reads no page twice, so this budget ends a cycle in a corrupt file.
         self.pages_left = self.meta.pages;
-        self.walk_page(self.meta.root, 0, &mut |entry| {
+        // The root bucket maps the name of each other bucket to that bucket's header.
+        let depth = 0;
+        self.walk_page(self.meta.root, depth, &mut |entry| {
             if entry.key == name.as_bytes() {
                 found = Some((entry.value.to_vec(), entry.offset));
             }
@@ -80,8 +83,8 @@ impl<R: Read + Seek> Database<R> {
         let (header, leaf) = bucket.split_at_checked(HEADER).ok_or(INVALID_PAGE)?;
         // Root page 0 means that the bucket's only leaf is stored inline.
         match uint::<8>(header, 0)? {
-            0 => self.walk(leaf, offset + HEADER as u64, 0, visit)?,
-            root => self.walk_page(root, 0, visit)?,
+            0 => self.walk(leaf, offset + HEADER as u64, depth, visit)?,
+            root => self.walk_page(root, depth, visit)?,
         }
         Ok(true)
     }
@@ -99,11 +102,12 @@ impl<R: Read + Seek> Database<R> {
             return Err(INVALID_PAGE);
         }
         let header = self.bytes_at(id * page_size, HEADER)?;
-        // The page header has the ID at offset 0, and the number of overflow pages at offset 12.
-        let pages = uint::<4>(&header, 12)? + 1;
+        let stored_id = uint::<8>(&header, 0)?;
+        let overflow_pages = uint::<4>(&header, 12)?;
+        let pages = 1 + overflow_pages;
         let fits =
             pages <= (page_count - id).min(self.pages_left) && pages * page_size <= MAX_NODE_BYTES;
-        if uint::<8>(&header, 0)? != id || !fits {
+        if stored_id != id || !fits {
             return Err(INVALID_PAGE);
         }
         self.pages_left -= pages;
@@ -135,17 +139,19 @@ impl<R: Read + Seek> Database<R> {
             return Err(INVALID_PAGE);
         }
         // Reject overlapping entries, which would let a small file expand to any amount of data.
-        let mut end = 0;
+        let mut previous_end = 0;
         for position in elements {
-            // A leaf element has the key offset at 4, the key length at 8 and the value length at
-            // 12.
-            let key_start = position as u64 + uint::<4>(node, position + 4)?;
-            let value_start = key_start + uint::<4>(node, position + 8)?;
-            let previous_end =
-                std::mem::replace(&mut end, value_start + uint::<4>(node, position + 12)?);
+            // The key's offset is relative to the element, and the value follows the key.
+            let key_offset = uint::<4>(node, position + 4)?;
+            let key_length = uint::<4>(node, position + 8)?;
+            let value_length = uint::<4>(node, position + 12)?;
+            let key_start = position as u64 + key_offset;
+            let value_start = key_start + key_length;
+            let end = value_start + value_length;
             if key_start < previous_end || end > node.len() as u64 {
                 return Err(INVALID_PAGE);
             }
+            previous_end = end;
             visit(Entry {
                 key: &node[key_start as usize..value_start as usize],
                 value: &node[value_start as usize..end as usize],

@@ -61,7 +61,7 @@ impl<V: Value> Layout<V> {
     pub fn new(page_size: usize, mut buckets: Vec<Bucket<V>>) -> Layout<V> {
         buckets.sort_by_key(|(name, _)| *name);
         for (_, entries) in &mut buckets {
-            entries.sort_unstable_by(|left, right| left.0.cmp(&right.0));
+            entries.sort_unstable_by(|(left_key, _), (right_key, _)| left_key.cmp(right_key));
         }
         let mut layout = Layout {
             page_size,
@@ -101,18 +101,23 @@ impl<V: Value> Layout<V> {
             id += pages as u64;
             output.write_all(&page)
         };
-        write(META_PAGE, 0, self.meta(0))?;
-        write(META_PAGE, 0, self.meta(1))?;
-        write(FREE_LIST, 0, Vec::new())?;
+        // A file starts with two meta pages and the list of free pages, which is empty.
+        let no_elements = 0;
+        for transaction_id in [0, 1] {
+            write(META_PAGE, no_elements, self.meta(transaction_id))?;
+        }
+        write(FREE_LIST, no_elements, Vec::new())?;
         for node in &self.nodes {
             match node {
                 Node::Leaf(bucket, elements) => {
-                    let entries = &self.buckets[*bucket].1[elements.clone()];
+                    let (_name, bucket_entries) = &self.buckets[*bucket];
+                    let entries = &bucket_entries[elements.clone()];
                     write(LEAF, entries.len(), leaf(entries, PLAIN_ENTRIES))?;
                 }
                 Node::Branch(children) => write(BRANCH, children.len(), branch(children))?,
             }
         }
+        // The last node is the root bucket, whose entries point to the other buckets.
         write(LEAF, self.roots.len(), leaf(&self.roots, BUCKET_ENTRIES))
     }
 
@@ -132,12 +137,13 @@ impl<V: Value> Layout<V> {
             for (elements, bytes) in
                 self.split_into_nodes(below.iter().map(|(key, _)| key.len()).collect())
             {
-                let first = below[elements.start].0.clone();
+                let (first, _) = below[elements.start].clone();
                 let page = self.add_node(Node::Branch(below[elements].to_vec()), bytes);
                 level.push((first, page));
             }
         }
-        level[0].1
+        let (_, root_page) = level[0];
+        root_page
     }
 
     /// Splits elements of these sizes into one or more nodes. Returns each node's elements and
@@ -177,9 +183,18 @@ impl<V: Value> Layout<V> {
     /// count, transaction ID and checksum.
     fn meta(&self, transaction: u64) -> Vec<u8> {
         let mut meta = [MAGIC, VERSION].map(u32::to_le_bytes).concat();
-        meta.extend([u32_bytes(self.page_size), [0; 4]].concat());
-        // The root bucket is its page, which follows all other nodes, and a sequence counter of 0.
-        for number in [self.next_page, 0, FREE_LIST_PAGE, self.pages(), transaction] {
+        let flags = [0; 4];
+        meta.extend([u32_bytes(self.page_size), flags].concat());
+        // The root bucket's page follows all other nodes.
+        let root_page = self.next_page;
+        let root_sequence = 0;
+        for number in [
+            root_page,
+            root_sequence,
+            FREE_LIST_PAGE,
+            self.pages(),
+            transaction,
+        ] {
             meta.extend(number.to_le_bytes());
         }
         meta.extend(fnv(&meta).to_le_bytes());
@@ -191,12 +206,9 @@ impl<V: Value> Layout<V> {
 fn leaf(entries: &[(Vec<u8>, impl Value)], are_buckets: bool) -> Vec<u8> {
     let mut out = vec![0; entries.len() * HEADER];
     for (offset, (key, value)) in (0..).step_by(HEADER).zip(entries) {
-        let element = [
-            are_buckets.into(),
-            out.len() - offset,
-            key.len(),
-            value.length(),
-        ];
+        // The key is appended to `out` next, and is located by its distance from this element.
+        let key_offset = out.len() - offset;
+        let element = [are_buckets.into(), key_offset, key.len(), value.length()];
         out[offset..offset + HEADER].copy_from_slice(element.map(u32_bytes).as_flattened());
         out.extend(key);
         value.append_to(&mut out);

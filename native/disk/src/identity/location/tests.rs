@@ -18,24 +18,25 @@ fn dir_with(files: &str) -> TempDir {
 
 #[test]
 fn unintended_directories_are_rejected() {
-    let etcd = "e/member/snap/db e/member/wal/0.wal";
-    let node = "d/n/identity.json";
+    let etcd = "etcd/member/snap/db etcd/member/wal/0.wal";
+    let node = "data/n2/identity.json";
     // Each case has the existing files, the value of `--data`, and a part of the expected error.
+    // Every `identity.json` is that of node 2.
     for (files, data, expected) in [
-        (etcd, "e", "is an etcd data directory"),
-        (etcd, "e/member", "is an etcd data directory"),
-        (etcd, "e/member/wal", "is inside"),
-        (etcd, "", "contains e, which is an etcd data directory"),
+        (etcd, "etcd", "is an etcd data directory"),
+        (etcd, "etcd/member", "is an etcd data directory"),
+        (etcd, "etcd/member/wal", "is inside"),
+        (etcd, "", "contains etcd, which is an etcd data directory"),
         (
             node,
-            "d",
-            "contains n, which is the data directory of node 2",
+            "data",
+            "contains n2, which is the data directory of node 2",
         ),
-        (node, "", "contains d, which does not belong to Raftwerk"),
-        (node, "d/n/log", "of node 2"),
-        (node, "d/n/in/ner", "of node 2"),
-        (".n/identity.json", "", "of node 2"),
-        ("p/cluster.json p/lock", "", "`raftwerk play`"),
+        (node, "", "contains data, which does not belong to Raftwerk"),
+        (node, "data/n2/log", "of node 2"),
+        (node, "data/n2/in/ner", "of node 2"),
+        (".hidden/identity.json", "", "of node 2"),
+        ("play/cluster.json play/lock", "", "`raftwerk play`"),
         ("snapshots/9-1.snap", "", "identity.json is missing"),
         ("ranges/log/a.rwl", "", "identity.json is missing"),
         ("members.json", "", "identity.json is missing"),
@@ -60,12 +61,16 @@ fn unintended_directories_are_rejected() {
 
 #[test]
 fn node_and_play_reject_each_others_directories() {
-    let temp = dir_with("p/cluster.json p/lock p/node-1/identity.json p/node-2/log.txt");
+    // `raftwerk play` runs a local cluster. Node 2 has started, and node 3 has no identity yet.
+    let temp =
+        dir_with("demo/cluster.json demo/lock demo/node-2/identity.json demo/node-3/log.txt");
     let result = |data, owner| check(&temp.path().join(data), owner, &[]);
-    assert!(result("p", Owner::Node).is_err_and(|err| err.to_string().contains("play")));
-    assert!(result("p/node-1", Owner::Play).is_err_and(|err| err.to_string().contains("node 2")));
-    assert_eq!(result("p", Owner::Play), Ok(()));
-    for data in ["p/node-1", "p/node-2"] {
+    assert!(result("demo", Owner::Node).is_err_and(|err| err.to_string().contains("play")));
+    assert!(
+        result("demo/node-2", Owner::Play).is_err_and(|err| err.to_string().contains("node 2"))
+    );
+    assert_eq!(result("demo", Owner::Play), Ok(()));
+    for data in ["demo/node-2", "demo/node-3"] {
         assert_eq!(result(data, Owner::Node), Ok(()));
     }
 }
@@ -90,7 +95,7 @@ fn prepared_and_existing_directories_are_accepted() {
         ("lock log/a.rwl joining.json identity.json.new", ""),
         ("before-removal/identity.json joining.json", ""),
         ("outer/identity.json", "outer-2/inner"),
-        ("e/member/snap/db", "e/raftwerk"),
+        ("etcd/member/snap/db", "etcd/raftwerk"),
         ("CORP$ada/a", "CORP$ada/n1"),
         // Older versions allowed these locations.
         ("~/raft/identity.json", "~/raft"),

@@ -156,6 +156,7 @@ fn conversion_resumes_after_any_failure() {
                     assert_eq!(found.get(&5), Some(&LogId::new(1, 41)));
                 }
                 if succeeded {
+                    // Several earlier rounds must have hit a fault.
                     assert!(call > 3);
                     break;
                 }

@@ -40,11 +40,11 @@ pub(super) fn assert_loss_reported(found: &Recovered, expected_states: &[State])
 #[test]
 fn corruption_is_reported_until_cleared() {
     let writes = script(14);
-    let expected_states = states(&writes);
+    let expected_states = states_after_each(&writes);
     for sizes in [SMALL, ONE_FILE] {
         let files = written(sizes, &writes);
         let names = log_files(&files);
-        let mut suspects = 0;
+        let mut corrupted_records = 0;
         for name in &names {
             let original = files.bytes(name);
             let mut candidates = records(&original);
@@ -54,11 +54,11 @@ fn corruption_is_reported_until_cleared() {
                 candidates.pop();
             }
             for (offset, _) in candidates {
-                let copy = files.crash(Crash::Process);
+                let copy = files.duplicate();
                 let mut corrupt = original.clone();
                 corrupt[offset + record::HEADER_BYTES] ^= 1;
                 copy.set_bytes(name, corrupt.clone());
-                suspects += 1;
+                corrupted_records += 1;
                 let (mut wal, found) = open(&copy, sizes).unwrap();
                 assert_loss_reported(&found, &expected_states);
                 let kept = format!("damaged-1-{name}");
@@ -85,7 +85,7 @@ fn corruption_is_reported_until_cleared() {
                 assert_eq!(open(&copy, sizes).unwrap().1, reopened);
             }
         }
-        assert!(suspects >= 10, "{suspects}");
+        assert!(corrupted_records >= 10, "{corrupted_records}");
     }
 }
 
@@ -93,7 +93,7 @@ fn corruption_is_reported_until_cleared() {
 #[test]
 fn repair_is_crash_safe() {
     let writes = script(14);
-    let expected_states = states(&writes);
+    let expected_states = states_after_each(&writes);
     let files = written(SMALL, &writes);
     let name = &log_files(&files)[1];
     let mut corrupt = files.bytes(name);
@@ -101,7 +101,7 @@ fn repair_is_crash_safe() {
     let (record_offset, _) = records(&corrupt)[2];
     corrupt[record_offset + record::HEADER_BYTES] ^= 1;
     files.set_bytes(name, corrupt);
-    let fault_free = files.crash(Crash::Process);
+    let fault_free = files.duplicate();
     let before = fault_free.calls();
     let (_, expected) = open(&fault_free, SMALL).unwrap();
     let calls = fault_free.calls() - before;
@@ -113,7 +113,7 @@ fn repair_is_crash_safe() {
             Crash::Tear(call),
             Crash::Tear(call + 999),
         ] {
-            let copy = files.crash(Crash::Process);
+            let copy = files.duplicate();
             copy.fail_after(call);
             let failed = open(&copy, SMALL).is_err();
             let after = copy.crash(mode);
@@ -141,7 +141,7 @@ fn d7_failed_repairs_do_not_fill_disk() {
     for free_bytes in (0..2 * used).step_by(50) {
         files.set_space(Some(used + free_bytes));
         match open(&files, SMALL) {
-            Ok((_, found)) => return assert_loss_reported(&found, &states(&writes)),
+            Ok((_, found)) => return assert_loss_reported(&found, &states_after_each(&writes)),
             Err(error) => assert!(error.is_full(), "{error}"),
         }
         let now = files.names().unwrap();
@@ -163,10 +163,11 @@ fn second_corruption_widens_suspicion() {
     let corrupt_record = |position: usize| {
         let name = &log_files(&files)[0];
         let mut corrupt = files.bytes(name);
-        let offset = records(&corrupt)[position].0;
+        let (offset, _) = records(&corrupt)[position];
         corrupt[offset + record::HEADER_BYTES] ^= 1;
         files.set_bytes(name, corrupt);
     };
+    // First corrupt a late record. After the repair and a few more writes, corrupt an early one.
     corrupt_record(14);
     let (mut wal, found) = open(&files, ONE_FILE).unwrap();
     let first = found.state.suspicion.unwrap();
@@ -220,10 +221,10 @@ fn forged_records_in_values_are_ignored() {
             id: LogId::new(1, 1),
             body: EntryBody::Command(value.into()),
         };
-        for followed in [false, true] {
+        for has_later_write in [false, true] {
             let mut writes = vec![vote_in(1)];
             writes.push(write(None, None, vec![forged_entry.clone()]));
-            if followed {
+            if has_later_write {
                 writes.push(vote_and_append(2, vec![entry(2, 2, "x")]));
             }
             let files = MemFiles::default();
@@ -238,7 +239,7 @@ fn forged_records_in_values_are_ignored() {
             corrupt[offset] ^= 1;
             files.set_bytes(name, corrupt);
             let (_, found) = open(&files, ONE_FILE).expect("the real seal is found");
-            assert_loss_reported(&found, &states(&writes));
+            assert_loss_reported(&found, &states_after_each(&writes));
         }
     }
 }
@@ -248,9 +249,10 @@ fn forged_records_in_values_are_ignored() {
 #[test]
 fn discarding_entries_is_crash_safe() {
     let writes = script(14);
-    let expected_states = states(&writes);
+    let expected_states = states_after_each(&writes);
     let last = expected_states.last().unwrap();
     let end = last.entries.len() as u64;
+    // The entries from the middle of the log on are discarded.
     let from = Index(end / 2);
     for sizes in [SMALL, ONE_FILE] {
         let files = written(sizes, &writes);
@@ -263,7 +265,8 @@ fn discarding_entries_is_crash_safe() {
             }
             wal.repair(MAIN, Repair::DiscardFrom(from)).map(|_| true)
         };
-        let fault_free = files.crash(Crash::Process);
+        // Count the file operations of a successful run, so that each can be failed in turn.
+        let fault_free = files.duplicate();
         let (wal, _) = open(&fault_free, sizes).unwrap();
         drop(wal);
         let before = fault_free.calls();
@@ -277,9 +280,8 @@ fn discarding_entries_is_crash_safe() {
             let lost = found.state.suspicion.unwrap();
             assert!(lost.from == from && lost.to == Some(Index(end)), "{lost:?}");
             assert_eq!(lost.since, last.hard_state.term);
-            lost.to
         };
-        assert_eq!(assert_truncated(&expected), Some(Index(end)));
+        assert_truncated(&expected);
         // The first discarded command and all segments are saved for manual analysis. The command
         // counts as corrupt because the script's entries are plain text, without a valid checksum.
         let (_, corrupt_command) =
@@ -296,7 +298,7 @@ fn discarding_entries_is_crash_safe() {
         }
         for call in 0..calls {
             for mode in [Crash::Process, Crash::Lose, Crash::Tear(call)] {
-                let copy = files.crash(Crash::Process);
+                let copy = files.duplicate();
                 copy.fail_after(call);
                 // This succeeds if it makes too few file operations to reach the failing one.
                 let _ = discard(&copy);

@@ -36,7 +36,7 @@ fn append_all(wal: &mut Wal<MemFiles>, writes: &[Write]) -> (usize, usize) {
 #[test]
 fn d7_full_disk_uses_reserve_then_closes_wal() {
     let writes = script(400);
-    let expected_states = states(&writes);
+    let expected_states = states_after_each(&writes);
     for sizes in [SMALL, ONE_FILE] {
         for free_bytes in [0, 1, 100, 999] {
             let (files, mut wal) = nearly_full_wal(sizes, free_bytes);
@@ -56,9 +56,10 @@ fn d7_full_disk_uses_reserve_then_closes_wal() {
                 let after = files.crash(mode);
                 after.set_space(None);
                 let (_, found) = open(&after, sizes).unwrap();
-                let kept = [acknowledged, acknowledged + 1]
+                // The failed write may have reached the disk too.
+                let possible_states = [acknowledged, acknowledged + 1]
                     .map(|count| &expected_states[count.min(writes.len())]);
-                assert!(kept.contains(&&found.state), "{mode:?}");
+                assert!(possible_states.contains(&&found.state), "{mode:?}");
             }
         }
     }
@@ -87,7 +88,7 @@ fn d7_reserve_is_restored_when_space_returns() {
     append(&mut wal, &writes[6..]).unwrap();
     drop(wal);
     let (_, found) = open(&files, ONE_FILE).unwrap();
-    assert_eq!(Some(&found.state), states(&writes).last());
+    assert_eq!(Some(&found.state), states_after_each(&writes).last());
     // With a size of 0 there is no reserve.
     let (mut wal, _) = open(&files, ONE_FILE).unwrap();
     wal.ensure_reserve(0);
@@ -100,13 +101,14 @@ fn d7_reserve_is_restored_when_space_returns() {
 #[test]
 fn d7_using_reserve_is_crash_safe() {
     let writes = script(9);
-    let expected_states = states(&writes);
+    let expected_states = states_after_each(&writes);
     let (last, rest) = writes.split_last().unwrap();
     for sizes in [SMALL, ONE_FILE] {
         for call in 0..10 {
             for mode in [Crash::Process, Crash::Lose, Crash::Tear(call)] {
                 let (files, mut wal) = nearly_full_wal(sizes, 100_000);
                 append(&mut wal, rest).unwrap();
+                // Fill the disk, so that the last write needs the reserve.
                 files.set_space(Some(files.used()));
                 files.fail_after(call);
                 let acknowledged = append(&mut wal, std::slice::from_ref(last)).is_ok();

@@ -44,16 +44,22 @@ impl Workload {
             history: vec![Groups::from([(MAIN, State::default())])],
             step_ends: vec![0],
         };
-        let replica = |id, destroyed| Replica { id, destroyed };
+        let live_replica = |id| Replica {
+            id,
+            destroyed: false,
+        };
         for group in 1..=ranges {
-            workload.add(Batch::Replica(group, replica(1, false)));
+            workload.add(Batch::Replica(group, live_replica(1)));
         }
         let mut rng = Rng::new(seed);
         for round in 0..length {
             // Halfway through, range 2's replica is destroyed and recreated with another ID.
             if ranges >= 2 && round == length / 2 {
-                let destroyed = replica(1, true);
-                let recreated = replica(4, false);
+                let destroyed = Replica {
+                    id: 1,
+                    destroyed: true,
+                };
+                let recreated = live_replica(4);
                 workload.add(Batch::Replica(2, destroyed));
                 workload.add(Batch::Replica(2, recreated));
             }
@@ -162,7 +168,7 @@ fn next_write(state: &State, rng: &mut Rng, may_trim: bool) -> Write {
     }
 }
 
-fn groups(files: &MemFiles, sizes: Sizes) -> Result<Groups, WalError> {
+fn recover_groups(files: &MemFiles, sizes: Sizes) -> Result<Groups, WalError> {
     let (wal, _) = open(files, sizes)?;
     let groups = wal.groups().map(|(group, state)| (group, state.clone()));
     Ok(groups.collect())
@@ -178,14 +184,14 @@ fn assert_repaired(
     name: &str,
     bytes: Vec<u8>,
 ) -> usize {
-    let copy = files.crash(Crash::Process);
+    let copy = files.duplicate();
     let offset = bytes
         .iter()
         .zip(files.bytes(name))
         .position(|(new, old)| *new != old);
     copy.set_bytes(name, bytes);
     let case = format!("{name} at {offset:?}");
-    let found = groups(&copy, sizes).unwrap_or_else(|err| panic!("{case}: {err}"));
+    let found = recover_groups(&copy, sizes).unwrap_or_else(|err| panic!("{case}: {err}"));
     assert!(found.keys().eq(workload.last().keys()), "{case}");
     for (group, state) in &found {
         let last = &workload.last()[group];
@@ -212,7 +218,12 @@ fn assert_repaired(
             |other: &State| (other.replica, &other.entries) == (state.replica, &state.entries);
         assert!(earlier.any(is_same_log), "{case}");
     }
-    assert_eq!(groups(&copy, sizes).ok().as_ref(), Some(&found), "{case}");
+    // A second start finds the same state.
+    assert_eq!(
+        recover_groups(&copy, sizes).ok().as_ref(),
+        Some(&found),
+        "{case}"
+    );
     found
         .values()
         .filter(|other| other.suspicion.is_some())
@@ -228,23 +239,23 @@ fn d3_any_bit_flip_is_repaired() {
         let workload = Workload::new(seed, ranges, rounds, NO_COMPACTION);
         for sizes in [SMALL, ONE_FILE] {
             let files = workload.written(sizes);
-            let mut outcomes = Vec::new();
+            let mut affected_counts = Vec::new();
             for name in log_files(&files) {
                 let original = files.bytes(&name);
                 for offset in 0..original.len() {
                     let mut corrupt = original.clone();
                     corrupt[offset] ^= 1 << (offset % 8);
-                    outcomes.push(assert_repaired(&workload, &files, sizes, &name, corrupt));
+                    affected_counts.push(assert_repaired(&workload, &files, sizes, &name, corrupt));
                 }
             }
-            // Each outcome is the number of groups that report a loss. Early corruption affects all
+            // Each count is the number of groups that report a loss. Early corruption affects all
             // groups, late corruption spares the idle one, and corruption in unused space affects
             // none.
             let all = ranges as usize + 1;
             assert!(
                 [0, all - 1, all]
                     .iter()
-                    .all(|count| outcomes.contains(count))
+                    .all(|count| affected_counts.contains(count))
             );
         }
     }
@@ -298,7 +309,7 @@ fn d3_lost_vote_prevents_startup() {
     }
     files.set_bytes(&name, bytes.clone());
     assert!(matches!(
-        groups(&files, ONE_FILE),
+        recover_groups(&files, ONE_FILE),
         Err(WalError::Unrecoverable { .. })
     ));
     assert_eq!(files.bytes(&name), bytes, "nothing was changed");
@@ -314,16 +325,18 @@ fn torn_block_loses_no_acknowledged_write() {
     let workload = Workload::new(seed, ranges, rounds, WITH_COMPACTION);
     let all = workload.steps.len();
     let fault_free = workload.written(SMALL);
+    // The first segment was deleted.
     assert!(!log_files(&fault_free).contains(&crate::wal::segment_name(1)));
     for call in 0..fault_free.calls() {
         let files = MemFiles::default();
         files.fail_after(call);
         let acknowledged = workload.run(&files, SMALL, 0..all);
         let attempted = all.min(acknowledged + 1);
+        // Crash three times, each time with a seed that no other call uses.
         for seed in 3 * call..3 * call + 3 {
             let block = SMALL.block as usize;
             let after = files.crash(Crash::Garble { seed, block });
-            let found = groups(&after, SMALL).unwrap_or_else(|err| panic!("{seed}: {err}"));
+            let found = recover_groups(&after, SMALL).unwrap_or_else(|err| panic!("{seed}: {err}"));
             let mut possible = workload.step_ends[acknowledged]..=workload.step_ends[attempted];
             assert!(
                 possible.any(|position| workload.matches_at(&found, position, attempted)),
@@ -333,9 +346,10 @@ fn torn_block_loses_no_acknowledged_write() {
     }
 }
 
-/// Whether the recovered groups in `found` hide no data loss. For one of the expected states at
-/// these `positions` of the history, each group must either match it exactly, or have the same
-/// replica and vote and report all missing entries as lost (be suspect for them).
+/// Whether the recovered groups in `found` report every loss. They are compared with the states at
+/// these `positions` of the history, and must agree with one of them. A group agrees if it is
+/// equal, or if it has the same replica and vote, and its `suspicion` covers all its missing
+/// entries.
 fn is_loss_reported(
     workload: &Workload,
     found: &Groups,
@@ -370,8 +384,8 @@ fn is_loss_reported(
 /// last synced record) out of date. Recovery must report any loss, or refuse to start.
 #[test]
 fn d3_corruption_with_torn_block_hides_no_loss() {
-    let mut suspect = 0;
-    let mut rejected = 0;
+    let mut runs_with_reported_loss = 0;
+    let mut runs_refused = 0;
     for seed in 0..3000 {
         let mut rng = Rng::new(seed);
         let sizes = Sizes {
@@ -391,8 +405,8 @@ fn d3_corruption_with_torn_block_hides_no_loss() {
         for step in &workload.steps[..acknowledged] {
             step.perform(&mut wal).unwrap();
             watermarks.push(files.bytes(WATERMARK));
-            let seal = records(&files.bytes(&wal.name)).pop().unwrap();
-            seals.push((wal.name.clone(), seal.0));
+            let (seal_offset, _) = records(&files.bytes(&wal.name)).pop().unwrap();
+            seals.push((wal.name.clone(), seal_offset));
         }
         // Choose the byte to corrupt, and fail the next step during its write or fsync.
         let names = log_files(&files);
@@ -421,19 +435,23 @@ fn d3_corruption_with_torn_block_hides_no_loss() {
         let min_steps = acknowledged - usize::from(may_lose_last_batch);
         // The failed step may have reached the disk too.
         let positions = workload.step_ends[min_steps]..=workload.step_ends[acknowledged + 1];
-        match groups(&after, sizes) {
+        match recover_groups(&after, sizes) {
             Ok(found) => {
                 assert!(
                     is_loss_reported(&workload, &found, positions),
                     "{seed}: {found:?}"
                 );
-                suspect += usize::from(found.values().any(|state| state.suspicion.is_some()));
+                runs_with_reported_loss +=
+                    usize::from(found.values().any(|state| state.suspicion.is_some()));
             }
-            Err(WalError::Unrecoverable { .. }) => rejected += 1,
+            Err(WalError::Unrecoverable { .. }) => runs_refused += 1,
             Err(other) => panic!("{seed}: {other}"),
         }
     }
-    assert!(suspect > 300 && rejected > 0, "{suspect}, {rejected}");
+    assert!(
+        runs_with_reported_loss > 300 && runs_refused > 0,
+        "{runs_with_reported_loss}, {runs_refused}"
+    );
 }
 
 /// A control experiment that shows why batches are padded to whole blocks.
@@ -450,9 +468,10 @@ fn torn_block_loses_acknowledged_writes_without_padding() {
         let files = MemFiles::default();
         workload.run(&files, ONE_FILE, 0..all - 1);
         let (mut wal, _) = open(&files, ONE_FILE).unwrap();
+        // The write succeeds, and the fsync after it fails.
         files.fail_after(1);
         append(&mut wal, &[vote_in(99)]).expect_err("the sync fails");
-        let found = groups(&files.crash(Crash::Garble { seed, block: 512 }), ONE_FILE);
+        let found = recover_groups(&files.crash(Crash::Garble { seed, block: 512 }), ONE_FILE);
         !found.is_ok_and(|found| found[&MAIN].entries == workload.history[all - 1][&MAIN].entries)
     };
     assert!((0..20).any(is_lost));
@@ -471,7 +490,7 @@ fn idle_group_and_destroyed_replica_do_not_pin_segments() {
         for from in (0..workload.steps.len()).step_by(25) {
             let to = workload.steps.len().min(from + 25);
             assert_eq!(workload.run(&files, SMALL, from..to), to - from);
-            let found = groups(&files, SMALL).unwrap();
+            let found = recover_groups(&files, SMALL).unwrap();
             assert!(
                 workload.matches_at(&found, workload.step_ends[to], to),
                 "{seed}, {to}: {found:?}"
@@ -539,5 +558,5 @@ fn d7_copy_forward_waits_for_disk_space() {
         let has_first = log_files(&files).contains(&crate::wal::segment_name(1));
         assert_eq!(has_first, index <= 20);
     }
-    assert!(groups(&files, sizes).unwrap()[&1].entries == idle_entries);
+    assert!(recover_groups(&files, sizes).unwrap()[&1].entries == idle_entries);
 }

@@ -39,7 +39,7 @@ fn unsynced(writes: &[Write], sizes: Sizes) -> Unsynced {
         offset += header.record_bytes();
         offsets.push(offset);
     }
-    // The seal is the record that ends a batch.
+    // The batch has four records and a closing seal. Five starts and the end make six offsets.
     assert_eq!(offsets.len(), 6, "one record for each write, and a seal");
     Unsynced {
         files,
@@ -54,7 +54,7 @@ fn unsynced(writes: &[Write], sizes: Sizes) -> Unsynced {
 impl Unsynced {
     /// Simulates a power failure. Bit `i` of `persisted` says whether record `i` reached the disk.
     fn crash(&self, persisted: u32) -> MemFiles {
-        let files = self.files.crash(Crash::Process);
+        let files = self.files.duplicate();
         let mut bytes = self.before_batch.clone();
         bytes.resize(self.after_batch.len(), 0);
         for record in (0..4).filter(|record| persisted >> record & 1 == 1) {
@@ -74,19 +74,20 @@ impl Unsynced {
 fn d3_record_after_gap_is_discarded() {
     for sizes in [ONE_FILE, GROWING] {
         let writes = script(14);
-        let expected_states = states(&writes);
+        let expected_states = states_after_each(&writes);
         let unsynced = unsynced(&writes, sizes);
+        // Each bit of `persisted` says whether one of the four unsynced records reached the disk.
         for persisted in 0..16_u32 {
             let files = unsynced.crash(persisted);
-            let prefix_len = persisted.trailing_ones() as usize;
+            let records_before_gap = persisted.trailing_ones() as usize;
             let (_, found) =
                 open(&files, sizes).expect("a gap in unsynced records should be recoverable");
             assert_eq!(
                 found.state,
-                expected_states[writes.len() - 4 + prefix_len],
+                expected_states[writes.len() - 4 + records_before_gap],
                 "{persisted:04b}"
             );
-            let has_later_record = persisted >> prefix_len != 0;
+            let has_later_record = persisted >> records_before_gap != 0;
             assert_eq!(
                 found.torn.is_some(),
                 has_later_record,
@@ -103,20 +104,22 @@ fn d3_record_after_gap_is_discarded() {
 fn d3_record_after_gap_does_not_reappear() {
     for sizes in [ONE_FILE, GROWING] {
         let writes = script(14);
-        let expected_states = states(&writes);
+        let expected_states = states_after_each(&writes);
         let unsynced = unsynced(&writes, sizes);
         // Each bit of `persisted` says whether one of the four unsynced records reached the disk.
         for persisted in 0..16_u32 {
-            let prefix_len = persisted.trailing_ones() as usize;
+            let records_before_gap = persisted.trailing_ones() as usize;
             let files = unsynced.crash(persisted);
             let (mut wal, _) =
                 open(&files, sizes).expect("a gap in unsynced records should be recoverable");
-            let from = writes.len() - 4 + prefix_len;
-            let rewritten: Vec<Write> = writes[from..].iter().take(1).cloned().collect();
+            // Repeat the first lost write, if any was lost.
+            let recovered_writes = writes.len() - 4 + records_before_gap;
+            let rewritten: Vec<Write> =
+                writes[recovered_writes..].iter().take(1).cloned().collect();
             append(&mut wal, &rewritten).unwrap();
             for mode in [Crash::Process, Crash::Lose, Crash::Tear(persisted.into())] {
                 let (_, found) = open(&files.crash(mode), sizes).unwrap();
-                let state = &expected_states[from + rewritten.len()];
+                let state = &expected_states[recovered_writes + rewritten.len()];
                 assert_eq!(found.state, *state, "{persisted:04b}, {mode:?}");
                 assert_eq!(found.torn, None, "{persisted:04b}, {mode:?}");
             }

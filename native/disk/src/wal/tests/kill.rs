@@ -57,6 +57,7 @@ fn acknowledged_writes_survive_sigkill() {
             )
         };
         let mut last = 0u64;
+        // Kill the child at a different point in each round.
         for _ in 0..20 + 37 * round {
             last = last.max(next_acknowledged().expect("the child should keep writing"));
         }

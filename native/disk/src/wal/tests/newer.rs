@@ -69,17 +69,18 @@ fn unknown_kind(number: u64) -> Vec<u8> {
 
 #[test]
 fn unknown_records_are_not_treated_as_corruption() {
-    let (_, _, next) = written();
+    let (_, _, next_record) = written();
     let unknown_entry = change(vec![(LogId::new(1, 3), Body::Unknown(7))], ());
-    let more_fields = change(vec![], 5u8);
+    let extra_field = 5u8;
+    let more_fields = change(vec![], extra_field);
     // A record's body starts with the number of its `Record` variant.
     let change_variant = 0u8;
     let unknown_variant = 9u8;
     let records = [
-        unknown_kind(next),
-        record_with_body(next, &(change_variant, MAIN, &unknown_entry)),
-        record_with_body(next, &(change_variant, MAIN, &more_fields)),
-        record_with_body(next, &unknown_variant),
+        unknown_kind(next_record),
+        record_with_body(next_record, &(change_variant, MAIN, &unknown_entry)),
+        record_with_body(next_record, &(change_variant, MAIN, &more_fields)),
+        record_with_body(next_record, &unknown_variant),
     ];
     for record in records {
         let (files, name, _) = written();

@@ -24,7 +24,7 @@ fn wal_continues_in_old_segment_without_descriptors() {
         "new segments should be created again"
     );
     let (_, found) = open(&files.crash(Crash::Lose), SMALL).unwrap();
-    assert_eq!(found.state, *states(&writes).last().unwrap());
+    assert_eq!(found.state, *states_after_each(&writes).last().unwrap());
 }
 
 #[test]

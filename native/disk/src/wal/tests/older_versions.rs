@@ -41,7 +41,7 @@ fn format_2_continues_in_current_format() {
     append(&mut wal, &writes[20..]).unwrap();
     assert_eq!(formats(&files), [2, FORMAT]);
     let (_, found) = open(&files, SMALL).unwrap();
-    assert_eq!(Some(&found.state), states(&writes).last());
+    assert_eq!(Some(&found.state), states_after_each(&writes).last());
 }
 
 /// Format 2 does not repeat the vote after a batch, so corruption of its last record cannot be
@@ -49,14 +49,14 @@ fn format_2_continues_in_current_format() {
 #[test]
 fn d3_format_2_bit_flip_is_repaired_except_in_last_record() {
     let writes = script(14);
-    let all = states(&writes);
+    let all = states_after_each(&writes);
     let files = written(&writes);
     let names = log_files(&files);
     for name in &names {
         let original = files.bytes(name);
-        let last = records(&original).last().unwrap().0;
+        let (last_record_offset, _) = records(&original).pop().unwrap();
         for offset in 0..original.len() {
-            let copy = files.crash(Crash::Process);
+            let copy = files.duplicate();
             let mut corrupt = original.clone();
             corrupt[offset] ^= 1 << (offset % 8);
             copy.set_bytes(name, corrupt);
@@ -66,7 +66,7 @@ fn d3_format_2_bit_flip_is_repaired_except_in_last_record() {
                 }
                 Ok((_, found)) => assert_eq!(Some(&found.state), all.last()),
                 Err(err) => assert!(
-                    Some(name) == names.last() && offset >= last,
+                    Some(name) == names.last() && offset >= last_record_offset,
                     "{name}, {offset}: {err}"
                 ),
             }
@@ -97,7 +97,8 @@ fn d3_suspect_file_is_merged_crash_safely() {
     let name = segment_name(1);
     let bytes = files.bytes(&segment_name(1));
     // Keep only the segment's first record.
-    files.set_bytes(&name, bytes[..records(&bytes)[1].0].to_vec());
+    let (second_record_offset, _) = records(&bytes)[1];
+    files.set_bytes(&name, bytes[..second_record_offset].to_vec());
     let is_repairable = |files| match inspect_log(files).unwrap().end {
         Ending::Corruption { repairable, .. } => repairable,
         other => panic!("{other:?}"),
@@ -120,7 +121,7 @@ fn d3_suspect_file_is_merged_crash_safely() {
     );
     for call in 0..30 {
         for mode in [Crash::Process, Crash::Lose, Crash::Tear(call)] {
-            let copy = files.crash(Crash::Process);
+            let copy = files.duplicate();
             copy.fail_after(call);
             // The last round must succeed, which shows that the loop covers every operation.
             assert!(open(&copy, SMALL).is_ok() || call < 29);
@@ -176,7 +177,7 @@ fn format_1_continues_in_current_format() {
     files.create(first).unwrap();
     files.set_bytes(first, bytes.clone());
     let (mut wal, found) = open(&files, SMALL).unwrap();
-    let expected = states(&all);
+    let expected = states_after_each(&all);
     assert_eq!((&found.state, found.torn), (&expected[10], None));
     append(&mut wal, &all[10..]).unwrap();
     drop(wal);
@@ -195,14 +196,16 @@ fn format_1_continues_in_current_format() {
     };
     append(&mut wal, &[trim]).unwrap();
     assert!(!files.names().unwrap().contains(&first.to_string()));
-    // A format 1 log that has lost its first segment recovers as suspect.
+    // A format 1 log starts at record 7, because its first segment is lost. Recovery reports a
+    // loss.
     let lost = MemFiles::default();
     let second = "log-0000000000000007.rwl";
     lost.create(second).unwrap();
     let mut bytes = Vec::new();
     record::push(&mut bytes, RecordKind::Open, 7, 6, &identity);
-    let term = (all[0].hard_state, Some(Index(1)), Vec::<Entry>::new());
-    record::push(&mut bytes, RecordKind::Change, 8, 7, &term);
+    let cut_from = Some(Index(1));
+    let vote_and_empty_log = (all[0].hard_state, cut_from, Vec::<Entry>::new());
+    record::push(&mut bytes, RecordKind::Change, 8, 7, &vote_and_empty_log);
     lost.set_bytes(second, bytes);
     let (_, found) = open(&lost, SMALL).unwrap();
     assert!(found.state.suspicion.is_some());

@@ -48,7 +48,8 @@ fn writes() -> Vec<Write> {
             .map(|n| entry(term, last + n, &format!("value {step}.{n}")))
             .collect();
         last += append.len() as u64;
-        let mut next = write(cut.map(|_| term), cut, append);
+        let new_term = cut.is_some().then_some(term);
+        let mut next = write(new_term, cut, append);
         // Every fifth step, take a snapshot four entries behind the end, and compact the log.
         if step % 5 == 0 && last > covered + 6 {
             covered = last - 4;
@@ -84,7 +85,7 @@ fn is_suffix(found: &State, expected: &State, covered: Index) -> bool {
 #[test]
 fn compaction_deletes_only_covered_entries() {
     let script = writes();
-    let expected = states(&script);
+    let expected = states_after_each(&script);
     for batch in [1, 3] {
         let files = MemFiles::default();
         let (mut wal, _) = open(&files, SMALL).unwrap();
@@ -104,6 +105,7 @@ fn compaction_deletes_only_covered_entries() {
             wal = reopened;
         }
         let left = files.names().unwrap();
+        // Old segments were deleted, so the directory never had more than a few files.
         assert!(max_files <= 8 && left.len() <= 5, "{max_files}, {left:?}");
         assert!(!left.contains(&"log-0000000000000001.rwl".to_string()));
     }
@@ -114,9 +116,9 @@ fn compaction_deletes_only_covered_entries() {
 #[test]
 fn s3_install_and_compaction_are_crash_safe() {
     let script = writes();
-    let expected = states(&script);
-    each_fault(&script, |case, acknowledged, after, (mut wal, found)| {
-        let attempted = (acknowledged + 3).min(script.len());
+    let expected = states_after_each(&script);
+    for_each_fault(&script, |case, acknowledged, after, (mut wal, found)| {
+        let attempted = (acknowledged + FAULT_BATCH_SIZE).min(script.len());
         let covered = covered(&script[..attempted]);
         let fits = |expected: &State| is_suffix(&found.state, expected, covered);
         let kept = (acknowledged..=attempted).find(|count| fits(&expected[*count]));
@@ -137,11 +139,21 @@ fn s3_install_and_compaction_are_crash_safe() {
 #[test]
 fn d3_corrupt_start_of_compacted_log_is_detected() {
     let script = writes();
-    let last = states(&script).pop().unwrap();
-    // Offset 0 is in the record's header, and 44 in its body.
-    for (offset, erase_watermark) in [(0, false), (0, true), (44, false), (44, true)] {
+    let last = states_after_each(&script).pop().unwrap();
+    let in_record_header = 0;
+    let in_record_body = 44;
+    for (offset, erase_watermark) in [
+        (in_record_header, false),
+        (in_record_header, true),
+        (in_record_body, false),
+        (in_record_body, true),
+    ] {
         let files = MemFiles::default();
-        assert_eq!(run(&files, SMALL, &script, 2), script.len());
+        let batch_size = 2;
+        assert_eq!(
+            append_in_batches(&files, SMALL, &script, batch_size),
+            script.len()
+        );
         let names = files.names().unwrap().into_iter();
         let first = names.filter(|name| name.starts_with("log-")).min();
         let first = first.unwrap();
@@ -184,18 +196,22 @@ fn d3_corrupt_start_of_compacted_log_is_detected() {
 #[test]
 fn d3_log_without_snapshot_is_emptied_and_suspect() {
     let script = writes();
-    let last = states(&script).pop().unwrap();
+    let last = states_after_each(&script).pop().unwrap();
     let discard_all = |files: &MemFiles| -> Result<(), WalError> {
         let (mut wal, _) = open(files, SMALL)?;
         wal.repair(MAIN, crate::wal::Repair::DiscardAll).map(drop)
     };
     let start = MemFiles::default();
-    assert_eq!(run(&start, SMALL, &script, 2), script.len());
-    let fault_free = start.crash(Crash::Process);
+    let batch_size = 2;
+    assert_eq!(
+        append_in_batches(&start, SMALL, &script, batch_size),
+        script.len()
+    );
+    let fault_free = start.duplicate();
     discard_all(&fault_free).unwrap();
     for call in 0..fault_free.calls() {
         for mode in [Crash::Process, Crash::Lose, Crash::Tear(call)] {
-            let files = start.crash(Crash::Process);
+            let files = start.duplicate();
             files.fail_after(call);
             let failed = discard_all(&files).is_err();
             let after = files.crash(mode);
