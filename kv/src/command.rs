@@ -128,15 +128,16 @@ pub struct SessionTag {
     pub sequence: u64,
 }
 
-/// How much of the affected key a result includes, which determines how much the session caches.
+/// How much a result tells about the affected key. The session caches that result for retries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Detail {
-    /// Key, value and revisions. The session caches them until its next request, regardless of the
-    /// total cache size. Request formats 1 and 2 imply this.
+    /// Key, value and revisions. The request evicts no cached results, so their total size is
+    /// unbounded. Request formats 1 and 2 imply this.
     #[default]
     Unbounded,
-    /// Key, value and revisions. They may be evicted: see [`crate::MAX_SESSION_CACHE_BYTES`].
+    /// Key, value and revisions. The request evicts cached results beyond
+    /// [`crate::MAX_SESSION_CACHE_BYTES`].
     Value,
     /// Key and revisions. The value is left empty.
     Revisions,
@@ -265,6 +266,7 @@ impl Command {
                 value.as_deref().map_or(Ok(()), fits)
             }
             Self::Transaction(transaction) => transaction.validate_within(limits),
+            // Custom limits do not apply to the settings.
             Self::SetSettings { value, .. } => check_value(value, Limits::DEFAULT),
             Self::GrantLease { seconds, .. } if !(1..=MAX_LEASE_SECONDS).contains(seconds) => {
                 Err(CommandError::BadLeaseTime)
@@ -282,7 +284,7 @@ impl Command {
 
     /// Whether its values and operations are within [`Limits::DEFAULT`].
     pub(crate) fn is_within_default_limits(&self) -> bool {
-        // Only the size matters here, so a transaction skips the search for duplicate keys.
+        // Only errors about size count here, so skip a transaction's search for duplicate keys.
         let checked = match self {
             Self::Transaction(transaction) => transaction.check_size(Limits::DEFAULT),
             _ => self.validate(),
@@ -360,7 +362,8 @@ impl Request {
                 format!("grant lease {lease} of {seconds} s")
             }
             Command::RevokeLeases { leases } => match &leases[..] {
-                // A leader logs lease deadlines in the form of a revocation that the store ignores.
+                // This is no real revocation: a leader encodes its checkpoints of lease deadlines
+                // as this command, and the store ignores them.
                 _ if LeaseCheckpoint::payload(self).is_some() => "note on leases".to_owned(),
                 [only] => format!("revoke lease {only}"),
                 more => format!("revoke {} leases", more.len()),

@@ -125,8 +125,8 @@ impl Deletions {
         let (starts, deletions): (Vec<&Arc<[u8]>>, Vec<&Deletion>) = self.intervals.iter().unzip();
         // The indexes of the boundaries to keep. Boundary 0 is the empty key, which always stays.
         let mut kept = Vec::from_iter(1..starts.len());
-        // Sort the boundaries that are most worth keeping first. A short boundary takes little
-        // space. A boundary whose two neighbors share only a short prefix separates unrelated keys.
+        // Sort by a score, where the lowest is most worth keeping. A boundary scores low if it is
+        // short, and if its two neighbors share only a short prefix, as unrelated keys do.
         kept.sort_by_cached_key(|index| {
             let next_start = starts.get(index + 1).map_or(&[][..], |start| &start[..]);
             let byte_pairs = starts[index - 1].iter().zip(next_start);
@@ -177,7 +177,8 @@ impl Deletions {
             let start: Arc<[u8]> = from.string()?.into();
             let last = intervals.keys().next_back();
             // The first interval must start at the empty key, and the others must ascend.
-            if !last.map_or(start.is_empty(), |last| *last < start) {
+            let is_in_order = last.map_or(start.is_empty(), |last| *last < start);
+            if !is_in_order {
                 return Err(invalid);
             }
             let number = from.number()?;
@@ -186,10 +187,10 @@ impl Deletions {
             intervals.insert(start, Deletion { revision, is_exact });
         }
         let summary = Deletions::new(intervals);
-        (1..=MAX_BYTES)
-            .contains(&summary.bytes)
-            .then_some(summary)
-            .ok_or(invalid)
+        if summary.intervals.is_empty() || summary.bytes > MAX_BYTES {
+            return Err(invalid);
+        }
+        Ok(summary)
     }
 }
 
@@ -217,13 +218,13 @@ impl Store {
         // The revisions to add are those after `summarized_until`, up to `until`. An existing
         // summary already covers everything up to the last compaction.
         let mut summarized_until = versions.oldest_revision();
+        // The call may be for an old revision. A new summary must still cover the last compaction.
         let until = until.max(summarized_until);
         let summary = imports.deletions.get_or_insert_with(|| {
-            // There is no summary yet, so any key may have been deleted in the revisions that are
-            // already compacted. Start with one interval of all keys (from the empty key on) that
-            // says so. A compaction at revision N keeps the changes of N, so only those up to N - 1
-            // are unknown.
+            // There is no summary yet. If the last compaction was at revision N, the history still
+            // has the changes of N, but any key may have been deleted up to N - 1.
             summarized_until = summarized_until.saturating_sub(1);
+            // An interval from the empty key on covers all keys.
             let empty_key = Arc::default();
             let unknown = Deletion::at_most(summarized_until);
             Deletions::new(BTreeMap::from([(empty_key, unknown)]))

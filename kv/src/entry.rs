@@ -60,7 +60,7 @@ const DETAIL_VERSION: u8 = 3;
 const UNBOUNDED_VERSION: u8 = 2;
 /// The original version, which is still read but never written.
 const NO_CHECKSUM_VERSION: u8 = 1;
-/// Length of the checksum, which ends an entry of any version.
+/// Length of the checksum, which ends every entry from version 2 on.
 const CHECKSUM_BYTES: usize = 4;
 
 // Command tags. They are stored in logs, so they never change.
@@ -108,8 +108,8 @@ impl Request {
             _ => DETAIL_VERSION,
         };
         let entry = self.encode_as(version, detail);
-        // A value above `MAX_VALUE_BYTES` needs version 5. The decoder already checks every value,
-        // even in nested transactions, so decode a large entry to find out whether it has one.
+        // A value above `MAX_VALUE_BYTES` needs `SETTINGS_VERSION`. Instead of searching nested
+        // transactions for such a value, test whether the entry decodes in the older version.
         if version < SETTINGS_VERSION
             && entry.len() > MAX_VALUE_BYTES
             && Request::decode(&entry).is_err()
@@ -135,7 +135,8 @@ impl Request {
             Command::Put { key, value } => key.len() + value.len(),
             _ => 0,
         };
-        let mut out = Vec::with_capacity(64 + payload_len);
+        let estimated_overhead = 64;
+        let mut out = Vec::with_capacity(estimated_overhead + payload_len);
         out.byte(version);
         out.flag(self.session.is_some());
         if let Some(tag) = self.session {
@@ -461,8 +462,9 @@ fn read_command(from: &mut Reader, version: u8) -> Result<Command, DecodeError> 
 
 fn read_detail(from: &mut Reader, version: u8) -> Result<Detail, DecodeError> {
     match from.byte()? {
-        // Version 2 already implies unbounded detail, so no build writes it in version 3. Rejecting
-        // that combination keeps the encoding canonical.
+        // Version 3 is version 2 plus this byte, and version 2 implies unbounded detail. An
+        // unbounded request therefore never needs version 3. Rejecting it there keeps the encoding
+        // canonical.
         0 if version > DETAIL_VERSION => Ok(Detail::Unbounded),
         1 => Ok(Detail::Value),
         2 => Ok(Detail::Revisions),
@@ -491,9 +493,8 @@ pub(crate) fn read_value(from: &mut Reader) -> Result<Payload, DecodeError> {
     borrow_value(from).map(|(value, [])| value.into())
 }
 
-/// Reads a value without copying it, together with the `N` numbers that follow it. The value
-/// borrows the reader's buffer, so the caller could not read those numbers while it holds the
-/// value.
+/// Reads a value without copying it, and then `N` numbers. The value borrows the reader, so the
+/// caller cannot read the following numbers itself while it holds the value.
 pub(crate) fn borrow_value<'a, const N: usize>(
     from: &'a mut Reader,
 ) -> Result<(&'a [u8], [u64; N]), DecodeError> {

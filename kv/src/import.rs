@@ -16,7 +16,7 @@ use crate::limits::MAX_FIRST_REVISION;
 use crate::migrated::Migrated;
 use crate::migration::MigrationState;
 use crate::range::Keys;
-use crate::record::Record;
+use crate::record::{Record, UNKNOWN_POSITION};
 use crate::result::{CommandResult, KeyValue, StoreError};
 use crate::store::{HistoryState, Store};
 use crate::table::Table;
@@ -47,7 +47,8 @@ pub enum ImportStep {
     Abort,
 }
 
-/// The import and migration state, which exists from request format 6 on.
+/// The state of imports (restores from a backup) and key migrations. It exists from request format
+/// 6 on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Imports {
     /// The ID of the import in progress, or else of the last finished one, or 0.
@@ -88,7 +89,8 @@ impl Staged {
         self.keys.iter().map(Record::item)
     }
 
-    /// Adds a chunk. Keys that are staged already stay as they are.
+    /// Adds a chunk, whose `leases` are sorted by ID. Keys that are staged already stay as they
+    /// are.
     pub fn add(&mut self, leases: Vec<Lease>, items: Vec<KeyValue>) -> Result<(), StoreError> {
         let exists = |id| {
             self.leases.get(id).is_some()
@@ -105,7 +107,7 @@ impl Staged {
         }
         for item in items {
             if self.keys.get(&item.key).is_none() {
-                self.insert(Record::from_item(&item, 0));
+                self.insert(Record::from_item(&item, UNKNOWN_POSITION));
             }
         }
         Ok(())
@@ -133,14 +135,15 @@ impl Store {
         imports.staged.as_ref().map(|_| imports.id)
     }
 
-    /// Jumps to `revision`, or past the current revision if that is higher, because clients may
-    /// have seen revisions that this store has lost. No key changes, but all earlier revisions
-    /// count as compacted, so every existing watch ends.
+    /// Skips ahead to `revision`, but at least past the current one. A restore needs this, because
+    /// clients may have seen revisions that the backup lacks. No key changes, but all earlier
+    /// revisions count as compacted, so every existing watch ends.
     ///
     /// Call this outside the log only for a store that becomes the first snapshot of a new cluster.
     pub fn skip_to(&mut self, revision: u64) {
         self.skip_revisions(revision);
         self.history = HistoryState::Mvcc(Versions::new(self.revision, Vec::new()));
+        // Nothing is known any more about earlier deletions and migrations.
         self.imports.get_or_insert_default().deletions = None;
         if let Some(migrated) = &mut self.migrated {
             *migrated = Migrated::new(self.revision);
@@ -155,7 +158,7 @@ impl Store {
         // revision that it compacts at, so after a skip to 6 the watch would continue. Skip to at
         // least 7.
         self.revision = revision.min(MAX_FIRST_REVISION).max(self.revision + 2);
-        // Every snapshot version that can hold the origin also requires the settings.
+        // A snapshot that has an import section must also have a settings section.
         self.settings.get_or_insert_default();
         self.imports.get_or_insert_default().origin = self.revision;
     }
@@ -165,7 +168,7 @@ impl Store {
         self.imports.as_ref()?.staged.as_ref()
     }
 
-    /// Whether its most recent import has finished.
+    /// Whether this store was restored from a backup: its most recent import has finished.
     pub fn has_imported(&self) -> bool {
         self.imports.as_ref().is_some_and(|imports| imports.id != 0) && !self.is_importing()
     }
@@ -181,8 +184,9 @@ impl Store {
     /// in the new log. If two clients had the same ID, one would get the other's cached result
     /// instead of having its write executed. A store that has ever skipped revisions therefore
     /// derives the ID from a hash.
-    pub(crate) fn next_session(&self, index: u64) -> u64 {
-        if self.origin() == 0 {
+    pub(crate) fn next_session_id(&self, index: u64) -> u64 {
+        let has_skipped_revisions = self.origin() > 0;
+        if !has_skipped_revisions {
             return index;
         }
         let mut digest = Digest::new(self.digest);
@@ -198,8 +202,8 @@ impl Store {
         id: u64,
         step: ImportStep,
     ) -> Result<CommandResult, StoreError> {
-        // An old backup may contain keys that have since migrated away. They would be unreachable
-        // here.
+        // Reject a backup with keys that have since migrated away. Clients could not reach them in
+        // this store.
         if let ImportStep::Add { items, .. } = &step {
             for item in items {
                 self.check_keys(&Keys::One(item.key.clone()))?;
@@ -212,6 +216,7 @@ impl Store {
         match (step, &mut imports.staged) {
             (ImportStep::Abort, None) => {}
             (ImportStep::Abort, Some(_)) => {
+                // Forget the ID, or the import would count as finished.
                 imports.id = 0;
                 imports.staged = None;
             }
@@ -221,11 +226,11 @@ impl Store {
             (ImportStep::Begin, _) => {
                 imports.id = id;
                 imports.staged = Some(Staged::new());
+                // The store has no keys, but it may have leases. The backup's leases replace them.
                 self.leases = Leases::new();
                 replaced = true;
-                // The backup may contain leases that have ended since it was taken, and they must
-                // be renewable again. For leases that several stores share, the lease log would
-                // still record those ends, so clear it.
+                // The lease log records which shared leases have ended, and refuses to renew those.
+                // The backup may bring such a lease back to life, so clear the log.
                 if let Some(log) = &mut self.lease_log {
                     *log = LeaseLog::starting_after(log.last_sequence());
                 }

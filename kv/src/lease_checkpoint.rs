@@ -52,10 +52,14 @@ impl LeaseCheckpoint {
     /// Returns `None` if the entry is not a checkpoint.
     pub fn decode(entry: &[u8]) -> Option<LeaseCheckpoint> {
         match LeaseCheckpoint::payload(&Request::decode(entry).ok()?)? {
-            [RENEWED, _, leases @ ..] => Some(LeaseCheckpoint::Renewed(leases.to_vec())),
+            [RENEWED, _unused_index, leases @ ..] => {
+                Some(LeaseCheckpoint::Renewed(leases.to_vec()))
+            }
             [REMAINING_TTLS, applied, times @ ..] => {
-                let times = times.as_chunks().0.iter();
-                let times = times.map(|[lease, remaining]| (*lease, remaining.cast_unsigned()));
+                let (pairs, _) = times.as_chunks();
+                let times = pairs
+                    .iter()
+                    .map(|[lease, remaining]| (*lease, remaining.cast_unsigned()));
                 Some(LeaseCheckpoint::RemainingTtls {
                     applied: applied.cast_unsigned(),
                     times: times.collect(),
@@ -108,9 +112,11 @@ mod tests {
 
     #[test]
     fn revocation_is_not_a_checkpoint() {
-        // Even with the session ID of checkpoints, a client's revocation has only one lease, which
-        // is too short a list for a checkpoint. In any other session, no list is a checkpoint.
-        for (session, leases) in [(NO_SESSION, vec![RENEWED]), (5, vec![RENEWED, 0])] {
+        // A checkpoint has the session `NO_SESSION` and at least two numbers. A client could send
+        // that session ID, but it can revoke only one lease at a time.
+        let too_short = (NO_SESSION, vec![RENEWED]);
+        let in_real_session = (5, vec![RENEWED, 0]);
+        for (session, leases) in [too_short, in_real_session] {
             let revoke = Request::tagged(session, 1, Command::RevokeLeases { leases });
             assert_eq!(LeaseCheckpoint::decode(&revoke.encode()), None);
         }

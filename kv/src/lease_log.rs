@@ -141,6 +141,11 @@ impl LeaseLog {
         self.records.rows(first..self.records.len())
     }
 
+    /// All records, oldest first.
+    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = &LeaseRecord> {
+        self.records.iter()
+    }
+
     /// Whether the log has a record of a lease.
     pub fn contains(&self, lease: SharedLease) -> bool {
         self.by_lease.get(&lease).is_some()
@@ -172,8 +177,10 @@ impl LeaseLog {
     }
 
     /// Records a renewal, expiry or revocation, and returns whether it was accepted. Nothing is
-    /// accepted for a lease that has ended. An expiry is also rejected if the lease was renewed
-    /// after the last record that the expiry's proposer had `seen`.
+    /// accepted for a lease that has ended.
+    ///
+    /// A node proposes an expiry based on the records up to `seen`. If the lease has a later
+    /// renewal, that node has missed it, so the expiry is rejected.
     fn update(&mut self, lease: SharedLease, step: LeaseStep) -> bool {
         // The sequence number of the last renewal. A lease without a record may have been renewed
         // in the part of the log that was dropped.

@@ -60,7 +60,7 @@ impl Lease {
 
     /// Whether the ID and TTL are in range and the anchors are sorted.
     pub fn is_valid(&self) -> bool {
-        self.id != 0
+        self.id != NO_LEASE
             && (1..=MAX_LEASE_SECONDS).contains(&self.seconds)
             && self.anchors().is_sorted_by(|key, next| key < next)
     }
@@ -82,21 +82,21 @@ impl Lease {
 
     /// Whether these intervals contain one of the lease's anchors. An anchor is a key that serves
     /// as an address: the store that serves the key has a copy of the lease.
-    pub fn is_anchored_in(&self, parts: &[Keys]) -> bool {
-        let is_inside = |key: &Payload| parts.iter().any(|part| part.contains(key));
+    pub fn is_anchored_in(&self, intervals: &[Keys]) -> bool {
+        let is_inside = |key: &Payload| intervals.iter().any(|interval| interval.contains(key));
         self.anchors().iter().any(is_inside)
     }
 
     /// An upper bound of its length in an entry or a backup.
     pub fn bytes(&self) -> u64 {
-        let anchors = self.anchors().iter().map(|key| key.len() as u64 + 4);
         // Each anchor has a four-byte length, and the fixed fields take at most 40 bytes.
+        let anchors = self.anchors().iter().map(|key| key.len() as u64 + 4);
         anchors.sum::<u64>() + 40
     }
 
-    /// Adds the anchors of `copy` to this lease, which then leads to the same stores. All copies of
-    /// a lease have the same number, their mark. If this lease has no mark yet, it takes that of
-    /// `copy`. If the marks differ, the leases are unrelated, and nothing changes.
+    /// Links this lease with `copy`, the same lease in another store, by taking its mark and adding
+    /// its anchors. Does nothing if this lease has another mark, because the two are then
+    /// unrelated.
     pub fn link(&mut self, copy: &Lease) {
         if let Some(Copies { mark, anchors }) = copy.copies.as_deref()
             && self.mark().is_none_or(|existing| existing == *mark)
@@ -105,8 +105,8 @@ impl Lease {
         }
     }
 
-    /// Records that the store that serves `key` has a copy. `mark` is used only if this lease has
-    /// none yet.
+    /// Records that the store that serves `key` has a copy of this lease. If the lease had no
+    /// copies so far, `mark` becomes the number that identifies them.
     pub(crate) fn add_anchor(&mut self, mark: u64, key: &Payload) {
         let anchors = Vec::new();
         let copies = self
@@ -123,7 +123,7 @@ impl Lease {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct LeaseRow {
     id: (i64, Payload),
-    /// The TTL, in a lease's own row.
+    /// The TTL. This field and `copies` are used only in a lease's own row.
     seconds: u64,
     copies: Option<Arc<Copies>>,
 }
@@ -139,12 +139,22 @@ impl LeaseRow {
 
     /// Whether this is the lease's own row, and not that of an attached key.
     fn is_lease(&self) -> bool {
-        self.id.1.is_empty()
+        self.attached_key().is_empty()
+    }
+
+    fn lease_id(&self) -> i64 {
+        let (lease_id, _) = &self.id;
+        *lease_id
+    }
+
+    fn attached_key(&self) -> &Payload {
+        let (_, key) = &self.id;
+        key
     }
 
     fn lease(&self) -> Lease {
         Lease {
-            id: self.id.0,
+            id: self.lease_id(),
             seconds: self.seconds,
             copies: self.copies.clone(),
         }
@@ -161,35 +171,41 @@ impl Row for LeaseRow {
 /// All leases and their attached keys, in one table sorted by (lease ID, key). The row with the
 /// empty key describes the lease itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Leases(Table<LeaseRow>);
+pub(crate) struct Leases {
+    table: Table<LeaseRow>,
+}
 
 impl Leases {
     pub fn new() -> Self {
-        Self(Table::new())
+        Self {
+            table: Table::new(),
+        }
     }
 
     pub fn iter(&self) -> impl Iterator<Item = Lease> {
         self.after(None)
     }
 
-    /// The leases with a higher ID.
+    /// The leases with an ID above `id`, or all leases if it is `None`.
     pub fn after(&self, id: Option<i64>) -> impl Iterator<Item = Lease> {
-        let first = self.0.rank(|(lease, _)| Some(*lease) <= id);
-        let rows = self.0.rows(first..self.0.len());
+        let first = self.table.rank(|(lease, _)| Some(*lease) <= id);
+        let rows = self.table.rows(first..self.table.len());
         rows.filter(|row| row.is_lease()).map(LeaseRow::lease)
     }
 
     /// The number of leases plus attached keys.
     pub fn rows(&self) -> usize {
-        self.0.len()
+        self.table.len()
     }
 
     pub fn get(&self, id: i64) -> Option<Lease> {
-        self.0.get(&(id, Payload::default())).map(LeaseRow::lease)
+        self.table
+            .get(&(id, Payload::default()))
+            .map(LeaseRow::lease)
     }
 
     pub fn insert(&mut self, lease: Lease) {
-        self.0.insert(LeaseRow {
+        self.table.insert(LeaseRow {
             id: (lease.id, Payload::default()),
             seconds: lease.seconds,
             copies: lease.copies,
@@ -198,16 +214,16 @@ impl Leases {
 
     /// Removes a lease, and returns whether it existed. The caller must detach its keys.
     pub fn remove(&mut self, id: i64) -> bool {
-        self.0.remove(&(id, Payload::default())).is_some()
+        self.table.remove(&(id, Payload::default())).is_some()
     }
 
     /// The keys under a lease, in ascending order.
     pub fn keys(&self, id: i64) -> impl ExactSizeIterator<Item = &Payload> {
         let first = self
-            .0
+            .table
             .rank(|(lease, key)| *lease < id || (*lease == id && key.is_empty()));
-        let end = self.0.rank(|(lease, _)| *lease <= id);
-        self.0.rows(first..end).map(|row| &row.id.1)
+        let end = self.table.rank(|(lease, _)| *lease <= id);
+        self.table.rows(first..end).map(LeaseRow::attached_key)
     }
 
     /// The lowest key at or above `from` that is attached to a lease.
@@ -215,8 +231,8 @@ impl Leases {
         // The row with the empty key describes the lease itself. Skip it by starting at the
         // smallest valid key, a single zero byte.
         let from = (id, from.max(&[0]));
-        let index = self.0.rank(|(lease, key)| (*lease, &key[..]) < from);
-        let (lease, key) = &self.0.at(index)?.id;
+        let index = self.table.rank(|(lease, key)| (*lease, &key[..]) < from);
+        let (lease, key) = &self.table.at(index)?.id;
         (*lease == id).then_some(key)
     }
 
@@ -226,10 +242,10 @@ impl Leases {
             return;
         }
         if before != NO_LEASE {
-            self.0.remove(&(before, key.clone()));
+            self.table.remove(&(before, key.clone()));
         }
         if after != NO_LEASE {
-            self.0.insert(LeaseRow::of_key(after, key));
+            self.table.insert(LeaseRow::of_key(after, key));
         }
     }
 
@@ -237,11 +253,11 @@ impl Leases {
     pub fn is_consistent(&self) -> bool {
         // A lease's own row comes directly before the rows of its keys.
         let mut lease = None;
-        self.0.iter().all(|row| {
+        self.table.iter().all(|row| {
             if row.is_lease() {
-                lease = Some(row.id.0);
+                lease = Some(row.lease_id());
             }
-            lease == Some(row.id.0)
+            lease == Some(row.lease_id())
         })
     }
 }

@@ -80,14 +80,15 @@ pub const MAX_SESSION_CACHE_BYTES: u64 = 8 << 20;
 // The latest result must fit, or its request could not be retried.
 const _: () = assert!(MAX_LARGE_VALUE_BYTES as u64 <= MAX_SESSION_CACHE_BYTES);
 
-/// The limit on changes in the MVCC history, until the first request of format 6. Beyond it the
-/// store compacts itself. Only the latest revision may exceed it.
+/// The limit on changes in the MVCC history. Beyond it the store compacts itself, but always keeps
+/// the latest revision. From the first request of format 6 on, the host compacts instead.
 pub const MAX_KEPT_CHANGES: usize = 1 << 16;
 
 /// Like [`MAX_KEPT_CHANGES`], for the size of superseded keys and values: 64 MiB.
 pub const MAX_KEPT_BYTES: u64 = 64 << 20;
 
-/// The limit on recent changes, until the first request of format 4.
+/// The number of recent changes that a store without MVCC keeps. The first request of format 4
+/// enables MVCC.
 pub const MAX_HISTORY_CHANGES: usize = 1024;
 
 /// Like [`MAX_HISTORY_CHANGES`], for the size of keys and values.

@@ -27,16 +27,16 @@ use std::sync::Arc;
 pub(crate) struct Migrated {
     /// The revision of the last restore or migration that `intervals` does not list, or 0. It may
     /// have affected any key.
-    pub since: u64,
-    /// The intervals that migrated after `since`, oldest first, each with the revision to which the
-    /// store skipped.
+    pub last_untracked_skip: u64,
+    /// The intervals that migrated after that revision, oldest first, each with the revision to
+    /// which the store skipped.
     intervals: Arc<Vec<(u64, Keys)>>,
 }
 
 impl Migrated {
-    pub fn new(since: u64) -> Migrated {
+    pub fn new(last_untracked_skip: u64) -> Migrated {
         Migrated {
-            since,
+            last_untracked_skip,
             intervals: Arc::default(),
         }
     }
@@ -56,7 +56,7 @@ impl Migrated {
     }
 
     pub fn write(&self, out: &mut impl Sink) {
-        out.number(self.since);
+        out.number(self.last_untracked_skip);
         out.number(self.intervals.len() as u64);
         for (revision, keys) in self.intervals.iter() {
             out.number(*revision);
@@ -65,7 +65,7 @@ impl Migrated {
     }
 
     pub fn read(from: &mut Reader) -> Result<Migrated, DecodeError> {
-        let since = from.number()?;
+        let last_untracked_skip = from.number()?;
         let mut intervals = Vec::new();
         for _ in 0..from.number()? {
             intervals.push((from.number()?, read_keys(from)?));
@@ -76,11 +76,20 @@ impl Migrated {
             return Err(DecodeError::Inconsistent("migrated intervals"));
         }
         let intervals = Arc::new(intervals);
-        Ok(Migrated { since, intervals })
+        Ok(Migrated {
+            last_untracked_skip,
+            intervals,
+        })
     }
 }
 
 impl Store {
+    /// Whether a migration discards the history of only the keys that it moves. That is so from the
+    /// first request of format 8 on.
+    pub(crate) fn tracks_migrated_intervals(&self) -> bool {
+        self.migrated.is_some()
+    }
+
     /// The revision at which any of these keys last migrated into or out of this store, but at
     /// least `floor`. The history of migrated keys starts at that revision.
     pub(crate) fn last_migration_of(&self, keys: &Keys, floor: u64) -> u64 {
@@ -101,33 +110,39 @@ impl Store {
         self.last_migration_of(keys, revision) > revision
     }
 
-    /// The revision of the last restore or migration for which the store does not know the affected
-    /// keys, or 0. Any key may have been replaced at that revision.
-    pub(crate) fn last_untracked_skip(&self) -> u64 {
-        let migrated = self.migrated.as_ref();
-        migrated.map_or(self.origin(), |migrated| migrated.since)
+    /// Like [`Store::has_migrated_after`], for one key.
+    pub(crate) fn has_key_migrated_after(&self, key: &[u8], revision: u64) -> bool {
+        self.last_migration_of_key(key, revision) > revision
     }
 
-    /// Skips to at least `revision` because the keys in `parts` have migrated, and discards their
+    /// The last revision at which any key may have been replaced without an event, or 0. That
+    /// happens in a restore, and in a migration whose intervals the store has not recorded.
+    pub(crate) fn last_untracked_skip(&self) -> u64 {
+        let migrated = self.migrated.as_ref();
+        migrated.map_or(self.origin(), |migrated| migrated.last_untracked_skip)
+    }
+
+    /// Skips to at least `revision` because the keys in `moved` have migrated, and discards their
     /// history. Unlike with [`Store::skip_to`], all other keys keep their history.
-    pub(crate) fn skip_and_discard_history_of(&mut self, parts: &[Keys], revision: u64) {
+    pub(crate) fn skip_and_discard_history_of(&mut self, moved: &[Keys], revision: u64) {
         self.skip_revisions(revision);
         let (HistoryState::Mvcc(versions), Some(migrated)) =
             (&mut self.history, &mut self.migrated)
         else {
             unreachable!("a store of request format 8 keeps versions");
         };
-        versions.remove_keys(|key| parts.iter().any(|part| part.contains(key)));
-        // Removing changes shifts the positions of the remaining ones within their revisions. A
-        // replica that loads a snapshot would count differently, so all replicas reset the old
-        // positions.
+        versions.remove_keys(|key| moved.iter().any(|keys| keys.contains(key)));
+        // Each version stores its position, the index of its put within its revision. The removal
+        // has made those indexes wrong, and a replica that loads a snapshot would compute others.
+        // All replicas therefore forget the positions up to this revision.
         versions.positions_after = self.revision;
         let intervals = Arc::make_mut(&mut migrated.intervals);
-        for part in parts {
-            // An earlier interval that lies entirely within `part` is redundant now.
-            intervals.retain(|(_, earlier)| !earlier.without(part).is_empty());
-            intervals.push((self.revision, part.clone()));
+        for keys in moved {
+            // Forget the earlier intervals that `keys` covers completely.
+            intervals.retain(|(_, earlier)| !earlier.without(keys).is_empty());
+            intervals.push((self.revision, keys.clone()));
         }
+        // If there are too many intervals now, forget the oldest ones.
         let excess = intervals.len().saturating_sub(MAX_MIGRATED_INTERVALS);
         for (revision, keys) in Vec::from_iter(intervals.drain(..excess)) {
             self.compact_past_migration(revision, &keys);
@@ -150,7 +165,7 @@ impl Store {
             summary.record(keys, deletion);
         }
         if let Some(migrated) = &mut self.migrated {
-            migrated.since = migrated.since.max(revision);
+            migrated.last_untracked_skip = migrated.last_untracked_skip.max(revision);
         }
     }
 }

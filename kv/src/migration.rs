@@ -118,12 +118,12 @@ pub enum MigrationStep {
 /// A store's migration state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct MigrationState {
-    /// The latest migration ID, or 0.
-    pub id: u64,
-    /// The ID of the last migration into this store.
-    pub received: u64,
+    /// The highest migration ID that this store has seen, or 0.
+    pub latest_id: u64,
+    /// The ID of the last completed migration into this store, or 0.
+    pub last_received_id: u64,
     /// The migration in progress.
-    pub open: Option<ActiveMigration>,
+    pub active: Option<ActiveMigration>,
     /// The intervals that have migrated away.
     pub moved_away: Vec<Keys>,
     /// The revisions that the last migration skipped.
@@ -133,25 +133,28 @@ pub(crate) struct MigrationState {
 /// A migration that has not ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ActiveMigration {
+    /// Whether this store receives the keys. Otherwise it is their source.
     pub is_target: bool,
+    /// The keys for which this store rejects requests until the migration ends.
     pub intervals: Vec<Keys>,
+    /// The migrating keys and leases, set aside where clients cannot see them.
     pub staged: Staged,
 }
 
 /// A migration makes the store skip from revision `from` to revision `to`. Below request format 8,
-/// this discards the history of all keys, although only those in `parts` moved. With this record, a
-/// watch of other keys that had read up to `from` can continue at `to`.
+/// this discards the history of all keys, although only those in `intervals` moved. With this
+/// record, a watch of other keys that had read up to `from` can continue at `to`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RevisionSkip {
     pub from: u64,
     pub to: u64,
-    pub parts: Vec<Keys>,
+    pub intervals: Vec<Keys>,
 }
 
 impl Store {
     /// The latest migration ID known to this store, or 0.
     pub fn last_migration_id(&self) -> u64 {
-        self.migrations().map_or(0, |state| state.id)
+        self.migrations().map_or(0, |state| state.latest_id)
     }
 
     /// The highest ID up to which this store has finished its part of every migration. It is one
@@ -162,7 +165,8 @@ impl Store {
 
     /// Whether `id` is the last migration into this store.
     pub fn has_received(&self, id: u64) -> bool {
-        self.migrations().is_some_and(|state| state.received == id)
+        self.migrations()
+            .is_some_and(|state| state.last_received_id == id)
     }
 
     /// Like [`Store::key_of_lease`], for the keys that the migration in progress has set aside
@@ -174,12 +178,12 @@ impl Store {
     /// The migration state, or `None` if this store has never seen a migration.
     pub(crate) fn migrations(&self) -> Option<&MigrationState> {
         let state = &self.imports.as_ref()?.migrations;
-        (state.id > 0).then_some(state)
+        (state.latest_id > 0).then_some(state)
     }
 
     /// The keys and leases that the migration in progress has set aside. Clients cannot see them.
     pub(crate) fn staged_by_migration(&self) -> Option<&Staged> {
-        Some(&self.migrations()?.open.as_ref()?.staged)
+        Some(&self.migrations()?.active.as_ref()?.staged)
     }
 
     pub(crate) fn migrate(
@@ -204,36 +208,39 @@ impl Store {
         id: u64,
         step: MigrationStep,
     ) -> Result<CommandResult, StoreError> {
-        let is_new = id > state.id && state.open.is_none();
-        // The second element is `Some` only if migration `id` is in progress in this store.
-        match (step, state.open.as_mut().filter(|_| id == state.id)) {
-            (MigrationStep::Activate { revision }, Some(open)) => {
+        let is_new = id > state.latest_id && state.active.is_none();
+        // `Some` only if migration `id` is in progress in this store.
+        let this_migration = state.active.as_mut().filter(|_| id == state.latest_id);
+        match (step, this_migration) {
+            (MigrationStep::Activate { revision }, Some(active)) => {
                 // The staged keys keep their revisions, so the store must continue above them.
-                let revision = revision.max(open.staged.max_revision + 1);
-                self.skip_past_history(&mut state.skip, &open.intervals, revision);
-                self.unstage(&open.staged);
-                if open.is_target {
-                    state.received = id;
+                let revision = revision.max(active.staged.max_revision + 1);
+                self.skip_past_history(&mut state.skip, &active.intervals, revision);
+                self.unstage(&active.staged);
+                if active.is_target {
+                    state.last_received_id = id;
                     // Keys that once migrated away have returned, so stop rejecting them.
-                    for part in &open.intervals {
-                        let still_away =
-                            state.moved_away.iter().flat_map(|away| away.without(part));
+                    for returned in &active.intervals {
+                        let still_away = state
+                            .moved_away
+                            .iter()
+                            .flat_map(|away| away.without(returned));
                         state.moved_away = still_away.collect();
                     }
                 }
-                state.open = None;
+                state.active = None;
             }
-            (MigrationStep::Drop { fence }, Some(open)) => {
+            (MigrationStep::Drop { fence }, Some(active)) => {
                 // With `fence`, the store keeps rejecting requests for the keys that have left it.
                 if fence {
-                    state.moved_away.append(&mut open.intervals);
+                    state.moved_away.append(&mut active.intervals);
                 }
-                state.open = None;
+                state.active = None;
             }
             // The step that ends this migration arrived before the `Seal` or `Receive` that starts
             // it. Record the ID, so that the delayed first step is rejected.
             (MigrationStep::Activate { .. } | MigrationStep::Drop { .. }, None) if is_new => {
-                state.id = id
+                state.latest_id = id
             }
             // A duplicate of the step that ended this migration.
             (MigrationStep::Activate { .. } | MigrationStep::Drop { .. }, None) => {}
@@ -241,42 +248,45 @@ impl Store {
                 MigrationStep::Seal {
                     parts,
                     retires_source: is_merge,
-                    source_anchor: anchor,
+                    source_anchor,
                 },
                 None,
             ) if is_new => {
-                let open = self.seal(parts, is_merge, &anchor)?;
-                // Any revision above the current one will do.
+                let active = self.seal(parts, is_merge, &source_anchor)?;
+                // The keys leave without delete events, so skip ahead to cancel their watches. Any
+                // revision above the current one will do.
                 let min_revision = 0;
-                self.skip_past_history(&mut state.skip, &open.intervals, min_revision);
-                state.id = id;
-                state.open = Some(open);
+                self.skip_past_history(&mut state.skip, &active.intervals, min_revision);
+                state.latest_id = id;
+                state.active = Some(active);
             }
             (MigrationStep::Receive { parts }, None) if is_new => {
-                let is_interval_empty = self.count_keys(&parts) == 0;
-                self.check_start(is_interval_empty)?;
-                let open = ActiveMigration {
+                let has_keys_in_intervals = self.count_keys(&parts) > 0;
+                self.check_start(has_keys_in_intervals)?;
+                let active = ActiveMigration {
                     is_target: true,
                     intervals: parts,
                     staged: Staged::new(),
                 };
-                state.id = id;
-                state.open = Some(open);
+                state.latest_id = id;
+                state.active = Some(active);
             }
             // A duplicate of the step that started this migration.
             (MigrationStep::Seal { .. } | MigrationStep::Receive { .. }, Some(_)) => {}
             (MigrationStep::Recover { moved_away }, _) => {
                 // A group that lost its data is being restored from a backup, and has to learn
                 // again which keys had migrated away. The step counts only during that import, and
-                // only in a new store (revision 1), so a delayed duplicate has no effect.
-                if self.is_importing() && self.revision == 1 && id > 0 {
+                // only in a new store, so a delayed duplicate has no effect.
+                let is_new_store = self.revision == 1;
+                let has_ever_migrated = id > 0;
+                if self.is_importing() && is_new_store && has_ever_migrated {
                     // Keep a higher ID, because a later migration may have been aborted while this
                     // step was in flight.
-                    state.id = id.max(state.id);
+                    state.latest_id = id.max(state.latest_id);
                     state.moved_away = moved_away;
                 }
             }
-            (MigrationStep::Add { leases, items }, Some(open)) if open.is_target => {
+            (MigrationStep::Add { leases, items }, Some(active)) if active.is_target => {
                 // Each store assigns its own lease IDs, so the target may have an unrelated lease
                 // with the same ID. Copies of one lease have the same mark, a number that is chosen
                 // when the lease is first copied. A local lease with no mark or another mark is
@@ -289,15 +299,16 @@ impl Store {
                 if leases.iter().any(conflicts) {
                     return Err(StoreError::LeaseExists);
                 }
-                open.staged.add(leases, items)?;
+                active.staged.add(leases, items)?;
             }
             _ => return Err(StoreError::NoSuchMigration),
         }
         // While the migration is in progress, report how many keys are staged. Once it has ended,
         // report the store's revision, with the same result type as an import.
-        Ok(match state.open.as_ref().filter(|_| id == state.id) {
-            Some(open) => CommandResult::Staged {
-                keys: open.staged.keys.len() as u64,
+        let this_migration = state.active.as_ref().filter(|_| id == state.latest_id);
+        Ok(match this_migration {
+            Some(active) => CommandResult::Staged {
+                keys: active.staged.keys.len() as u64,
             },
             None => CommandResult::Imported {
                 revision: self.revision,
@@ -306,39 +317,42 @@ impl Store {
         })
     }
 
-    /// Checks that this store can begin its part of a migration. `has_no_other_keys` is false if a
-    /// target already has keys in the intervals, or if a merge would leave keys behind in its
-    /// source.
-    fn check_start(&self, has_no_other_keys: bool) -> Result<(), StoreError> {
+    /// Checks that this store can begin its part of a migration. Keys conflict with it if a target
+    /// already has them in the intervals, or if a merge would leave them behind in the source.
+    fn check_start(&self, has_conflicting_keys: bool) -> Result<(), StoreError> {
         match self.revision {
             _ if self.is_importing() => Err(StoreError::Importing),
-            _ if !has_no_other_keys => Err(StoreError::NotEmpty),
-            // The decoder of chunks rejects keys with a revision this high, so they could not be
-            // copied.
+            _ if has_conflicting_keys => Err(StoreError::NotEmpty),
+            // The revision is so high that the target would refuse to decode this store's keys.
             revision @ MAX_FIRST_REVISION.. => Err(StoreError::Future { revision }),
             _ => Ok(()),
         }
     }
 
-    pub(crate) fn count_keys(&self, parts: &[Keys]) -> usize {
-        parts.iter().map(|part| self.items(part).len()).sum()
+    pub(crate) fn count_keys(&self, intervals: &[Keys]) -> usize {
+        intervals.iter().map(|keys| self.items(keys).len()).sum()
     }
 
-    /// Sets aside the keys in `parts` and their leases, which are about to leave this store. In a
-    /// merge, `parts` must cover all its keys.
+    /// Sets aside the keys in `intervals` and their leases, which are about to leave this store. In
+    /// a merge, `intervals` must cover all its keys.
     fn seal(
         &mut self,
-        parts: Vec<Keys>,
+        intervals: Vec<Keys>,
         is_merge: bool,
-        anchor: &Payload,
+        source_anchor: &Payload,
     ) -> Result<ActiveMigration, StoreError> {
-        self.check_start(!is_merge || self.count_keys(&parts) == self.keys.len())?;
-        let mut staged = self.stage(&parts);
-        self.stage_leases(&mut staged, &parts, is_merge, anchor);
+        let merge_leaves_keys = is_merge && self.count_keys(&intervals) != self.keys.len();
+        self.check_start(merge_leaves_keys)?;
+        let mut staged = self.stage(&intervals);
+        self.stage_leases(&mut staged, &intervals, is_merge, source_anchor);
         Ok(ActiveMigration {
             is_target: false,
             staged,
-            intervals: if is_merge { vec![Keys::all()] } else { parts },
+            intervals: if is_merge {
+                vec![Keys::all()]
+            } else {
+                intervals
+            },
         })
     }
 }

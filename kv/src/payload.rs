@@ -26,7 +26,7 @@ impl Payload {
 
     /// The allocation, and the part of it that this payload covers.
     #[inline]
-    pub(crate) fn parts(&self) -> (&Arc<[u8]>, Range<usize>) {
+    pub(crate) fn buffer_and_range(&self) -> (&Arc<[u8]>, Range<usize>) {
         let Range { start, end } = self.range;
         (&self.buffer, start as usize..end as usize)
     }
@@ -61,7 +61,7 @@ impl Deref for Payload {
 
     #[inline]
     fn deref(&self) -> &[u8] {
-        let (buffer, range) = self.parts();
+        let (buffer, range) = self.buffer_and_range();
         &buffer[range]
     }
 }

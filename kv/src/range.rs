@@ -79,6 +79,8 @@ impl Keys {
 
     /// All keys that begin with this prefix.
     pub fn prefix(prefix: &[u8]) -> Keys {
+        // The interval ends at the prefix with its last byte incremented: `ab` gives `ac`. A
+        // trailing 0xff cannot be incremented, so drop it first.
         let mut end = prefix.to_vec();
         while end.pop_if(|last| *last == u8::MAX).is_some() {}
         match end.last_mut() {
@@ -90,7 +92,7 @@ impl Keys {
         }
     }
 
-    /// The part of the interval that lies after this key.
+    /// The part of the interval that lies after `key`, or all of it if `key` is `None`.
     #[must_use]
     pub fn after(self, key: Option<&[u8]>) -> Keys {
         let Some(key) = key.filter(|key| !self.begins_after(key)) else {
@@ -122,17 +124,18 @@ impl Keys {
         (first < end).then(|| Keys::Between(first.clone(), end.clone()))
     }
 
-    /// The parts of the interval below and above another.
+    /// What remains of this interval if `other` is cut out of it: at most two intervals.
     #[must_use]
     pub fn without(&self, other: &Keys) -> Vec<Keys> {
-        let (first, above) = match other {
+        let (other_first, above_other) = match other {
             Keys::One(key) => (key, Some(Keys::all().after(Some(key)))),
             Keys::Between(first, end) => (first, Some(Keys::From(end.clone()))),
             Keys::From(first) => (first, None),
         };
+        let below_other = Keys::Between(Payload::default(), other_first.clone());
         let mut parts = Vec::new();
-        parts.extend(self.overlap(&Keys::Between(Payload::default(), first.clone())));
-        parts.extend(above.and_then(|above| self.overlap(&above)));
+        parts.extend(self.overlap(&below_other));
+        parts.extend(above_other.and_then(|above| self.overlap(&above)));
         parts
     }
 
@@ -221,6 +224,11 @@ impl Range {
             keys_only: false,
             count_only: false,
         }
+    }
+
+    /// Whether the read names a revision, instead of asking for the current one.
+    pub(crate) fn is_historical(&self) -> bool {
+        self.revision > 0
     }
 }
 

@@ -13,6 +13,10 @@ use crate::table::Row;
 /// Five varints of up to ten bytes.
 const MAX_HEADER_BYTES: usize = 50;
 
+/// The [`Header::position`] of a version whose index within its revision is not known. Such a
+/// version counts as its revision's first change.
+pub(crate) const UNKNOWN_POSITION: u64 = 0;
+
 /// The metadata of a version. See [`KeyValue`] for the fields of the same names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Header {
@@ -49,18 +53,18 @@ impl Header {
     }
 }
 
-/// A handle to one version of a key. The header, the key and the value lie in one shared buffer, in
-/// that order. The payload covers only the key, so the header is what precedes it, and the value is
-/// what follows it.
+/// A handle to one version of a key.
 #[derive(Clone)]
-pub(crate) struct Record(Payload);
+pub(crate) struct Record {
+    /// Points at the middle part of a shared buffer with the layout `header | key | value`.
+    key: Payload,
+}
 
 impl Record {
     pub fn new(header: Header, key: &[u8], value: &[u8]) -> Self {
         // Encode the header as varints: seven bits per byte, with the top bit set if more follow.
-        // Afterwards `start` is the header's length, and thus the start of the key.
         let mut encoded = [0; MAX_HEADER_BYTES];
-        let mut start = 0;
+        let mut header_len = 0;
         for mut number in [
             header.mod_revision,
             header.create_revision,
@@ -69,20 +73,22 @@ impl Record {
             header.position,
         ] {
             while number >= 0x80 {
-                encoded[start] = number as u8 | 0x80;
+                encoded[header_len] = number as u8 | 0x80;
                 number >>= 7;
-                start += 1;
+                header_len += 1;
             }
-            encoded[start] = number as u8;
-            start += 1;
+            encoded[header_len] = number as u8;
+            header_len += 1;
         }
-        let end = start + key.len();
-        let mut buffer: Arc<[u8]> = std::iter::repeat_n(0, end + value.len()).collect();
+        let key_end = header_len + key.len();
+        let mut buffer: Arc<[u8]> = std::iter::repeat_n(0, key_end + value.len()).collect();
         let bytes = Arc::get_mut(&mut buffer).expect("the buffer is not shared yet");
-        bytes[..start].copy_from_slice(&encoded[..start]);
-        bytes[start..end].copy_from_slice(key);
-        bytes[end..].copy_from_slice(value);
-        Self(Payload::slice(buffer, start..end))
+        bytes[..header_len].copy_from_slice(&encoded[..header_len]);
+        bytes[header_len..key_end].copy_from_slice(key);
+        bytes[key_end..].copy_from_slice(value);
+        Self {
+            key: Payload::slice(buffer, header_len..key_end),
+        }
     }
 
     pub fn from_item(item: &KeyValue, position: u64) -> Self {
@@ -92,32 +98,36 @@ impl Record {
     /// Recovers a record from a clone of its [`key`](Self::key), which points into the record's
     /// buffer. Another payload with equal bytes would not work.
     pub fn from_key(key: Payload) -> Self {
-        assert!(key.parts().1.start > 0, "a header precedes the key");
-        Self(key)
+        let (_, key_range) = key.buffer_and_range();
+        assert!(key_range.start > 0, "a header precedes the key");
+        Self { key }
     }
 
     /// The key. A clone of it keeps the value alive.
     pub fn key(&self) -> &Payload {
-        &self.0
+        &self.key
     }
 
     pub fn value(&self) -> &[u8] {
-        let (buffer, key) = self.0.parts();
-        &buffer[key.end..]
+        let (buffer, key_range) = self.key.buffer_and_range();
+        &buffer[key_range.end..]
     }
 
     /// The combined length of the key and the value.
     pub fn bytes(&self) -> u64 {
-        let (buffer, key) = self.0.parts();
-        (buffer.len() - key.start) as u64
+        let (buffer, key_range) = self.key.buffer_and_range();
+        (buffer.len() - key_range.start) as u64
     }
 
     pub fn mod_revision(&self) -> u64 {
-        read_varint(&mut self.0.parts().0.iter())
+        // This is the first field of the header, which starts the buffer.
+        let (buffer, _) = self.key.buffer_and_range();
+        read_varint(&mut buffer.iter())
     }
 
     pub fn header(&self) -> Header {
-        let bytes = &mut self.0.parts().0.iter();
+        let (buffer, _) = self.key.buffer_and_range();
+        let bytes = &mut buffer.iter();
         Header {
             mod_revision: read_varint(bytes),
             create_revision: read_varint(bytes),
@@ -134,10 +144,10 @@ impl Record {
 
     pub fn into_item(self) -> KeyValue {
         let header = self.header();
-        let (buffer, key) = self.0.parts();
+        let (buffer, key_range) = self.key.buffer_and_range();
         KeyValue {
-            value: Payload::slice(Arc::clone(buffer), key.end..buffer.len()),
-            key: self.0,
+            value: Payload::slice(Arc::clone(buffer), key_range.end..buffer.len()),
+            key: self.key,
             create_revision: header.create_revision,
             mod_revision: header.mod_revision,
             version: header.version,
@@ -146,6 +156,8 @@ impl Record {
     }
 }
 
+/// Reads a number that is stored as seven bits per byte, lowest bits first. The top bit of a byte
+/// is set if more bytes follow.
 fn read_varint(bytes: &mut std::slice::Iter<'_, u8>) -> u64 {
     let mut number = 0;
     for (at, byte) in bytes.enumerate() {
@@ -160,7 +172,7 @@ fn read_varint(bytes: &mut std::slice::Iter<'_, u8>) -> u64 {
 impl Row for Record {
     type Key = Payload;
     fn key(&self) -> &Payload {
-        &self.0
+        &self.key
     }
 }
 
@@ -191,6 +203,7 @@ mod tests {
     proptest! {
         #[test]
         fn a_record_round_trips(numbers: [u64; 5], shift in 0..64, key: Vec<u8>, value: Vec<u8>) {
+            // The shift makes the numbers smaller, so that varints of every length occur.
             let [mod_revision, create_revision, version, lease, position] = numbers.map(|n| n >> shift);
             let lease: i64 = u64::cast_signed(lease);
             let header = Header { mod_revision, create_revision, version, lease, position };
@@ -234,9 +247,14 @@ mod tests {
             apply(store, command, None);
         }
         // Weak references show when the allocations of the superseded records are freed.
-        let weak = |record: &Record| Arc::downgrade(record.key().parts().0);
+        let weak = |record: &Record| {
+            let (buffer, _) = record.key().buffer_and_range();
+            Arc::downgrade(buffer)
+        };
         let mut superseded: Vec<_> = store.keys.iter().map(weak).collect();
-        // Sessions 1 and 2 cache results that name keys, which must not keep their values alive.
+        // Each session caches a result with keys but no values. Those keys must not keep the values
+        // alive.
+        let [reader_session, deleter_session] = [Some(1), Some(2)];
         let keys_only = Range {
             keys_only: true,
             ..Range::of(Keys::all())
@@ -244,11 +262,12 @@ mod tests {
         apply(
             store,
             transaction(vec![Operation::Range(keys_only)]),
-            Some(1),
+            reader_session,
         );
         apply(store, put_all(), None);
+        // The first key is `[0]`, whose new record is deleted next.
         superseded.extend(store.keys.first().map(weak));
-        apply(store, Command::delete([0]), Some(2));
+        apply(store, Command::delete([0]), deleter_session);
         let live = || {
             superseded
                 .iter()
@@ -257,7 +276,8 @@ mod tests {
         };
         // The history still holds the 100 overwritten records and the deleted one.
         assert_eq!(live(), 101);
-        apply(store, Command::Compact { revision: 4 }, None);
+        let revision = store.revision();
+        apply(store, Command::Compact { revision }, None);
         assert_eq!(live(), 0);
     }
 }

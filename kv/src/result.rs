@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::command::{Detail, Payload};
 use crate::limits::MAX_FIRST_REVISION;
-use crate::record::Header;
+use crate::record::{Header, UNKNOWN_POSITION};
 use crate::transaction::OperationResult;
 
 /// A key-value pair with its revisions, as in etcd v3.
@@ -40,7 +40,7 @@ impl KeyValue {
     }
 
     pub(crate) fn has_valid_revisions(&self) -> bool {
-        Header::of(self, 0).has_valid_revisions()
+        Header::of(self, UNKNOWN_POSITION).has_valid_revisions()
     }
 
     /// Whether an import accepts this key: its revisions and version must be consistent, and low
@@ -232,9 +232,10 @@ impl CommandResult {
         self
     }
 
-    /// A copy for the session cache. A key shares its allocation with its value, so a result that
-    /// omits the value would still keep it in memory, uncounted by
-    /// [`value_bytes`](Self::value_bytes). In the copy, such keys have their own allocations.
+    /// A copy for the session cache, in which each key without a value has its own allocation.
+    ///
+    /// A key from the store shares its allocation with its value. A cached key would therefore keep
+    /// the omitted value in memory, where [`value_bytes`](Self::value_bytes) does not count it.
     pub(crate) fn copy_for_cache(&self) -> CommandResult {
         let mut copy = self.clone();
         if let CommandResult::Transaction { results, .. } = &mut copy {

@@ -69,17 +69,16 @@ impl Sessions {
         self.table.iter()
     }
 
-    /// Opens a session with the first free ID from `id` on, and closes the least recently used one
-    /// if there are too many.
+    /// Opens a session in the log entry at `index`, with the first free ID from `id` on. Closes the
+    /// least recently used session if there are too many.
     pub fn open(&mut self, index: u64, mut id: u64) -> CommandResult {
         while self.table.get(&id).is_some() {
             id += 1;
         }
         if self.table.len() >= MAX_SESSIONS {
-            let age = |session: &Session| (session.info.last_used, session.info.id);
-            let oldest = self.table.iter().map(age).min();
-            if let Some((_, id)) = oldest {
-                self.close(id);
+            let lru_order = |session: &Session| (session.info.last_used, session.info.id);
+            if let Some((_, evicted_id)) = self.table.iter().map(lru_order).min() {
+                self.close(evicted_id);
             }
         }
         let info = SessionInfo {
@@ -87,12 +86,12 @@ impl Sessions {
             last_sequence: 0,
             last_used: index,
         };
-        self.restore(Session { info, result: None });
+        self.insert(Session { info, result: None });
         CommandResult::SessionOpened { session: id }
     }
 
-    /// Puts back a session from a snapshot.
-    pub fn restore(&mut self, session: Session) {
+    /// Adds a session whose ID is not in use.
+    pub fn insert(&mut self, session: Session) {
         self.value_bytes += session.value_bytes();
         let duplicate = self.table.insert(session);
         assert!(duplicate.is_none(), "an id belongs to one session");
@@ -122,13 +121,14 @@ impl Sessions {
             let cached = session.result.clone().filter(|_| tag.sequence == last);
             Some(cached.unwrap_or(CommandResult::StaleSequence { last }))
         });
+        // `update` returns `None` if the session does not exist.
         result.unwrap_or(Some(CommandResult::UnknownSession))
     }
 
     /// Caches the result of an executed request. If the request closed its own session, a retry
     /// gets [`CommandResult::UnknownSession`].
     pub fn cache_result(&mut self, tag: SessionTag, result: &CommandResult) {
-        let replaced = self.table.update(&tag.session, |session| {
+        let replaced_bytes = self.table.update(&tag.session, |session| {
             assert!(
                 tag.sequence > session.info.last_sequence,
                 "only new requests are executed"
@@ -138,8 +138,8 @@ impl Sessions {
             session.result = Some(result.copy_for_cache());
             before
         });
-        if let Some(before) = replaced {
-            self.value_bytes = self.value_bytes - before + result.value_bytes();
+        if let Some(replaced_bytes) = replaced_bytes {
+            self.value_bytes = self.value_bytes - replaced_bytes + result.value_bytes();
         }
     }
 
@@ -154,11 +154,11 @@ impl Sessions {
             .table
             .iter()
             .filter(|session| session.value_bytes() > 0);
-        let mut ages: Vec<(u64, u64)> = with_value
+        let mut lru_order: Vec<(u64, u64)> = with_value
             .map(|session| (session.info.last_used, session.info.id))
             .collect();
-        ages.sort_unstable();
-        for (_, id) in ages {
+        lru_order.sort_unstable();
+        for (_, id) in lru_order {
             if self.value_bytes <= limit {
                 break;
             }

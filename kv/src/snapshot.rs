@@ -37,17 +37,17 @@ use crate::store::{HistoryState, Store};
 
 // Snapshot versions. They are numbered separately from the request formats in `entry`.
 /// A store without MVCC history.
-const NO_MVCC_VERSION: u8 = 1;
+const SNAPSHOT_WITHOUT_MVCC: u8 = 1;
 /// Adds MVCC history and leases.
-const MVCC_VERSION: u8 = 2;
+const SNAPSHOT_WITH_MVCC: u8 = 2;
 /// Adds settings.
-const SETTINGS_VERSION: u8 = 3;
+const SNAPSHOT_WITH_SETTINGS: u8 = 3;
 /// Adds imports and migrations.
-const IMPORTS_VERSION: u8 = 4;
+const SNAPSHOT_WITH_IMPORTS: u8 = 4;
 /// Adds the lease log.
-const LEASE_LOG_VERSION: u8 = 5;
+const SNAPSHOT_WITH_LEASE_LOG: u8 = 5;
 /// Adds migrated intervals.
-const MIGRATED_VERSION: u8 = 6;
+const SNAPSHOT_WITH_MIGRATED_INTERVALS: u8 = 6;
 
 // Flags for the optional sections of the import state.
 const HAS_STAGED: u8 = 1;
@@ -135,7 +135,7 @@ impl Store {
     /// Reads the sections that the snapshot's version has, and checks that they are consistent.
     fn decode_from(mut from: Reader, older: &Store) -> Result<Self, DecodeError> {
         let version = from.byte()?;
-        if !(NO_MVCC_VERSION..=MIGRATED_VERSION).contains(&version) {
+        if !(SNAPSHOT_WITHOUT_MVCC..=SNAPSHOT_WITH_MIGRATED_INTERVALS).contains(&version) {
             return Err(DecodeError::Version { found: version });
         }
         let mut store = Self::new();
@@ -143,33 +143,34 @@ impl Store {
         store.time = from.number()?;
         let revision = from.number()?;
         store.digest = from.number()?;
-        if version >= MIGRATED_VERSION {
+        if version >= SNAPSHOT_WITH_MIGRATED_INTERVALS {
             store.migrated = Some(Migrated::read(&mut from)?);
         }
-        if version >= LEASE_LOG_VERSION {
+        if version >= SNAPSHOT_WITH_LEASE_LOG {
             store.lease_log = Some(read_lease_log(&mut from)?);
         }
-        if version >= IMPORTS_VERSION {
+        if version >= SNAPSHOT_WITH_IMPORTS {
             store.imports = Some(read_imports(&mut from, version)?);
         }
         // A new store starts at revision 1, and a restore or migration skips to a later one (the
         // origin). From there, each applied entry adds at most one revision.
-        let first = store.origin().max(1);
-        let revisions = first..=store.applied.saturating_add(first).min(MAX_REVISION);
-        if !revisions.contains(&revision) {
+        let min_revision = store.origin().max(1);
+        let max_revision = store.applied.saturating_add(min_revision).min(MAX_REVISION);
+        if !(min_revision..=max_revision).contains(&revision) {
             return Err(DecodeError::Inconsistent("revision of the store"));
         }
-        if version >= SETTINGS_VERSION {
-            store.settings = Some((from.number()?, read_value(&mut from)?));
+        if version >= SNAPSHOT_WITH_SETTINGS {
+            let settings_revision = from.number()?;
+            store.settings = Some((settings_revision, read_value(&mut from)?));
         }
         match version {
-            NO_MVCC_VERSION => store.read_without_mvcc(&mut from, revision)?,
+            SNAPSHOT_WITHOUT_MVCC => store.read_without_mvcc(&mut from, revision)?,
             _ => store.read_with_mvcc(&mut from, revision, older)?,
         }
-        // Request formats 5 and 6 allow longer values and keys. A store that has applied them
-        // writes at least these snapshot versions.
-        if (from.needs_format_5 && version < SETTINGS_VERSION)
-            || (from.needs_format_6 && version < IMPORTS_VERSION)
+        // The reader has noted whether it met a key, value or lease that needs request format 5 or
+        // 6. A store that has applied such a request never writes an older snapshot version.
+        if (from.needs_format_5 && version < SNAPSHOT_WITH_SETTINGS)
+            || (from.needs_format_6 && version < SNAPSHOT_WITH_IMPORTS)
         {
             return Err(DecodeError::Inconsistent("format version"));
         }
@@ -180,15 +181,21 @@ impl Store {
         Ok(store)
     }
 
+    /// Whether snapshots hold the position of each version of a key: the index of its put among the
+    /// changes of its revision. Positions came with the same snapshot version as the settings.
+    pub(crate) fn snapshots_hold_positions(&self) -> bool {
+        self.settings.is_some()
+    }
+
     /// Writes a snapshot in the oldest version that can hold this store.
     fn write(&self, out: &mut impl Sink) {
         out.byte(match self.history {
-            HistoryState::Recent(_) => NO_MVCC_VERSION,
-            HistoryState::Mvcc(_) if self.migrated.is_some() => MIGRATED_VERSION,
-            HistoryState::Mvcc(_) if self.lease_log.is_some() => LEASE_LOG_VERSION,
-            HistoryState::Mvcc(_) if self.imports.is_some() => IMPORTS_VERSION,
-            HistoryState::Mvcc(_) if self.settings.is_some() => SETTINGS_VERSION,
-            HistoryState::Mvcc(_) => MVCC_VERSION,
+            HistoryState::Recent(_) => SNAPSHOT_WITHOUT_MVCC,
+            HistoryState::Mvcc(_) if self.migrated.is_some() => SNAPSHOT_WITH_MIGRATED_INTERVALS,
+            HistoryState::Mvcc(_) if self.lease_log.is_some() => SNAPSHOT_WITH_LEASE_LOG,
+            HistoryState::Mvcc(_) if self.imports.is_some() => SNAPSHOT_WITH_IMPORTS,
+            HistoryState::Mvcc(_) if self.settings.is_some() => SNAPSHOT_WITH_SETTINGS,
+            HistoryState::Mvcc(_) => SNAPSHOT_WITH_MVCC,
         });
         out.number(self.applied);
         out.number(self.time);
@@ -237,7 +244,7 @@ fn write_imports(out: &mut impl Sink, imports: &Imports) {
     out.number(imports.id);
     out.number(imports.origin);
     // Migration IDs start at 1.
-    let has_migrations = imports.migrations.id > 0;
+    let has_migrations = imports.migrations.latest_id > 0;
     let flag_if = |is_present: bool, flag: u8| if is_present { flag } else { 0 };
     out.byte(
         flag_if(imports.staged.is_some(), HAS_STAGED)
@@ -262,23 +269,24 @@ fn read_imports(from: &mut Reader, version: u8) -> Result<Imports, DecodeError> 
         origin: from.number()?,
         ..Imports::default()
     };
-    let found = from.byte()?;
-    let allowed = if version < LEASE_LOG_VERSION {
+    let flags = from.byte()?;
+    // The summary of deletions came with the same snapshot version as the lease log.
+    let allowed = if version < SNAPSHOT_WITH_LEASE_LOG {
         HAS_STAGED | HAS_MIGRATIONS
     } else {
         HAS_STAGED | HAS_MIGRATIONS | HAS_DELETIONS
     };
-    if found & !allowed != 0 {
+    if flags & !allowed != 0 {
         let of = "import flag";
-        return Err(DecodeError::InvalidTag { of, found });
+        return Err(DecodeError::InvalidTag { of, found: flags });
     }
-    if found & HAS_STAGED != 0 {
+    if flags & HAS_STAGED != 0 {
         imports.staged = Some(read_staged(from)?);
     }
-    if found & HAS_MIGRATIONS != 0 {
+    if flags & HAS_MIGRATIONS != 0 {
         imports.migrations = read_migrations(from)?;
     }
-    if found & HAS_DELETIONS != 0 {
+    if flags & HAS_DELETIONS != 0 {
         imports.deletions = Some(Deletions::read(from)?);
     }
     Ok(imports)
@@ -318,8 +326,9 @@ fn read_sessions(
         let last_used = from.number()?;
         // In a store that was never restored or migrated, a session's ID is the index of the entry
         // that opened it, so the index of its last use cannot be lower.
-        let id_is_log_index = store.origin() == 0;
-        if id <= previous_id || (id_is_log_index && last_used < id) || last_used > store.applied {
+        let has_skipped_revisions = store.origin() > 0;
+        let is_used_before_opened = !has_skipped_revisions && last_used < id;
+        if id <= previous_id || is_used_before_opened || last_used > store.applied {
             return Err(DecodeError::Inconsistent("indexes of a session"));
         }
         previous_id = id;
@@ -334,7 +343,7 @@ fn read_sessions(
             last_sequence,
             last_used,
         };
-        sessions.restore(Session { info, result });
+        sessions.insert(Session { info, result });
     }
     Ok(sessions)
 }

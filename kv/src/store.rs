@@ -41,9 +41,12 @@ use crate::versions::{KeyChange, Versions};
 /// The replicated state. Clones share their contents, so they are cheap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Store {
+    /// The index of the last applied entry.
     pub(crate) applied: u64,
+    /// The highest timestamp among the applied entries.
     pub(crate) time: u64,
     pub(crate) revision: u64,
+    /// A running hash of all applied entries and their results.
     pub(crate) digest: u64,
     pub(crate) keys: Table<Record>,
     /// The length of the keys and values in `keys`.
@@ -51,7 +54,10 @@ pub struct Store {
     pub(crate) sessions: Sessions,
     pub(crate) leases: Leases,
     pub(crate) history: HistoryState,
-    /// The host's opaque settings and their revision. `None` until the first request of format 5.
+    // Each of the remaining features came with a version of the log entry encoding (a request
+    // format). The first entry in that format enables the feature, on all replicas alike.
+    /// The revision and the bytes of the host's settings. `None` until the first request of format
+    /// 5.
     pub(crate) settings: Option<(u64, Payload)>,
     /// The state of imports and key migrations. `None` until the first request of format 6.
     pub(crate) imports: Option<Imports>,
@@ -65,8 +71,8 @@ pub struct Store {
 /// The history that the store keeps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum HistoryState {
-    /// Only recent changes, until the first request of format 4. Older members expect exactly this
-    /// in a snapshot.
+    /// Only recent changes. The store keeps this form until the first request of format 4, because
+    /// older members cannot load a snapshot with any other.
     Recent(History),
     /// Every version since the compaction revision.
     Mvcc(Versions),
@@ -168,6 +174,7 @@ impl Store {
         digest.number(timestamp);
         digest.number(entry.len() as u64);
         digest.raw(entry);
+        // Without MVCC, hash the result as older builds do, so that their digests match.
         let key_format = match self.history {
             HistoryState::Recent(_) => KeyFormat::WithoutLeases,
             HistoryState::Mvcc(_) => KeyFormat::Digest,
@@ -256,12 +263,12 @@ impl Store {
     /// because a replica that loaded a snapshot does not have them.
     fn enable_mvcc(&mut self) {
         if let HistoryState::Recent(history) = &self.history {
-            // Revision 1 is the empty store, before which there is nothing to compact.
+            // The MVCC history starts as if compacted at the current revision. A new store
+            // (revision 1) has lost no versions, so it counts as never compacted (0).
             let compacted = if self.revision == 1 { 0 } else { self.revision };
-            // The MVCC history starts as if compacted at the current revision, so it includes that
-            // revision's change.
-            let newest = history.last().map(|change| change.key().clone());
-            let changes = self.changes_of(newest.into_iter().collect());
+            // A compaction keeps the change of its own revision.
+            let last_changed_key = history.last().map(|change| change.key().clone());
+            let changes = self.rebuild_current_changes(last_changed_key.into_iter().collect());
             self.history = HistoryState::Mvcc(Versions::new(compacted, changes));
         }
     }
@@ -293,8 +300,8 @@ impl Store {
             return outcome;
         };
         self.sessions.cache_result(tag, &outcome);
-        // Request formats 1 and 2 imply `Unbounded`. Older builds evict nothing for them, and every
-        // replica must do the same.
+        // Entries from older builds have `Detail::Unbounded`. Those builds never evict a cached
+        // result, and every replica must treat such an entry the same way.
         if detail != Detail::Unbounded {
             self.sessions.evict_values(MAX_SESSION_CACHE_BYTES);
         }
@@ -337,7 +344,7 @@ impl Store {
                     current,
                 }
             }
-            Command::OpenSession => self.sessions.open(index, self.next_session(index)),
+            Command::OpenSession => self.sessions.open(index, self.next_session_id(index)),
             Command::CloseSession { session } => self.sessions.close(session),
             Command::Transaction(transaction) => {
                 let outcome = self.transact(&mut batch, transaction);
@@ -358,7 +365,7 @@ impl Store {
                 self.update_shared_leases(&mut batch, step, leases)
             }
             Command::SetSettings { expect, value } => {
-                let succeeded = matches!(self.settings, Some((found, _)) if found == expect);
+                let succeeded = matches!(self.settings, Some((revision, _)) if revision == expect);
                 if succeeded {
                     self.settings = Some((expect.saturating_add(1), value));
                 }
@@ -377,10 +384,11 @@ impl Store {
         };
         self.finish_batch(batch);
         // Each version of a key has a position: the index of its put among the changes of its
-        // revision. Until request format 5, which also enables the settings, snapshots omit the
-        // positions of versions from compacted revisions. All replicas must then forget those
-        // positions, or a replica that loaded a snapshot would differ from the others.
-        if let (None, HistoryState::Mvcc(versions)) = (&self.settings, &mut self.history) {
+        // revision. Older snapshot versions lose the positions from compacted revisions. Forget
+        // those positions here too, or a replica that loaded a snapshot would differ from this one.
+        if !self.snapshots_hold_positions()
+            && let HistoryState::Mvcc(versions) = &mut self.history
+        {
             versions.positions_after = versions.oldest_revision();
         }
         outcome
@@ -469,13 +477,12 @@ impl Store {
     }
 
     /// Reconstructs the current revision's changes from the keys that it changed.
-    pub(crate) fn changes_of(&self, keys: Vec<Payload>) -> Vec<KeyChange> {
-        let keys = keys.into_iter();
-        let change = |key: Payload| {
-            let after = self.keys.get(&key);
-            after.map_or_else(|| KeyChange::delete(&key), KeyChange::put)
+    pub(crate) fn rebuild_current_changes(&self, keys: Vec<Payload>) -> Vec<KeyChange> {
+        let change = |key: Payload| match self.keys.get(&key) {
+            Some(record) => KeyChange::put(record),
+            None => KeyChange::delete(&key),
         };
-        keys.map(change).collect()
+        keys.into_iter().map(change).collect()
     }
 
     /// Grants a lease in the entry at `index`. An `id` of 0 asks the store to choose one.
@@ -488,17 +495,21 @@ impl Store {
         let exists = |id| self.leases.get(id).is_some() || is_arriving(id);
         let mut lease = id;
         if id == 0 {
-            // The log index is unique only within this log, so two offsets are added. After a
-            // restore, clients may still renew leases of the lost log: adding the revision to which
-            // the restore skipped avoids their IDs. A migration brings IDs from another log:
-            // putting the migration's ID in the upper 32 bits avoids those.
+            // The ID is based on the log index, which is unique only within this log. After a
+            // restore, clients may still renew leases of the lost log. Avoid their IDs by adding
+            // the revision to which the restore skipped.
             let restore_offset = self.origin();
-            let migration_offset = self.migrations().map_or(0, |state| state.received << 32);
+            // A migration brings leases from another store's log. Avoid their IDs by putting the
+            // migration's ID in the upper 32 bits.
+            let migration_offset = self
+                .migrations()
+                .map_or(0, |state| state.last_received_id << 32);
             let first_candidate = index
                 .saturating_add(restore_offset)
                 .saturating_add(migration_offset);
             lease = i64::try_from(first_candidate).unwrap_or(i64::MAX);
-            // A client may have chosen any ID for its own lease, so search for a free one.
+            // A client may have chosen any ID for its own lease, so search for a free one. After
+            // the highest ID, wrap around to 1.
             while exists(lease) {
                 lease = lease.checked_add(1).unwrap_or(1);
             }

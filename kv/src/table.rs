@@ -139,6 +139,7 @@ impl<R: Row> Table<R> {
     pub fn insert(&mut self, row: R) -> Option<R> {
         let (old, upper) = insert(&mut self.root, row);
         self.rows += usize::from(old.is_none());
+        // If the root was split, its two parts become the children of a new root.
         if let Some(upper) = upper {
             let lower = Child::new(Arc::clone(&self.root));
             self.root = Arc::new(Node::Inner(Slots::new(vec![lower, upper])));
@@ -236,8 +237,9 @@ pub(crate) struct Rows<'a, R: Row> {
     table: &'a Table<R>,
     /// The indexes not yet visited.
     remaining: Range<usize>,
-    /// The rest of the leaf at the front, and of the one at the back.
+    /// The unvisited rows of the leaf that `next` is reading. Empty until that leaf is looked up.
     front: &'a [R],
+    /// The same for `next_back`.
     back: &'a [R],
 }
 
@@ -325,14 +327,16 @@ fn insert<R: Row>(node: &mut Arc<Node<R>>, row: R) -> (Option<R>, Option<Child<R
                 first.lower_bound = row.key().separator();
                 children.insert(0, first);
             }
-            let (old, upper) = insert(&mut children[at].node, row);
-            if old.is_some() {
-                return (old, None);
+            let (replaced, upper) = insert(&mut children[at].node, row);
+            if replaced.is_some() {
+                return (replaced, None);
             }
             children[at].rows += 1;
             let Some(upper) = upper else {
                 return (None, None);
             };
+            // The child was split. Its upper part becomes the next child, which may split this
+            // node.
             children[at].rows -= upper.rows;
             let upper = children.insert_or_split(at + 1, upper).map(Node::Inner);
             (None, upper.map(|node| Child::new(node.into())))
@@ -350,8 +354,12 @@ fn remove<R: Row>(node: &mut Arc<Node<R>>, mut index: usize) -> R {
             children[at].rows -= 1;
             if children[at].rows == 0 {
                 children.remove(at);
-            } else if !merge_with_next(children, at) && at > 0 {
-                merge_with_next(children, at - 1);
+            } else {
+                // Try to merge the child with its right sibling, or else with its left sibling.
+                let has_merged = merge_with_next(children, at);
+                if !has_merged && at > 0 {
+                    merge_with_next(children, at - 1);
+                }
             }
             row
         }

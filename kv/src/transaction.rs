@@ -5,6 +5,7 @@
 //! change the same key, unless both delete it.
 
 use crate::command::{CommandError, Payload, check_key, check_value};
+use crate::leases::NO_LEASE;
 use crate::limits::{Limits, MAX_OPERATIONS};
 use crate::range::{Keys, Range, RangeResult};
 use crate::result::KeyValue;
@@ -166,7 +167,7 @@ impl Put {
         Put {
             key: key.as_ref().into(),
             value: Some(value.as_ref().into()),
-            lease: Some(0),
+            lease: Some(NO_LEASE),
             previous: false,
         }
     }
@@ -207,8 +208,8 @@ impl Transaction {
     /// The violated rule.
     pub fn validate_within(&self, limits: Limits) -> Result<(), CommandError> {
         self.check_size(limits)?;
-        check_changes(&self.success)?;
-        check_changes(&self.failure)
+        check_no_key_changes_twice(&self.success)?;
+        check_no_key_changes_twice(&self.failure)
     }
 
     pub(crate) fn check_size(&self, limits: Limits) -> Result<(), CommandError> {
@@ -246,6 +247,8 @@ pub(crate) fn nested_limit(
     let left = max_ops
         .checked_sub(largest)
         .ok_or(CommandError::TooManyOperations)?;
+    // Each level of nesting uses up at least one operation. The cap therefore bounds the recursion
+    // depth, even if `max_ops` is configured much higher.
     Ok(left.min(MAX_OPERATIONS))
 }
 
@@ -343,21 +346,21 @@ impl<'a> BranchWrites<'a> {
     fn deletes_a_written_key(&self) -> bool {
         self.deletes.iter().any(|(keys, op_index)| {
             let first = self.puts.partition_point(|(key, _)| keys.begins_after(key));
-            let mut removed = self.puts[first..]
+            let mut puts_in_interval = self.puts[first..]
                 .iter()
                 .take_while(|(key, _)| keys.contains(key));
-            removed.any(|(_, other)| other != op_index)
+            puts_in_interval.any(|(_, put_op_index)| put_op_index != op_index)
         })
     }
 }
 
 /// Checks that no two operations of a branch may change the same key, unless both remove it.
-fn check_changes(operations: &[Operation]) -> Result<(), CommandError> {
+fn check_no_key_changes_twice(operations: &[Operation]) -> Result<(), CommandError> {
     let mut changes = BranchWrites::default();
     for (op_index, operation) in operations.iter().enumerate() {
         if let Operation::Transaction(inner) = operation {
-            check_changes(&inner.success)?;
-            check_changes(&inner.failure)?;
+            check_no_key_changes_twice(&inner.success)?;
+            check_no_key_changes_twice(&inner.failure)?;
         }
         changes.add(operation, op_index)?;
     }

@@ -51,7 +51,7 @@ use crate::history::Change;
 use crate::limits::{MAX_KEPT_BYTES, MAX_KEPT_CHANGES};
 use crate::payload::Payload;
 use crate::range::Keys;
-use crate::record::Record;
+use crate::record::{Record, UNKNOWN_POSITION};
 use crate::table::{Row, Rows, Table};
 
 /// Every 16th version of a key has a bookmark.
@@ -149,18 +149,21 @@ impl Row for PastVersion {
 impl PastVersion {
     /// The revision that replaced or removed this version.
     fn end_revision(&self) -> u64 {
-        self.id.0
+        let (end_revision, _) = &self.id;
+        *end_revision
     }
 
     pub fn record(&self) -> Record {
-        Record::from_key(self.id.1.clone())
+        let (_, key) = &self.id;
+        Record::from_key(key.clone())
     }
 
     /// Like [`Record::bytes`], without touching the reference count.
     fn bytes(&self) -> u64 {
         let (_, key) = &self.id;
-        let (buffer, key) = key.parts();
-        (buffer.len() - key.start) as u64
+        // The buffer holds a header, the key and the value, in that order.
+        let (buffer, key_range) = key.buffer_and_range();
+        (buffer.len() - key_range.start) as u64
     }
 }
 
@@ -185,9 +188,9 @@ pub(crate) struct Versions {
     replaced: Table<PastVersion>,
     /// A sparse index into `replaced`, sorted by key.
     bookmarks: Table<Bookmark>,
-    /// A version's position is the index of its put within its revision. It is known only for
-    /// versions after this revision, and counts as 0 for older ones. A restore or migration resets
-    /// positions, and so does a compaction if the store's snapshot version cannot hold them.
+    /// Only versions that were written after this revision have a known position (the index of the
+    /// put within its revision). A restore or migration raises this revision. So does a compaction,
+    /// as long as the store's snapshots cannot hold positions.
     pub positions_after: u64,
     /// The number of changes in `revisions`.
     changes: usize,
@@ -244,8 +247,8 @@ impl Versions {
 
     /// The approximate memory that compacting at the current revision would free.
     pub fn memory(&self) -> u64 {
-        // The last compaction kept the changes of its own revision. Do not count them, because the
-        // next compaction keeps one revision too.
+        // A compaction never frees the changes of its own revision. To allow for that, leave out
+        // the changes that the last compaction has kept.
         let oldest = self.revisions.first();
         let retained = oldest.filter(|oldest| oldest.number == self.compacted);
         let changes = self.changes - retained.map_or(0, |oldest| oldest.changes.len());
@@ -256,9 +259,11 @@ impl Versions {
     /// `revisions.start` and at most `revisions.end`. The step ends once it frees `bytes`, and
     /// covers at most `max_changes` unless its first revision alone has more.
     pub fn compaction_step(&self, revisions: Range<u64>, bytes: u64, max_changes: usize) -> u64 {
-        let first = self.replaced.rank(|(until, _)| *until <= revisions.start);
+        let first = self
+            .replaced
+            .rank(|(end_revision, _)| *end_revision <= revisions.start);
         let mut replaced = self.replaced.rows(first..self.replaced.len()).peekable();
-        let mut last = revisions.start;
+        let mut step_end = revisions.start;
         let mut changes = 0;
         let mut freed = 0;
         for next in self.after(revisions.start) {
@@ -266,14 +271,14 @@ impl Versions {
             if next.number > revisions.end || freed >= bytes || exceeds_limit {
                 break;
             }
-            last = next.number;
+            step_end = next.number;
             changes += next.changes.len();
             freed += CHANGE_BYTES * next.changes.len() as u64;
-            while let Some(old) = replaced.next_if(|old| old.end_revision() == last) {
+            while let Some(old) = replaced.next_if(|old| old.end_revision() == step_end) {
                 freed += old.bytes();
             }
         }
-        last
+        step_end
     }
 
     /// The index of a version's put among the changes of its revision, or 0 if that index is no
@@ -283,20 +288,21 @@ impl Versions {
         if header.mod_revision > self.positions_after {
             header.position
         } else {
-            0
+            UNKNOWN_POSITION
         }
     }
 
-    /// Keeps a version that revision `until` has overwritten or deleted.
-    pub fn keep_replaced(&mut self, old: &Record, until: u64, is_deleted: bool) {
+    /// Keeps a version that was overwritten or deleted at `end_revision`.
+    pub fn keep_replaced(&mut self, old: &Record, end_revision: u64, is_deleted: bool) {
         // A bookmark is an index entry by key. It lets a read find a key that no longer exists, and
         // shortens the search through a key with many versions.
         let has_bookmark = is_deleted || old.header().version.is_multiple_of(BOOKMARK_INTERVAL);
         if has_bookmark {
-            self.bookmarks.insert(Bookmark((old.key().clone(), until)));
+            self.bookmarks
+                .insert(Bookmark((old.key().clone(), end_revision)));
         }
         let old = PastVersion {
-            id: (until, old.key().clone()),
+            id: (end_revision, old.key().clone()),
             has_bookmark,
         };
         self.bytes += old.bytes();
@@ -304,7 +310,7 @@ impl Versions {
         assert!(duplicate.is_none(), "a version is replaced once");
     }
 
-    /// Adds the changes of the newest revision.
+    /// Adds revision `number` with its changes.
     pub fn push(&mut self, number: u64, changes: Vec<KeyChange>) {
         self.changes += changes.len();
         let changes = changes.into();
@@ -317,6 +323,8 @@ impl Versions {
         while (self.changes > MAX_KEPT_CHANGES || self.bytes > MAX_KEPT_BYTES)
             && self.compacted < newest
         {
+            // A compaction keeps the changes of its own revision, so the oldest stored revision may
+            // be the compacted one. Advance by at least one revision.
             let first = self.revisions.first().map_or(newest, |first| first.number);
             self.compact(first.max(self.compacted + 1));
         }
@@ -332,7 +340,7 @@ impl Versions {
             .is_some_and(|old| old.end_revision() <= revision)
         {
             let old = self.replaced.remove_at(0);
-            self.release(old);
+            self.account_for_removal(old);
         }
         while self
             .revisions
@@ -343,7 +351,8 @@ impl Versions {
         }
     }
 
-    /// Removes all changes and past versions of some keys, and the revisions that changed no others.
+    /// Removes all changes and past versions of the matching keys. A revision that is left without
+    /// changes is removed too.
     pub fn remove_keys(&mut self, is_removed: impl Fn(&[u8]) -> bool) {
         for Revision { number, changes } in self.revisions.clone().iter() {
             if !changes.iter().any(|change| is_removed(&change.key)) {
@@ -358,16 +367,17 @@ impl Versions {
             }
         }
         for old in self.replaced.clone().iter() {
-            if is_removed(&old.id.1) {
+            let (_, key) = &old.id;
+            if is_removed(key) {
                 self.replaced.remove(&old.id);
-                self.release(old.clone());
+                self.account_for_removal(old.clone());
             }
         }
     }
 
     /// Subtracts the size of a version that was taken out of `replaced`, and removes its index
     /// entry.
-    fn release(&mut self, old: PastVersion) {
+    fn account_for_removal(&mut self, old: PastVersion) {
         self.bytes -= old.bytes();
         if old.has_bookmark {
             let (end_revision, key) = old.id;
@@ -401,21 +411,29 @@ impl Versions {
     /// walks back through the key's versions. It starts at the key's first index entry (bookmark)
     /// after `revision`, or at `current` if there is none.
     pub fn get(&self, key: &[u8], current: Option<&Record>, revision: u64) -> Option<Record> {
-        match self.bookmark(key, revision) {
-            Some((key, until)) => self.walk_back(key, *until, revision),
+        match self.bookmark_after(key, revision) {
+            Some((key, end_revision)) => self.walk_back(key, *end_revision, revision),
             None => self.get_unless_bookmarked(current?, revision),
         }
     }
 
+    /// The version of a key at `revision`, or `None` if the key did not exist then or has no
+    /// bookmark after `revision`.
+    fn get_via_bookmark(&self, key: &[u8], revision: u64) -> Option<Record> {
+        let current = None;
+        self.get(key, current, revision)
+    }
+
     /// The version at `revision` of a key that exists now, or `None` if the key did not exist then.
     ///
-    /// Also returns `None` if the key has a bookmark after `revision`. A range read gets those keys
-    /// from [`Versions::bookmarked_at`], and must not get them twice.
+    /// Also returns `None` if the key has a bookmark (an entry in the index of past versions) after
+    /// `revision`. A range read gets those keys from [`Versions::bookmarked_at`], and must not get
+    /// them twice.
     pub fn get_unless_bookmarked(&self, current: &Record, revision: u64) -> Option<Record> {
         if current.mod_revision() <= revision {
             return Some(current.clone());
         }
-        if self.bookmark(current.key(), revision).is_some() {
+        if self.bookmark_after(current.key(), revision).is_some() {
             return None;
         }
         self.walk_back(current.key(), current.mod_revision(), revision)
@@ -423,18 +441,19 @@ impl Versions {
 
     /// The key's first bookmark after a revision: the key, and the revision at which the bookmarked
     /// version was overwritten or deleted.
-    fn bookmark(&self, key: &[u8], revision: u64) -> Option<&(Payload, u64)> {
+    fn bookmark_after(&self, key: &[u8], revision: u64) -> Option<&(Payload, u64)> {
         let index = self
             .bookmarks
-            .rank(|(other, until)| (&other[..], *until) <= (key, revision));
+            .rank(|(other, end_revision)| (&other[..], *end_revision) <= (key, revision));
         let Bookmark(next) = self.bookmarks.at(index)?;
-        (*next.0 == *key).then_some(next)
+        let (next_key, _) = next;
+        (**next_key == *key).then_some(next)
     }
 
-    /// Finds a key's version at `revision`, by walking back from the version that ended at `until`.
-    /// Returns `None` if the key was created after `revision`.
-    pub fn walk_back(&self, key: &Payload, until: u64, revision: u64) -> Option<Record> {
-        let mut id = (until, key.clone());
+    /// Finds a key's version at `revision`, by walking back from the version that was overwritten
+    /// or deleted at `end_revision`. Returns `None` if the key was created after `revision`.
+    pub fn walk_back(&self, key: &Payload, end_revision: u64, revision: u64) -> Option<Record> {
+        let mut id = (end_revision, key.clone());
         loop {
             let old = self.replaced.get(&id)?.record();
             if old.mod_revision() <= revision {
@@ -480,9 +499,9 @@ impl Iterator for VersionsAt<'_> {
     fn next(&mut self) -> Option<Record> {
         let bookmarks = &self.versions.bookmarks;
         while !self.remaining.is_empty() {
-            let (key, _) = &bookmarks.at(self.remaining.start)?.0;
+            let Bookmark((key, _)) = bookmarks.at(self.remaining.start)?;
             self.remaining.start = bookmarks.rank(|(other, _)| other <= key);
-            if let Some(found) = self.versions.get(key, None, self.revision) {
+            if let Some(found) = self.versions.get_via_bookmark(key, self.revision) {
                 return Some(found);
             }
         }
@@ -494,9 +513,9 @@ impl DoubleEndedIterator for VersionsAt<'_> {
     fn next_back(&mut self) -> Option<Record> {
         let bookmarks = &self.versions.bookmarks;
         while !self.remaining.is_empty() {
-            let (key, _) = &bookmarks.at(self.remaining.end - 1)?.0;
+            let Bookmark((key, _)) = bookmarks.at(self.remaining.end - 1)?;
             self.remaining.end = bookmarks.rank(|(other, _)| other < key);
-            if let Some(found) = self.versions.get(key, None, self.revision) {
+            if let Some(found) = self.versions.get_via_bookmark(key, self.revision) {
                 return Some(found);
             }
         }

@@ -42,9 +42,9 @@ pub struct Watch {
     after: u64,
     /// If the last update ended in the middle of a revision: the index and key of that revision's
     /// first unread change.
-    unread: Option<(usize, Payload)>,
-    /// The unread changes of a compacted revision that [`Watch::resume`] has rebuilt. They are
-    /// delivered before anything else, from the end of this list.
+    first_unread: Option<(usize, Payload)>,
+    /// If the watch starts at a compacted revision, [`Watch::resume`] rebuilds that revision's
+    /// changes from the keys. They are delivered before anything else, from the end of this list.
     rebuilt: Vec<Change>,
 }
 
@@ -77,7 +77,7 @@ impl Watch {
             deletes: true,
             previous: false,
             after,
-            unread: None,
+            first_unread: None,
             rebuilt: Vec::new(),
         }
     }
@@ -93,7 +93,7 @@ impl Watch {
     pub fn skip_to(&mut self, revision: u64) {
         if revision > self.after {
             self.after = revision;
-            self.unread = None;
+            self.first_unread = None;
         }
     }
 
@@ -118,13 +118,14 @@ impl Watch {
     }
 
     /// Reads the next revision that has events, or returns `None` when caught up. A revision is
-    /// split into fragments once an update reaches `bytes`.
+    /// split into fragments once an update reaches `max_bytes`. An update has at least one event.
     ///
     /// # Errors
     ///
     /// The next revision is compacted.
-    pub fn read(&mut self, store: &Store, bytes: usize) -> Result<Option<Update>, Compacted> {
-        if let Some(update) = self.read_rebuilt(bytes) {
+    pub fn read(&mut self, store: &Store, max_bytes: usize) -> Result<Option<Update>, Compacted> {
+        // If the watch has resumed from a compacted revision, that revision's events come first.
+        if let Some(update) = self.read_rebuilt(max_bytes) {
             return Ok(Some(update));
         }
         // A migration of other keys may have skipped revisions. They have no events for this watch.
@@ -138,7 +139,9 @@ impl Watch {
         let mut events = Vec::new();
         let mut update_revision = 0;
         let mut size = 0;
-        for (revision, position, key) in store.changed_keys(self.after, self.offset(store))? {
+        for (revision, position, key) in
+            store.changed_keys(self.after, self.first_unread_position(store))?
+        {
             // An update never spans two revisions.
             if revision > update_revision && !events.is_empty() {
                 break;
@@ -148,9 +151,9 @@ impl Watch {
             };
             // The update is full in the middle of a revision. Remember where the next fragment
             // starts.
-            if size >= bytes && !events.is_empty() {
+            if size >= max_bytes && !events.is_empty() {
                 self.after = revision - 1;
-                self.unread = Some((position, key.detached()));
+                self.first_unread = Some((position, key.detached()));
                 return Ok(Some(Update {
                     revision,
                     events,
@@ -184,13 +187,16 @@ impl Watch {
             return 0;
         };
         let revision = versions.changes_of(self.after + 1);
-        revision.map_or(0, |revision| revision.changes.len() - self.offset(store))
+        revision.map_or(0, |revision| {
+            revision.changes.len() - self.first_unread_position(store)
+        })
     }
 
     /// The index of the first unread change in the next revision. It is 0 unless the last update
     /// was a fragment of that revision.
-    fn offset(&self, store: &Store) -> usize {
-        let (Some((position, key)), HistoryState::Mvcc(versions)) = (&self.unread, &store.history)
+    fn first_unread_position(&self, store: &Store) -> usize {
+        let (Some((position, key)), HistoryState::Mvcc(versions)) =
+            (&self.first_unread, &store.history)
         else {
             return 0;
         };
@@ -227,9 +233,11 @@ impl Watch {
         };
         // The previous version is the one that `revision` replaced. Only the MVCC history has it.
         let previous = match &store.history {
-            HistoryState::Mvcc(versions) if self.previous => versions
-                .walk_back(key, revision, revision - 1)
-                .map(Record::into_item),
+            HistoryState::Mvcc(versions) if self.previous => {
+                let replaced_at = revision;
+                let replaced = versions.walk_back(key, replaced_at, revision - 1);
+                replaced.map(Record::into_item)
+            }
             _ => None,
         };
         is_wanted.then_some(Event { change, previous })
@@ -252,15 +260,19 @@ impl Event {
 type ChangedKeys<'a> = Box<dyn Iterator<Item = (u64, usize, &'a Payload)> + 'a>;
 
 impl Store {
-    /// The keys that changed after revision `after`. The first `offset` changes of the next
-    /// revision are skipped, because a watch has already read them.
-    fn changed_keys(&self, after: u64, mut offset: usize) -> Result<ChangedKeys<'_>, Compacted> {
+    /// The keys that changed after revision `after`, without the first `already_read` changes of
+    /// the next revision.
+    fn changed_keys(
+        &self,
+        after: u64,
+        mut already_read: usize,
+    ) -> Result<ChangedKeys<'_>, Compacted> {
         let revision = self.compacted_revision();
         if after < revision {
             return Err(Compacted { revision });
         }
         Ok(match &self.history {
-            // Here each revision is one change, so there is no offset.
+            // Without MVCC, each revision is one change, so none can be partly read.
             HistoryState::Recent(history) => {
                 let changes = history.after(after)?;
                 Box::new(changes.map(|change| (change.revision(), 0, change.key())))
@@ -269,7 +281,7 @@ impl Store {
                 Box::new(versions.after(after).flat_map(move |revision| {
                     let changes = revision.changes.iter().enumerate();
                     // `take` leaves 0 behind, so only the first revision is shortened.
-                    let unread = changes.skip(std::mem::take(&mut offset));
+                    let unread = changes.skip(std::mem::take(&mut already_read));
                     unread.map(|(position, change)| (revision.number, position, &change.key))
                 }))
             }

@@ -40,8 +40,8 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, DecodeError> {
 
 pub(crate) fn write_lease_log(out: &mut impl Sink, log: &LeaseLog) {
     out.number(log.truncated());
-    out.number(log.after(0).len() as u64);
-    for record in log.after(0) {
+    out.number(log.iter().len() as u64);
+    for record in log.iter() {
         out.number(record.sequence);
         write_shared(out, record.lease);
         out.flag(record.has_ended);
@@ -49,7 +49,8 @@ pub(crate) fn write_lease_log(out: &mut impl Sink, log: &LeaseLog) {
 }
 
 pub(crate) fn read_lease_log(from: &mut Reader) -> Result<LeaseLog, DecodeError> {
-    let mut log = LeaseLog::starting_after(from.number()?);
+    let last_dropped_sequence = from.number()?;
+    let mut log = LeaseLog::starting_after(last_dropped_sequence);
     let count = from.number()?;
     for _ in 0..count {
         let sequence = from.number()?;
@@ -64,7 +65,7 @@ pub(crate) fn read_lease_log(from: &mut Reader) -> Result<LeaseLog, DecodeError>
     }
     // `append` drops a record if its lease occurs again or if the log is full. Neither happens with
     // a valid snapshot, so all `count` records must still be there.
-    if log.after(0).len() as u64 != count || log.last_sequence() > MAX_SEQUENCE {
+    if log.iter().len() as u64 != count || log.last_sequence() > MAX_SEQUENCE {
         return Err(DecodeError::Inconsistent("lease log"));
     }
     Ok(log)

@@ -14,13 +14,13 @@ pub(super) fn write_step(out: &mut impl Sink, step: &MigrationStep) {
             source_anchor,
         } => {
             out.byte(0);
-            write_parts(out, parts);
+            write_intervals(out, parts);
             out.flag(*retires_source);
             out.string(source_anchor);
         }
         MigrationStep::Receive { parts } => {
             out.byte(1);
-            write_parts(out, parts);
+            write_intervals(out, parts);
         }
         MigrationStep::Add { leases, items } => {
             out.byte(2);
@@ -36,7 +36,7 @@ pub(super) fn write_step(out: &mut impl Sink, step: &MigrationStep) {
         }
         MigrationStep::Recover { moved_away } => {
             out.byte(5);
-            write_parts(out, moved_away);
+            write_intervals(out, moved_away);
         }
     }
 }
@@ -44,12 +44,12 @@ pub(super) fn write_step(out: &mut impl Sink, step: &MigrationStep) {
 pub(super) fn read_step(from: &mut Reader) -> Result<MigrationStep, DecodeError> {
     Ok(match from.byte()? {
         0 => MigrationStep::Seal {
-            parts: read_parts(from)?,
+            parts: read_intervals(from)?,
             retires_source: from.flag("seal flag")?,
             source_anchor: from.string()?.into(),
         },
         1 => MigrationStep::Receive {
-            parts: read_parts(from)?,
+            parts: read_intervals(from)?,
         },
         2 => {
             let (leases, items) = read_chunk(from)?;
@@ -62,27 +62,32 @@ pub(super) fn read_step(from: &mut Reader) -> Result<MigrationStep, DecodeError>
             fence: from.flag("fence flag")?,
         },
         5 => MigrationStep::Recover {
-            moved_away: read_parts(from)?,
+            moved_away: read_intervals(from)?,
         },
         found => return Err(DecodeError::InvalidTag { of: "step", found }),
     })
 }
 
 pub(crate) fn write_migrations(out: &mut impl Sink, state: &MigrationState) {
-    for number in [state.id, state.received, state.skip.from, state.skip.to] {
+    for number in [
+        state.latest_id,
+        state.last_received_id,
+        state.skip.from,
+        state.skip.to,
+    ] {
         out.number(number);
     }
-    write_parts(out, &state.skip.parts);
-    write_parts(out, &state.moved_away);
-    out.flag(state.open.is_some());
+    write_intervals(out, &state.skip.intervals);
+    write_intervals(out, &state.moved_away);
+    out.flag(state.active.is_some());
     if let Some(ActiveMigration {
         is_target,
-        intervals: parts,
+        intervals,
         staged,
-    }) = &state.open
+    }) = &state.active
     {
         out.flag(*is_target);
-        write_parts(out, parts);
+        write_intervals(out, intervals);
         write_chunk(out, &mut staged.leases.iter(), &mut staged.items());
     }
 }
@@ -90,40 +95,39 @@ pub(crate) fn write_migrations(out: &mut impl Sink, state: &MigrationState) {
 /// Reads the migration state of a snapshot. The error texts call a key migration a hand-over.
 pub(crate) fn read_migrations(from: &mut Reader) -> Result<MigrationState, DecodeError> {
     let mut state = MigrationState {
-        id: from.number()?,
-        received: from.number()?,
+        latest_id: from.number()?,
+        last_received_id: from.number()?,
         skip: RevisionSkip {
             from: from.number()?,
             to: from.number()?,
-            parts: read_parts(from)?,
+            intervals: read_intervals(from)?,
         },
-        moved_away: read_parts(from)?,
-        open: None,
+        moved_away: read_intervals(from)?,
+        active: None,
     };
     // ID 0 means that the store has seen no migration, and then this section is not written.
-    if state.id == 0 {
+    if state.latest_id == 0 {
         return Err(DecodeError::Inconsistent("id of a hand-over"));
     }
     if from.flag("hand-over flag")? {
-        state.open = Some(ActiveMigration {
+        state.active = Some(ActiveMigration {
             is_target: from.flag("target flag")?,
-            intervals: read_parts(from)?,
+            intervals: read_intervals(from)?,
             staged: read_staged(from)?,
         });
     }
     Ok(state)
 }
 
-/// Writes a list of key intervals.
-fn write_parts(out: &mut impl Sink, parts: &[Keys]) {
-    out.number(parts.len() as u64);
-    parts.iter().for_each(|part| write_keys(out, part));
+fn write_intervals(out: &mut impl Sink, intervals: &[Keys]) {
+    out.number(intervals.len() as u64);
+    intervals.iter().for_each(|keys| write_keys(out, keys));
 }
 
-fn read_parts(from: &mut Reader) -> Result<Vec<Keys>, DecodeError> {
-    let mut parts = Vec::new();
+fn read_intervals(from: &mut Reader) -> Result<Vec<Keys>, DecodeError> {
+    let mut intervals = Vec::new();
     for _ in 0..from.number()? {
-        parts.push(read_keys(from)?);
+        intervals.push(read_keys(from)?);
     }
-    Ok(parts)
+    Ok(intervals)
 }

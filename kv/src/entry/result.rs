@@ -3,6 +3,7 @@
 use super::transaction::{read_operation_results, write_operation_results};
 use super::{read_key, read_value};
 use crate::codec::{DecodeError, Reader, Sink};
+use crate::leases::NO_LEASE;
 use crate::limits::Limits;
 use crate::result::{CommandResult, KeyValue, StoreError};
 
@@ -41,6 +42,7 @@ impl CommandResult {
 pub(crate) fn write_key_value(out: &mut impl Sink, item: &KeyValue, key_format: KeyFormat) {
     out.string(&item.key);
     match key_format {
+        // The digest has already hashed the value, as part of the entry that wrote it.
         KeyFormat::Digest => out.number(item.value.len() as u64),
         KeyFormat::WithoutLeases | KeyFormat::WithLeases => out.string(&item.value),
     }
@@ -65,7 +67,7 @@ pub(crate) fn read_key_value(
         lease: if key_format != KeyFormat::WithoutLeases {
             from.signed()?
         } else {
-            0
+            NO_LEASE
         },
     };
     if !item.has_valid_revisions() {

@@ -44,16 +44,21 @@ pub(super) fn read_transaction(
     let compares = count()?;
     let successes = count()?;
     let failures = count()?;
-    let max_ops = nested_limit(max_ops, [compares, successes, failures])?;
+    // Check the counts before reading the lists.
+    let max_nested_ops = nested_limit(max_ops, [compares, successes, failures])?;
     let mut transaction = Transaction::default();
     for _ in 0..compares {
         transaction.compares.push(read_compare(from)?);
     }
     for _ in 0..successes {
-        transaction.success.push(read_operation(from, max_ops)?);
+        transaction
+            .success
+            .push(read_operation(from, max_nested_ops)?);
     }
     for _ in 0..failures {
-        transaction.failure.push(read_operation(from, max_ops)?);
+        transaction
+            .failure
+            .push(read_operation(from, max_nested_ops)?);
     }
     Ok(transaction)
 }
@@ -284,7 +289,7 @@ pub(super) fn read_operation_results(
     let count = usize::try_from(from.number()?).unwrap_or(usize::MAX);
     // `nested_limit` takes the three list lengths of a transaction: its comparisons and both
     // branches. The results are only one list, so the other two lengths are 0.
-    let max_ops = nested_limit(max_ops, [count, 0, 0])?;
+    let max_nested_ops = nested_limit(max_ops, [count, 0, 0])?;
     let mut results = Vec::new();
     for _ in 0..count {
         results.push(match from.byte()? {
@@ -307,7 +312,7 @@ pub(super) fn read_operation_results(
             },
             3 => OperationResult::Transaction {
                 succeeded: from.flag("comparison result")?,
-                results: read_operation_results(from, max_ops)?,
+                results: read_operation_results(from, max_nested_ops)?,
             },
             found => return invalid_tag("result", found),
         });

@@ -17,8 +17,8 @@ impl Store {
         let Some(state) = self.migrations() else {
             return Ok(());
         };
-        match &state.open {
-            Some(open) if overlaps(&open.intervals, keys) => Err(StoreError::Sealed),
+        match &state.active {
+            Some(active) if overlaps(&active.intervals, keys) => Err(StoreError::Sealed),
             _ if overlaps(&state.moved_away, keys) => Err(StoreError::Moved),
             _ => Ok(()),
         }
@@ -47,8 +47,10 @@ impl Store {
         // the command was proposed, the copy in the other store would survive. Reject the command,
         // so that its sender retries with `SharedLeases`, which ends all copies. Stores without a
         // lease log predate that command, and execute the revocation.
-        let is_shared =
-            |id: &i64| self.shared_lease(*id).is_some() || self.check_lease(*id).is_err();
+        let is_shared = |id: &i64| {
+            let is_arriving = self.check_lease(*id).is_err();
+            self.shared_lease(*id).is_some() || is_arriving
+        };
         if let Command::RevokeLeases { leases } = command
             && self.lease_log.is_some()
             && leases.iter().any(is_shared)
@@ -59,31 +61,38 @@ impl Store {
             // All keys are leaving this store, because it is being merged into another one. A lease
             // granted now would be lost.
             Some(MigrationState {
-                open: Some(open), ..
+                active: Some(active),
+                ..
             }) if matches!(command, Command::GrantLease { .. })
-                && !open.is_target
-                && open.intervals == [Keys::all()] =>
+                && !active.is_target
+                && active.intervals == [Keys::all()] =>
             {
                 Err(StoreError::Sealed)
             }
-            Some(state) if state.open.is_some() || !state.moved_away.is_empty() => keys_of(command)
-                .iter()
-                .try_for_each(|keys| self.check_keys(keys)),
+            Some(state) if state.active.is_some() || !state.moved_away.is_empty() => {
+                keys_of(command)
+                    .iter()
+                    .try_for_each(|keys| self.check_keys(keys))
+            }
             _ => Ok(()),
         }
     }
 
-    /// Takes the revision up to which a watch of `keys` has read, and advances it over the
-    /// revisions that the last migration skipped. That is allowed only if the watch had read
-    /// everything before the skip, and none of its keys migrated.
+    /// A watch of `keys` has read up to revision `after`. Returns the revision after which it
+    /// continues. If the last migration made the store skip from revision 5 to 7, a watch that has
+    /// read up to 5 continues after 7, unless some of its keys migrated.
     pub(crate) fn progress_after_migration(&self, keys: &Keys, after: u64) -> u64 {
         match self.migrations().map(|state| &state.skip) {
-            Some(skip) if after >= skip.from && !overlaps(&skip.parts, keys) => after.max(skip.to),
+            Some(skip) if after >= skip.from && !overlaps(&skip.intervals, keys) => {
+                after.max(skip.to)
+            }
             _ => after,
         }
     }
 }
 
-fn overlaps(parts: &[Keys], keys: &Keys) -> bool {
-    parts.iter().any(|part| part.overlap(keys).is_some())
+fn overlaps(intervals: &[Keys], keys: &Keys) -> bool {
+    intervals
+        .iter()
+        .any(|interval| interval.overlap(keys).is_some())
 }

@@ -32,26 +32,26 @@ pub struct ChunkCursor {
 
 impl Store {
     /// The next chunk of the keys and leases that this store has set aside (staged) for migration
-    /// `id`. It starts at `from`, and has as many items as fit in `max_bytes`, but at least one
+    /// `id`. It starts at `cursor`, and has as many items as fit in `max_bytes`, but at least one
     /// unless all are copied. Returns `None` unless that migration is in progress on this replica.
     pub fn migration_chunk(
         &self,
         id: u64,
-        from: ChunkCursor,
+        cursor: ChunkCursor,
         max_bytes: u64,
     ) -> Option<MigrationChunk> {
-        let state = self.migrations().filter(|state| state.id == id)?;
-        let staged = &state.open.as_ref()?.staged;
+        let state = self.migrations().filter(|state| state.latest_id == id)?;
+        let staged = &state.active.as_ref()?.staged;
+        let total_keys = staged.keys.len() as u64;
         let mut chunk = MigrationChunk {
-            keys: staged.keys.len() as u64,
+            keys: total_keys,
             revision: self.revision,
             ..MigrationChunk::default()
         };
         let mut leases = Leases::new();
         let mut size = 0;
         // Continue after the keys that were already copied. Each key brings its lease along.
-        let total_keys = chunk.keys;
-        let copied_keys = from.keys.min(total_keys);
+        let copied_keys = cursor.keys.min(total_keys);
         for item in staged.keys.rows(copied_keys as usize..staged.keys.len()) {
             let lease = staged.leases.get(item.header().lease);
             size += item.bytes() + ITEM_BYTES + lease.as_ref().map_or(0, Lease::bytes);
@@ -64,9 +64,10 @@ impl Store {
             chunk.items.push(item.item());
         }
         // Once all keys are copied, the remaining chunks carry the leases that have no keys.
-        if from.keys >= total_keys {
+        if cursor.keys >= total_keys {
+            let last_copied_lease = cursor.lease;
             let has_no_keys = |lease: &Lease| staged.leases.keys(lease.id).len() == 0;
-            for lease in staged.leases.after(from.lease).filter(has_no_keys) {
+            for lease in staged.leases.after(last_copied_lease).filter(has_no_keys) {
                 size += lease.bytes();
                 if size > max_bytes && leases.rows() > 0 {
                     break;

@@ -6,7 +6,7 @@ use crate::command::Payload;
 use crate::import::Staged;
 use crate::leases::Lease;
 use crate::range::Keys;
-use crate::record::Record;
+use crate::record::{Record, UNKNOWN_POSITION};
 use crate::result::KeyValue;
 use crate::store::Store;
 
@@ -34,11 +34,11 @@ impl Store {
         let Some(imports) = &mut self.imports else {
             return;
         };
-        if let Some(open) = std::mem::take(&mut imports.migrations).open
-            && open.first_key().is_some_and(|key| owns(key))
+        if let Some(active) = std::mem::take(&mut imports.migrations).active
+            && active.first_key().is_some_and(|key| owns(key))
         {
-            self.skip_to(open.staged.max_revision + 1);
-            self.unstage(&open.staged);
+            self.skip_to(active.staged.max_revision + 1);
+            self.unstage(&active.staged);
         }
     }
 
@@ -50,48 +50,50 @@ impl Store {
         if id > 0 {
             self.discard(&moved_away);
             let state = &mut self.imports.get_or_insert_default().migrations;
-            state.id = id;
+            state.latest_id = id;
             state.moved_away = moved_away;
         }
     }
 
-    /// Starts migration `id` in a copy of its source that has missed the first step
-    /// ([`Seal`](super::MigrationStep::Seal)), bypassing the log. Sets aside the keys in `parts`
-    /// and their leases. `anchor` is a key that the source serves, which the copied leases store as
-    /// its address.
-    pub fn seal_late(&mut self, id: u64, parts: Vec<Keys>, is_merge: bool, anchor: &Payload) {
+    /// Catches up on the first step ([`Seal`](super::MigrationStep::Seal)) of migration `id`,
+    /// bypassing the log. This is for a copy of the source store from before that step. The keys in
+    /// `intervals` and their leases are set aside (staged).
+    ///
+    /// `anchor` is a key that stays in the source. The copied leases keep it as the source's
+    /// address.
+    pub fn seal_late(&mut self, id: u64, intervals: Vec<Keys>, is_merge: bool, anchor: &Payload) {
         self.cancel_all_watches();
-        let mut staged = self.stage(&parts);
-        self.stage_leases(&mut staged, &parts, is_merge, anchor);
-        let open = ActiveMigration {
+        let mut staged = self.stage(&intervals);
+        self.stage_leases(&mut staged, &intervals, is_merge, anchor);
+        let active = ActiveMigration {
             is_target: false,
             staged,
-            intervals: parts,
+            intervals,
         };
         let state = &mut self.imports.get_or_insert_default().migrations;
-        state.id = id;
-        state.open = Some(open);
+        state.latest_id = id;
+        state.active = Some(active);
     }
 
     /// Deletes the keys in these intervals, bypassing the log.
-    pub fn discard(&mut self, parts: &[Keys]) {
+    pub fn discard(&mut self, intervals: &[Keys]) {
         self.cancel_all_watches();
         // Staging takes the keys out of the store, and dropping the result deletes them.
-        self.stage(parts);
+        self.stage(intervals);
     }
 
     /// Adds keys and leases from another store, bypassing the log. This is for a store that seeds a
-    /// new cluster. The keys must not exist yet, their leases must exist or be in `leases`, and the
-    /// store's revision must already be above theirs.
+    /// new cluster. Each key must be new here, and older than the store's revision. Its lease must
+    /// exist or be in `leases`.
     pub fn adopt(&mut self, leases: Vec<Lease>, items: Vec<KeyValue>) {
+        for lease in leases {
+            self.leases.insert(lease);
+        }
         // Collect the keys as a migration would, so that `unstage` can insert them and attach them
         // to their leases.
         let mut staged = Staged::new();
-        leases
-            .into_iter()
-            .for_each(|lease| self.leases.insert(lease));
         for item in items {
-            staged.insert(Record::from_item(&item, 0));
+            staged.insert(Record::from_item(&item, UNKNOWN_POSITION));
         }
         self.unstage(&staged);
     }

@@ -40,19 +40,21 @@ impl Store {
         for mut lease in self.leases.clone().iter() {
             let has_migrating_anchor = lease.is_anchored_in(intervals);
             let has_migrating_key = staged.leases.keys(lease.id).len() > 0;
-            // A merge takes every lease. Otherwise the target needs a lease if it gets one of the
-            // lease's keys, or an anchor at which other stores will look for a copy.
+            // A merge takes every lease. Otherwise the target needs a lease if an attached key
+            // migrates, or if an anchor does. An anchor is a key that serves as an address: other
+            // stores look for a copy of the lease in the store that serves the anchor.
             if !is_merge && !has_migrating_anchor && !has_migrating_key {
                 continue;
             }
-            if let Some(interval) = intervals.first() {
+            if let Some(first_interval) = intervals.first() {
                 // All copies of a lease share a number, the mark, which tells them from unrelated
                 // leases with the same ID. The running digest is unique to this store and entry, so
                 // it becomes the mark of a lease that has none yet.
                 let mark = self.digest;
                 lease.add_anchor(mark, source_anchor);
+                // The target's copy needs an address too. Any key that it will serve will do.
                 if !has_migrating_anchor {
-                    let target_anchor = interval.first();
+                    let target_anchor = first_interval.first();
                     lease.add_anchor(mark, target_anchor);
                 }
             }
@@ -96,23 +98,22 @@ impl Store {
         intervals: &[Keys],
         revision: u64,
     ) {
-        // `migrated` is set from request format 8 on.
-        if self.migrated.is_some() {
+        if self.tracks_migrated_intervals() {
             return self.skip_and_discard_history_of(intervals, revision);
         }
-        let from = self.revision;
+        let old_revision = self.revision;
         // A watch can resume from a discarded revision only if the summary of deletions shows that
         // none of its keys was deleted since. `skip_to` would discard that summary along with the
         // history, so bring it up to date, take it out, and put it back afterwards.
-        self.summarize_deletions(from);
+        self.summarize_deletions(old_revision);
         let summary = self
             .imports
             .as_mut()
             .and_then(|imports| imports.deletions.take());
         self.skip_to(revision);
         if let Some(mut summary) = summary {
-            // Watches of the migrated keys must not resume, so record those keys as deleted in the
-            // skipped revisions. A watch that starts at the new revision has missed nothing.
+            // Older watches of the migrated keys must not resume, so record those keys as deleted.
+            // Date that just before the new revision, so that a watch may still start there.
             let moved = Deletion::at_most(self.revision - 1);
             intervals
                 .iter()
@@ -120,9 +121,9 @@ impl Store {
             self.imports.get_or_insert_default().deletions = Some(summary);
         }
         *skip = RevisionSkip {
-            from,
+            from: old_revision,
             to: self.revision,
-            parts: intervals.to_vec(),
+            intervals: intervals.to_vec(),
         };
     }
 }

@@ -4,7 +4,7 @@ use super::{read_sessions, write_sessions};
 use crate::codec::{DecodeError, Reader, Sink};
 use crate::entry::{KeyFormat, read_key, read_key_value, write_key_value};
 use crate::history::{Change, History};
-use crate::record::Record;
+use crate::record::{Record, UNKNOWN_POSITION};
 use crate::store::{HistoryState, Store};
 use crate::table::Table;
 
@@ -46,7 +46,7 @@ fn read_keys(from: &mut Reader, revision: u64) -> Result<Table<Record>, DecodeEr
         if keys.last().is_some_and(|last| *last.key() >= item.key) {
             return Err(DecodeError::Inconsistent("order of keys"));
         }
-        keys.insert(Record::from_item(&item, 0));
+        keys.insert(Record::from_item(&item, UNKNOWN_POSITION));
     }
     Ok(keys)
 }
@@ -90,20 +90,22 @@ fn read_history(
 ) -> Result<History, DecodeError> {
     let compacted = from.number()?;
     let count = from.number()?;
-    // Revision 1 is the empty store, which has no change to compact. The latest change is never
-    // compacted, so the history is empty only at revision 1.
+    // The history starts after `base`. Revision 1 is the empty store and has no change, so
+    // `compacted` is either 0 (nothing is compacted) or at least 2.
     let base = compacted.max(1);
     let gapless = base.checked_add(count) == Some(revision);
-    if compacted == 1 || !gapless || (count == 0) != (revision == 1) {
+    // The latest change is never compacted, so only a new store has an empty history.
+    let is_new_store = revision == 1;
+    if compacted == 1 || !gapless || (count == 0) != is_new_store {
         return Err(DecodeError::Inconsistent("revisions of the history"));
     }
     let mut history = History::new(compacted);
     // Counts the puts that are still the current version of their key. Every key that was written
     // after `base` must have such a put.
     let mut current_puts = 0;
-    for before in base..revision {
+    for previous_revision in base..revision {
         let mut change = read_change(from)?;
-        if change.revision() != before + 1 {
+        if change.revision() != previous_revision + 1 {
             return Err(DecodeError::Inconsistent("revisions of the history"));
         }
         if let Change::Put(item) = &change {

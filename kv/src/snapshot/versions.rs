@@ -15,7 +15,7 @@ use crate::entry::{
 };
 use crate::leases::NO_LEASE;
 use crate::migrated::Migrated;
-use crate::record::{Header, Record};
+use crate::record::{Header, Record, UNKNOWN_POSITION};
 use crate::store::{Batch, HistoryState, Store};
 use crate::table::Builder;
 use crate::versions::{Revision, Versions};
@@ -39,15 +39,14 @@ impl Store {
             // migration.
             let is_in_base_state = |record: &Record| {
                 let written = record.mod_revision();
-                let has_migrated = self.last_migration_of_key(record.key(), written) > written;
+                let has_migrated = self.has_key_migrated_after(record.key(), written);
                 written <= compacted || has_migrated
             };
             let mut write = |record: &Record| {
                 // A true flag precedes each key, and a false flag ends the list.
                 out.flag(true);
-                // The snapshot version that added settings also added each put's index within its
-                // revision.
-                if self.settings.is_some() {
+                // A position is the index of a put among the changes of its revision.
+                if self.snapshots_hold_positions() {
                     out.number(versions.position(record));
                 }
                 write_key_value(out, &record.item(), KeyFormat::WithLeases);
@@ -71,7 +70,7 @@ impl Store {
         }
         for Revision { number, changes } in versions.after(compacted) {
             // Migrations leave gaps between revisions, so the reader needs their numbers.
-            if self.migrated.is_some() {
+            if self.tracks_migrated_intervals() {
                 out.number(*number);
             }
             out.number(changes.len() as u64);
@@ -85,7 +84,7 @@ impl Store {
                 }
             }
         }
-        if self.migrated.is_some() {
+        if self.tracks_migrated_intervals() {
             // Revision number 0 ends the list.
             out.number(0);
         }
@@ -95,7 +94,7 @@ impl Store {
     /// empty store. That works only if nothing is compacted, and no migration can have brought keys
     /// without their history.
     fn has_base_state(&self, compacted: u64) -> bool {
-        compacted > 0 || self.migrated.is_some()
+        compacted > 0 || self.tracks_migrated_intervals()
     }
 
     /// Rebuilds the store by loading the base state and replaying the changes up to `revision`.
@@ -108,8 +107,8 @@ impl Store {
         self.sessions = read_sessions(from, self, KeyFormat::WithLeases)?;
         self.read_leases(from)?;
         let compacted = from.number()?;
-        // A restore compacts the whole history, so the compaction revision cannot precede it. The
-        // same holds for a migration whose keys the store does not track.
+        // A restore compacts the whole history, and so does a migration whose intervals the store
+        // does not track. The compaction revision cannot be older than the last of those.
         if compacted > revision || compacted < self.last_untracked_skip() {
             return Err(DecodeError::Inconsistent("compaction revision"));
         }
@@ -118,7 +117,10 @@ impl Store {
         } else {
             Vec::new()
         };
-        let mut versions = Versions::new(compacted, self.changes_of(changed_at_compaction));
+        let mut versions = Versions::new(
+            compacted,
+            self.rebuild_current_changes(changed_at_compaction),
+        );
         // Versions from before the last restore or migration (the origin) have lost their position,
         // the index of the put within its revision.
         versions.positions_after = self.origin();
@@ -127,14 +129,14 @@ impl Store {
         // Replay the later revisions. In a store that tracks migrated intervals they have gaps, so
         // each is stored with its number. Otherwise they are consecutive, and the `while` loop
         // replays them.
-        if self.migrated.is_some() {
+        if self.tracks_migrated_intervals() {
             self.read_numbered_changes(from, revision)?;
         }
         while self.revision < revision {
             self.read_changes(from)?;
         }
-        // An older store compacts itself when its history exceeds fixed limits. A valid snapshot is
-        // within them, so the replay must not have compacted anything.
+        // Before request format 6, a store compacts itself when its history exceeds fixed limits. A
+        // valid snapshot is within them, so the replay must not have compacted anything.
         if self.oldest_revision() != compacted {
             return Err(DecodeError::Inconsistent("the history is too long"));
         }
@@ -145,10 +147,11 @@ impl Store {
     }
 
     fn read_leases(&mut self, from: &mut Reader) -> Result<(), DecodeError> {
-        let mut last = None;
+        // `read_lease` checks that the IDs ascend.
+        let mut previous_id = None;
         for _ in 0..from.number()? {
-            let lease = read_lease(from, last)?;
-            last = Some(lease.id);
+            let lease = read_lease(from, previous_id)?;
+            previous_id = Some(lease.id);
             self.leases.insert(lease);
         }
         Ok(())
@@ -164,20 +167,19 @@ impl Store {
         older: &Store,
     ) -> Result<Vec<Payload>, DecodeError> {
         let mut records = Builder::new();
-        // Counts the keys that were put at exactly the compaction revision. The list of that
-        // revision's changes, which follows the keys, must name each of them.
-        let mut puts_at_compaction = 0;
+        // The snapshot's keys are followed by a list of those that the compaction revision changed.
+        // This counts the puts at that revision that have not been found in the list yet.
+        let mut unlisted_puts = 0;
         // The last key that was read. Valid keys are never empty, so the first key sorts after
         // this.
         let mut key = Vec::new();
-        let mut older = older.keys.iter().peekable();
+        let mut older_records = older.keys.iter().peekable();
         while from.flag("key flag")? {
-            // The position is the put's index within its revision. The snapshot version that added
-            // settings also added this field.
-            let position = if self.settings.is_some() {
+            // The position is the index of the put among the changes of its revision.
+            let position = if self.snapshots_hold_positions() {
                 from.number()?
             } else {
-                0
+                UNKNOWN_POSITION
             };
             let next = borrow_key(from)?;
             if *next <= *key {
@@ -208,21 +210,24 @@ impl Store {
                 let reason = "a key is newer than the compaction";
                 return Err(DecodeError::Inconsistent(reason));
             }
-            // A restore or migration resets the positions of all older versions to 0. The origin is
-            // the revision at which that last happened.
-            let has_position = mod_revision > self.origin();
-            if position > 0 && !has_position {
+            // A restore or migration makes the store forget the positions of all older versions.
+            let last_restore_or_migration = self.origin();
+            let has_position = mod_revision > last_restore_or_migration;
+            if position != UNKNOWN_POSITION && !has_position {
                 return Err(DecodeError::Inconsistent("position of a key"));
             }
-            puts_at_compaction += usize::from(mod_revision == compacted && !has_migrated);
+            unlisted_puts += usize::from(mod_revision == compacted && !has_migrated);
             let record = Record::new(header, &key, value);
             self.leases.reattach(record.key(), NO_LEASE, header.lease);
             self.bytes += record.bytes();
             // To save memory, share the record with the `older` store if that has an identical one.
-            // Both lists are in key order. Comparing records ignores their positions, so compare
-            // those too.
-            while older.next_if(|old| old.key() < record.key()).is_some() {}
-            let shared = older.next_if(|old| {
+            // Both stores are read in key order. `==` on records ignores their positions, so
+            // compare those separately.
+            while older_records
+                .next_if(|old| old.key() < record.key())
+                .is_some()
+            {}
+            let shared = older_records.next_if(|old| {
                 **old == record && (!has_position || old.header().position == position)
             });
             records.push(shared.cloned().unwrap_or(record));
@@ -240,24 +245,23 @@ impl Store {
             }
             self.check_not_migrated_after(&key, compacted)?;
             match self.keys.get(&key) {
-                Some(item) if item.mod_revision() == compacted => puts_at_compaction -= 1,
+                Some(item) if item.mod_revision() == compacted => unlisted_puts -= 1,
                 Some(_) => return Err(DecodeError::Inconsistent("the changes at the compaction")),
                 None => {}
             }
             changed_keys.push(key);
         }
-        // The list must be empty if no write made this revision: it is revision 1 (the empty
-        // store), or the one to which a restore or migration skipped (the origin). Otherwise the
-        // list must have a key, unless a later migration has removed its keys from the history.
+        // Two revisions have no changes: revision 1 (the empty store), and the revision to which a
+        // restore or migration skipped (the origin). Any other revision has changed a key, although
+        // a later migration may have removed that change from the history.
         let must_be_empty = compacted == self.origin().max(1);
-        let may_be_empty = must_be_empty || self.migrated.is_some();
+        let may_be_empty = must_be_empty || self.tracks_migrated_intervals();
         let is_plausible = if changed_keys.is_empty() {
             may_be_empty
         } else {
             !must_be_empty
         };
-        let has_unlisted_put = puts_at_compaction > 0;
-        if has_unlisted_put || !is_plausible {
+        if unlisted_puts > 0 || !is_plausible {
             return Err(DecodeError::Inconsistent("the changes at the compaction"));
         }
         Ok(changed_keys)
@@ -266,7 +270,7 @@ impl Store {
     /// Checks that a snapshot may list a change of `key` at `revision`. A later migration of the
     /// key would have removed that change from the history.
     fn check_not_migrated_after(&self, key: &[u8], revision: u64) -> Result<(), DecodeError> {
-        if self.last_migration_of_key(key, revision) > revision {
+        if self.has_key_migrated_after(key, revision) {
             return Err(DecodeError::Inconsistent("a change before a migration"));
         }
         Ok(())
@@ -285,9 +289,8 @@ impl Store {
             self.revision = revision - 1;
             self.read_changes(from)?;
         }
-        // Every restore and migration skips to a later revision, so no migration can be after the
-        // last skip. The store reached its newest revision either by that skip or by the last write
-        // that was replayed.
+        // Every restore and migration makes the store skip to a later revision, so no migration can
+        // be newer than the last skip. The newest revision is that of the last skip or last write.
         let last_skip = self.origin();
         let last_write = self.revision;
         let last_migration = self.migrated.as_ref().map_or(0, Migrated::newest);

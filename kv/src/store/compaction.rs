@@ -40,8 +40,8 @@ impl Store {
     }
 
     pub(crate) fn compact(&mut self, revision: u64) -> Result<(), StoreError> {
-        // Note which keys were deleted in the revisions that are about to be discarded, so that
-        // watches of other keys can still resume from them.
+        // A watch can resume from a compacted revision only if none of its keys was deleted since.
+        // Record which keys were deleted, before those changes are discarded.
         if revision <= self.revision {
             self.summarize_deletions(revision);
         }

@@ -75,7 +75,8 @@ impl Store {
 
     /// The oldest revision at which all of these keys can be read, or 0 if none is compacted.
     pub fn oldest_revision_of(&self, keys: &Keys) -> u64 {
-        self.last_migration_of(keys, self.oldest_revision())
+        let floor = self.oldest_revision();
+        self.last_migration_of(keys, floor)
     }
 
     /// The oldest revision that can be read, which is that of the last compaction, or 0 if there
@@ -155,8 +156,9 @@ impl Store {
     /// moves.
     pub fn compacted_revision_of(&self, keys: &Keys) -> u64 {
         // A migration at revision N discards the changes of its keys up to N - 1.
-        let first_known = self.last_migration_of(keys, self.compacted_revision() + 1);
-        first_known - 1
+        let first_uncompacted = self.compacted_revision() + 1;
+        let first_kept = self.last_migration_of(keys, first_uncompacted);
+        first_kept - 1
     }
 
     /// The last revision whose changes compaction has removed, or 0. A watch must start after it.
@@ -180,18 +182,19 @@ impl Store {
 
     /// The keys of an interval as they are now.
     pub(crate) fn items(&self, keys: &Keys) -> Rows<'_, Record> {
-        self.keys.rows(self.bounds(keys))
+        self.keys.rows(self.row_indexes(keys))
     }
 
-    /// The positions of an interval's rows in the key table.
-    pub(super) fn bounds(&self, keys: &Keys) -> std::ops::Range<usize> {
+    /// The indexes of an interval's rows in the key table.
+    pub(super) fn row_indexes(&self, keys: &Keys) -> std::ops::Range<usize> {
         let found = self.keys.search(keys.first());
         let (Ok(first) | Err(first)) = found;
-        first..match keys {
+        let end = match keys {
             Keys::One(_) => first + usize::from(found.is_ok()),
             Keys::Between(_, end) => self.keys.search(end).unwrap_or_else(|at| at).max(first),
             Keys::From(_) => self.keys.len(),
-        }
+        };
+        first..end
     }
 
     /// The keys of an interval as they were at a revision, in order.
@@ -208,10 +211,10 @@ impl Store {
         if revision >= self.revision {
             return in_direction(current.cloned(), descending);
         }
-        // Each key that existed at `revision` comes from exactly one of two sources. The history
-        // has an index entry (a bookmark) for each deletion of a key, and for every 16th version. A
-        // key with a bookmark after `revision` is found through that index. Any other key has not
-        // been deleted since, so it is found by walking back from its current version.
+        // The history has an index entry (a bookmark) for each deletion of a key, and for every
+        // 16th version. A key with a bookmark after `revision` is found through that index. Any
+        // other key has not been deleted since, so it is found by walking back from its current
+        // version. No key is in both groups.
         let unbookmarked =
             current.filter_map(move |item| versions.get_unless_bookmarked(item, revision));
         let bookmarked = versions.bookmarked_at(keys, revision);
@@ -226,9 +229,11 @@ impl Store {
     pub(super) fn read_at(&self, range: &Range, revision: u64) -> RangeResult {
         if let Keys::One(key) = &range.keys {
             let found = self.get_at(key, revision);
-            return select(range, found.is_some().into(), found.into_iter());
+            let count = u64::from(found.is_some());
+            return select(range, count, found.into_iter());
         }
-        // For any other order, `select` sorts the keys, and needs them ascending to break ties.
+        // Only a read in key order scans backwards. For any other order, `select` sorts the keys,
+        // and needs them ascending to break ties.
         let descending = range.order == Order::Key && range.descending;
         let all = self.items_at(&range.keys, revision, descending);
         select(range, self.count(&range.keys, revision), all)
@@ -237,11 +242,13 @@ impl Store {
     /// How many keys the interval contained at a revision.
     fn count(&self, keys: &Keys, revision: u64) -> u64 {
         let current = self.items(keys).len();
-        let (HistoryState::Mvcc(versions), true) = (&self.history, revision < self.revision) else {
-            return current as u64;
+        let versions = match &self.history {
+            HistoryState::Mvcc(versions) if revision < self.revision => versions,
+            _ => return current as u64,
         };
         if self.is_interval_scan_cheaper(versions, keys, revision) {
-            return self.items_at(keys, revision, false).count() as u64;
+            let descending = false;
+            return self.items_at(keys, revision, descending).count() as u64;
         }
         // Undo the creations and deletions since `revision`.
         let mut created = 0;
@@ -262,7 +269,7 @@ impl Store {
     /// version at that revision, or undo all changes since. Returns whether the first is cheaper.
     fn is_interval_scan_cheaper(&self, versions: &Versions, keys: &Keys, revision: u64) -> bool {
         let max_keys = self.items(keys).len() + versions.bookmarked_at(keys, revision).max_steps();
-        // The cost of scanning the interval, as a number of changes that take as long to scan.
+        // Costs are measured in changes. Looking up one key takes as long as undoing several.
         let interval_cost = CHANGES_PER_KEY * max_keys;
         let since = versions.after(revision);
         // Every revision has at least one change. Checking the number of revisions first therefore
@@ -345,7 +352,8 @@ impl Iterator for Merged<'_> {
 
     fn next(&mut self) -> Option<Record> {
         let left_is_next = match (self.left.peek(), self.right.peek()) {
-            (Some(left), Some(right)) => (left.key() < right.key()) != self.descending,
+            (Some(left), Some(right)) if self.descending => left.key() >= right.key(),
+            (Some(left), Some(right)) => left.key() < right.key(),
             (left, _) => left.is_some(),
         };
         if left_is_next {
@@ -367,6 +375,7 @@ mod tests {
         let apply = |store: &mut Store, command| {
             store.apply(store.applied() + 1, 0, &Request::from(command).encode());
         };
+        // This compacts nothing, but its request format enables MVCC.
         apply(&mut store, Command::Compact { revision: 0 });
         let intervals = [Keys::prefix(b"a"), Keys::prefix(b"b"), Keys::all()];
         let mut counts = Vec::new();
@@ -394,8 +403,10 @@ mod tests {
             |keys, revision| store.is_interval_scan_cheaper(versions, keys, revision);
         // Only for the few `a` keys at an old revision is the interval cheaper to scan than the
         // changes since.
-        assert!(scans_interval(&intervals[0], 2));
-        assert!(!scans_interval(&intervals[0], store.revision() - 1));
-        assert!(!scans_interval(&intervals[1], 2));
+        let [few_keys, many_keys, _] = &intervals;
+        let [old_revision, recent_revision] = [2, store.revision() - 1];
+        assert!(scans_interval(few_keys, old_revision));
+        assert!(!scans_interval(few_keys, recent_revision));
+        assert!(!scans_interval(many_keys, old_revision));
     }
 }

@@ -11,7 +11,7 @@ impl Store {
         }
         let keys = match (&range.keys, &self.history) {
             (Keys::One(_), _) => 1,
-            (keys, HistoryState::Mvcc(versions)) if range.revision > 0 => {
+            (keys, HistoryState::Mvcc(versions)) if range.is_historical() => {
                 self.items(keys).len() + versions.bookmarked_at(keys, range.revision).max_steps()
             }
             (keys, _) => self.items(keys).len(),
@@ -43,7 +43,7 @@ impl Store {
         // A read at a past revision may also return superseded versions. Look up a single key
         // exactly. For an interval, assume that it returns all superseded versions.
         let historical_bytes = match (&range.keys, &self.history) {
-            _ if range.revision == 0 => None,
+            _ if !range.is_historical() => None,
             (Keys::One(key), _) => self.get_at(key, range.revision).map(|item| item.bytes()),
             (_, HistoryState::Mvcc(versions)) => Some(versions.bytes()),
             (_, HistoryState::Recent(_)) => None,
@@ -68,13 +68,19 @@ mod tests {
         let mut store = Store::new();
         let puts = (0..40).map(|key| Command::put([key], vec![0; key.into()]));
         let deletes = (10..30).map(|key| Command::delete([key]));
-        let start = [Command::Compact { revision: 0 }].into_iter();
-        for command in start.chain(puts).chain(deletes) {
+        // This compacts nothing, but its request format enables MVCC.
+        let enable_mvcc = std::iter::once(Command::Compact { revision: 0 });
+        for command in enable_mvcc.chain(puts).chain(deletes) {
             store.apply(store.applied() + 1, 0, &Request::from(command).encode());
         }
-        for (revision, limit, descending) in
-            [(0, 0, false), (0, 3, true), (41, 0, false), (41, 30, true)]
-        {
+        let [current, before_deletes] = [0, 41];
+        let no_limit = 0;
+        for (revision, limit, descending) in [
+            (current, no_limit, false),
+            (current, 3, true),
+            (before_deletes, no_limit, false),
+            (before_deletes, 30, true),
+        ] {
             let range = Range {
                 revision,
                 limit,
@@ -86,9 +92,9 @@ mod tests {
             let bytes: u64 = items.iter().map(|item| item.bytes()).sum();
             assert!(store.lengths_read(&range).sum::<usize>() as u64 >= bytes);
         }
-        // Key 20 is deleted now. At revision 41 it had one key byte and 20 value bytes.
+        // Key 20 is deleted now. Before, it had one key byte and 20 value bytes.
         let single_key = Range {
-            revision: 41,
+            revision: before_deletes,
             ..Range::of(Keys::One([20].into()))
         };
         assert_eq!(store.lengths_read(&single_key).sum::<usize>(), 1 + 20);

@@ -52,9 +52,9 @@ impl Store {
                 (item.mod_revision(), position, item)
             })
             .collect();
-        // Change neither this sort nor the tuple type, or members of different versions would
-        // compute different checksums. A restore or migration resets all positions to 0, so the
-        // puts of one transaction tie. The order of ties depends on the sort algorithm, which the
+        // Change neither this sort nor the tuple type, or different builds would compute different
+        // checksums. A restore or migration resets all positions to 0, so the puts of one
+        // transaction can tie. An unstable sort orders ties according to its algorithm, which the
         // standard library picks by element size.
         compacted_puts.sort_unstable_by_key(|(revision, position, _)| (*revision, *position));
         let compacted_puts = compacted_puts
@@ -76,11 +76,11 @@ impl Store {
 mod tests {
     use crate::{Command, Operation, Put, Request, Store, Transaction};
 
-    /// A restore skips revisions, after which the puts of one transaction have equal sort keys.
-    /// Their order must never change, or members of different versions would compute different
-    /// hashes. The test pins that order as a sum of the keys, each weighted by its place.
+    /// After a restore, the puts of one transaction have equal sort keys. Their order must never
+    /// change, or different builds would compute different checksums. The test pins that order as a
+    /// sum of the keys, each weighted by its place.
     #[test]
-    fn tied_records_keep_their_released_order() {
+    fn order_of_tied_records_is_pinned() {
         let mut store = Store::new();
         for index in 1..=25_u8 {
             // Each of the 25 transactions puts ten keys, interleaved with those of the others.
@@ -92,7 +92,8 @@ mod tests {
             });
             store.apply(index.into(), 0, &Request::from(command).encode());
         }
-        store.skip_to(0);
+        // Skip past the current revision, as a restore does.
+        store.skip_to(store.revision());
         let records = (0..).zip(store.records(store.revision()));
         let weighted = records.map(|(at, (_, put))| at * u64::from(put.key()[0]));
         assert_eq!(weighted.sum::<u64>(), 4_019_150);

@@ -3,6 +3,7 @@
 //! fail.
 
 use super::{Batch, Store};
+use crate::leases::NO_LEASE;
 use crate::range::{Keys, Range, RangeResult};
 use crate::record::{Header, Record};
 use crate::result::{CommandResult, StoreError};
@@ -16,8 +17,9 @@ struct Plan {
 
 enum PlannedOp {
     /// A historical read, which is done during planning because its result cannot change.
-    Result(RangeResult),
-    Range(Range),
+    FinishedRead(RangeResult),
+    /// A read of the current state, which must see the transaction's earlier writes.
+    CurrentRead(Range),
     Put(Put),
     Delete {
         keys: Keys,
@@ -68,10 +70,11 @@ impl Store {
         };
         let steps = branch.into_iter().map(|operation| {
             Ok(match operation {
-                Operation::Range(range) if range.revision > 0 => {
-                    PlannedOp::Result(self.read(&range)?)
+                Operation::Range(range) if range.is_historical() => {
+                    // This read can fail, and later writes cannot change its result, so do it now.
+                    PlannedOp::FinishedRead(self.read(&range)?)
                 }
-                Operation::Range(range) => PlannedOp::Range(range),
+                Operation::Range(range) => PlannedOp::CurrentRead(range),
                 Operation::Put(put) => {
                     self.check_put(&put)?;
                     PlannedOp::Put(put)
@@ -93,7 +96,7 @@ impl Store {
             return Err(StoreError::NoSuchKey);
         }
         match put.lease {
-            Some(lease) if lease != 0 && self.leases.get(lease).is_none() => {
+            Some(lease) if lease != NO_LEASE && self.leases.get(lease).is_none() => {
                 Err(StoreError::NoSuchLease)
             }
             _ => Ok(()),
@@ -113,11 +116,11 @@ impl Store {
     fn execute_plan(&mut self, batch: &mut Batch, plan: Plan) -> Vec<OperationResult> {
         let steps = plan.steps.into_iter();
         let results = steps.map(|step| match step {
-            PlannedOp::Result(found) => OperationResult::Range {
+            PlannedOp::FinishedRead(found) => OperationResult::Range {
                 revision: self.revision,
                 found,
             },
-            PlannedOp::Range(range) => OperationResult::Range {
+            PlannedOp::CurrentRead(range) => OperationResult::Range {
                 revision: self.revision,
                 found: self.read_at(&range, self.revision),
             },
@@ -132,6 +135,8 @@ impl Store {
     }
 
     fn execute_put(&mut self, batch: &mut Batch, put: Put) -> OperationResult {
+        // A put without a value or lease keeps the current one. Planning has checked that the key
+        // exists in that case.
         let present = || self.keys.get(&put.key);
         let value = put
             .value
@@ -140,10 +145,11 @@ impl Store {
         let lease = put
             .lease
             .or_else(|| present().map(|item| item.header().lease));
-        let previous = self.put(batch, &put.key, &value, lease.unwrap_or_default());
+        let wants_previous = put.previous;
+        let previous = self.put(batch, &put.key, &value, lease.unwrap_or(NO_LEASE));
         OperationResult::Put {
             revision: self.revision,
-            previous: previous.filter(|_| put.previous).map(Record::into_item),
+            previous: previous.filter(|_| wants_previous).map(Record::into_item),
         }
     }
 
@@ -151,17 +157,19 @@ impl Store {
         &mut self,
         batch: &mut Batch,
         keys: &Keys,
-        previous: bool,
+        wants_previous: bool,
     ) -> OperationResult {
-        let bounds = self.bounds(keys);
-        let first = bounds.start;
-        let count = bounds.len();
+        let indexes = self.row_indexes(keys);
+        let first = indexes.start;
+        let count = indexes.len();
         let mut removed = Vec::new();
         for _ in 0..count {
             // Each removal moves the next key of the interval to index `first`.
             let item = self.keys.remove_at(first);
             self.record_deletion(batch, &item);
-            removed.extend(previous.then(|| item.into_item()));
+            if wants_previous {
+                removed.push(item.into_item());
+            }
         }
         OperationResult::Deleted {
             revision: self.revision,
@@ -186,7 +194,7 @@ fn compare_holds(compare: &Compare, item: Option<&Record>) -> bool {
             stored(|item| item.create_revision).cmp(&i128::from(*number))
         }
         Target::ModRevision(number) => stored(|item| item.mod_revision).cmp(&i128::from(*number)),
-        Target::Lease(lease) => item.map_or(0, |item| item.header().lease).cmp(lease),
+        Target::Lease(lease) => item.map_or(NO_LEASE, |item| item.header().lease).cmp(lease),
     };
     match compare.relation {
         Relation::Equal => order.is_eq(),

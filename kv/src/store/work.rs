@@ -84,6 +84,7 @@ impl Store {
                         staged_rows + self.past_changes()
                     }
                     (MigrationStep::Drop { .. }, Some(staged_rows)) => staged_rows,
+                    // Duplicates do nothing, and other steps touch only what the entry contains.
                     _ => 0,
                 }
             }
@@ -101,7 +102,7 @@ impl Store {
         let touched = operations.map(|operation| match operation {
             Operation::Put(_) => 1,
             Operation::Delete { keys, .. } => self.keys_in(keys),
-            Operation::Range(range) if range.revision == 0 => self.keys_in(&range.keys),
+            Operation::Range(range) if !range.is_historical() => self.keys_in(&range.keys),
             Operation::Range(range) => {
                 self.keys_in(&range.keys) + self.max_past_keys_in(&range.keys)
             }
@@ -121,7 +122,12 @@ impl Store {
     fn max_past_keys_in(&self, keys: &Keys) -> u64 {
         match &self.history {
             HistoryState::Recent(_) => 0,
-            HistoryState::Mvcc(versions) => versions.bookmarked_at(keys, 0).max_steps() as u64,
+            // Every deleted key has an entry (a bookmark) in the history's index. The number of
+            // entries in the interval is the same for any revision.
+            HistoryState::Mvcc(versions) => {
+                let any_revision = 0;
+                versions.bookmarked_at(keys, any_revision).max_steps() as u64
+            }
         }
     }
 
@@ -188,7 +194,9 @@ mod tests {
         ] {
             let entry = encoded(command);
             let entry = DecodedEntry::new(&entry);
-            assert_eq!(store.keys_touched(&entry, 20), 20);
+            // Each command touches all 20 keys.
+            let count_limit = 20;
+            assert_eq!(store.keys_touched(&entry, count_limit), 20);
         }
     }
 }

@@ -92,10 +92,12 @@ impl<T: Row> Slots<T> {
     {
         // Fast path for appending. It helps tables whose keys are not byte strings, such as the
         // history, because they mostly grow at the end.
-        let is_last = |last: &T| key.bytes().is_none() && last.key().borrow() < key;
-        if self.last().is_some_and(is_last) {
+        let is_byte_string = key.bytes().is_some();
+        let is_below_key = |last: &T| last.key().borrow() < key;
+        if !is_byte_string && self.last().is_some_and(is_below_key) {
             return Err(self.len());
         }
+        // Narrow the search with the hints if possible. Otherwise search all slots.
         let hinted = key.bytes().and_then(|key| self.candidates(key));
         let Range { start, end } = hinted.unwrap_or(0..self.len());
         let found = self[start..end].binary_search_by(|slot| slot.key().borrow().cmp(key));
@@ -112,6 +114,7 @@ impl<T: Row> Slots<T> {
             .iter()
             .take_while(|other| **other == key_hint);
         let end = start + equal.count();
+        // The hints say nothing about `key` unless it has the shared prefix, so check that.
         let prefix = match self.prefix.get(..self.prefix_len) {
             Some(inline) => inline,
             // The prefix is too long to store inline, so read it from a key. Any key would do, but
@@ -152,11 +155,12 @@ impl<T: Row> Slots<T> {
         if length == self.slots.capacity() && index < length {
             self.slots.reserve_exact(4);
         }
+        // `None` if the keys are not byte strings.
         let key = slot.key().bytes();
         // A hint is the four bytes that follow the prefix that all keys of this node share. If the
         // new key lacks that prefix, the prefix gets shorter, and all hints have to be rebuilt.
-        let prefixed_key = key.filter(|key| self.candidates(key).is_some());
-        let key_hint = prefixed_key.map(|key| hint(key, self.prefix_len));
+        let key_with_prefix = key.filter(|key| self.candidates(key).is_some());
+        let key_hint = key_with_prefix.map(|key| hint(key, self.prefix_len));
         self.slots.insert(index, slot);
         let Some(key_hint) = key_hint else {
             return self.rebuild_hints();
@@ -188,11 +192,14 @@ impl<T: Row> Slots<T> {
         }
     }
 
+    /// Recomputes the prefix that all keys share, and each key's hint: its next four bytes, which
+    /// a search compares first. Does nothing if the keys are not byte strings.
     fn rebuild_hints(&mut self) {
         let mut keys = self.slots.iter().map(|slot| slot.key().bytes());
         let Some(first) = keys.clone().next().flatten() else {
             return;
         };
+        // The keys are sorted, so all of them have the prefix that the first and the last share.
         let last = keys.clone().next_back().flatten().unwrap_or(first);
         self.prefix_len = first.iter().zip(last).take_while(|(a, b)| a == b).count();
         let inline = self.prefix_len.min(INLINE_PREFIX_BYTES);

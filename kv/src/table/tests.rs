@@ -112,23 +112,26 @@ proptest! {
         prop_assert!(rows.map(|row| row.0).eq(map.range(from..to).map(|(k, _)| *k)));
     }
 
+    /// A search takes a shortcut through key bytes that each node caches. It must find the same
+    /// rows as `rank`, which compares whole keys, and as a `BTreeSet`.
     #[test]
-    fn hints_never_hide_a_key(
+    fn search_finds_similar_keys(
         steps in prop::collection::vec((prop::bool::weighted(0.8), similar_key()), 0..4000),
         // All inserted keys start with this many `a`s. A node stores up to 40 bytes of its keys'
         // shared prefix inline, so try lengths on both sides of that.
-        prefix in prop_oneof![Just(0), 30..45_usize],
+        prefix_len in prop_oneof![Just(0), 30..45_usize],
     ) {
         let mut table = Table::<Payload>::new();
         let mut set = BTreeSet::new();
-        for (insert, key) in steps {
-            let prefixed: Payload = [&vec![b'a'; prefix][..], &key].concat().into();
-            for key in [&key, &prefixed] {
-                let rank = table.rank(|other| other < key);
-                prop_assert_eq!(table.search(key), set.get(key).map(|_| rank).ok_or(rank));
-                prop_assert_eq!(table.get(&key[..]), set.get(key));
+        for (insert, suffix) in steps {
+            let key: Payload = [&vec![b'a'; prefix_len][..], &suffix].concat().into();
+            // Also look for the suffix alone, which lacks the shared prefix.
+            for sought in [&suffix, &key] {
+                let index = table.rank(|other| other < sought);
+                let expected = if set.contains(sought) { Ok(index) } else { Err(index) };
+                prop_assert_eq!(table.search(sought), expected);
+                prop_assert_eq!(table.get(&sought[..]), set.get(sought));
             }
-            let key = prefixed;
             if insert {
                 prop_assert_eq!(table.insert(key.clone()), set.replace(key));
             } else {
@@ -137,6 +140,7 @@ proptest! {
         }
         table.check();
         prop_assert!(table.iter().eq(&set));
+        // Each key must still be found while the table shrinks and its nodes merge.
         for key in &set {
             prop_assert_eq!(table.get(key), Some(key));
             table.remove(key);
@@ -148,8 +152,8 @@ proptest! {
         let (table, map) = apply_to_both(&steps);
         let mut rows = table.iter();
         let mut keys = map.keys();
-        for front in directions.into_iter().cycle().take(map.len() + 2) {
-            let (row, key) = if front {
+        for from_front in directions.into_iter().cycle().take(map.len() + 2) {
+            let (row, key) = if from_front {
                 (rows.next(), keys.next())
             } else {
                 (rows.next_back(), keys.next_back())
@@ -166,7 +170,8 @@ proptest! {
             fresh.insert((*key, *value));
         }
         prop_assert_eq!(&table, &fresh);
-        fresh.insert((5000, 0));
+        let unused_key = 5000;
+        fresh.insert((unused_key, 0));
         prop_assert_ne!(&table, &fresh);
     }
 
@@ -174,14 +179,15 @@ proptest! {
     fn clone_is_isolated_from_writes(steps in steps(), more in steps()) {
         let (mut table, map) = apply_to_both(&steps);
         let kept = table.clone();
+        // The original values are below 100, so every write below would show in the clone.
         for (insert, key, value) in more {
             if insert {
                 table.insert((key, value + 100));
             } else {
                 table.remove(&key);
             }
-            // Also update a neighboring row in place.
-            table.update(&(key ^ 1), |row| row.1 = 200);
+            let neighbor = key ^ 1;
+            table.update(&neighbor, |(_, value)| *value = 200);
         }
         table.check();
         prop_assert!(kept.iter().copied().eq(map.into_iter()));
@@ -202,15 +208,16 @@ fn ascending_rows_fill_nodes_and_removal_leaves_few() {
         table.insert((key, 0));
     }
     assert_eq!(leaves(&table.root), 3200 / WIDTH);
-    // Keep one row of each leaf.
+    // Each leaf has 32 rows. Keep only one of them.
     for key in (0..3200).filter(|key| key % 32 != 5) {
         table.remove(&key);
     }
     assert_eq!(table.len(), 100);
-    let left = leaves(&table.root);
+    let leaf_count = leaves(&table.root);
     // Two neighboring leaves are merged if they fit in half a node, so each remaining pair has more
     // rows than that.
-    assert!(left <= 2 * 100 / (WIDTH / 2) + 1, "{left}");
+    let max_leaves = 2 * table.len() / (WIDTH / 2) + 1;
+    assert!(leaf_count <= max_leaves, "{leaf_count}");
     table.check();
 }
 

@@ -41,9 +41,9 @@ impl Watch {
                 changes.push(Change::Put(item));
             }
         }
-        // A deleted key leaves no trace, so look for compacted deletions in the store's summary of
-        // them. As with puts, only one at exactly the first revision is allowed. The summary must
-        // also know the exact key, or the event cannot be rebuilt.
+        // A deleted key leaves no trace, so the store keeps a summary of compacted deletions. If it
+        // shows one after the watch's first revision, an event is lost. A deletion at exactly that
+        // revision can be rebuilt, but only if the summary knows the exact key.
         if !was_never_deleted {
             let summary = store.imports.as_ref()?.deletions.as_ref()?;
             for (key, deletion) in summary
@@ -55,13 +55,16 @@ impl Watch {
                 }
                 let key = key[..].into();
                 let revision = first_revision;
-                changes.extend(self.deletes.then_some(Change::Deleted { key, revision }));
+                if self.deletes {
+                    changes.push(Change::Deleted { key, revision });
+                }
             }
         }
         self.skip_to(compacted);
-        // Advance to just before the next event. A watch that stayed at the compaction revision
-        // could be overtaken by the next compaction before it is opened.
-        let next = self.clone().read(store, 0).ok()?;
+        // Peek at the next event, and advance to just before it. If the watch stayed at the
+        // compaction revision, another compaction could cancel it before its first read.
+        let max_bytes = 0;
+        let next = self.clone().read(store, max_bytes).ok()?;
         self.skip_to(next.map_or(store.revision(), |next| next.revision - 1));
         // `read_rebuilt` pops from the end, so descending order delivers the keys in ascending
         // order.
@@ -71,12 +74,15 @@ impl Watch {
     }
 
     /// Returns the next events that [`Watch::resume`] has rebuilt for the watch's first revision,
-    /// which is compacted. The update has at least one event, and ends once it reaches `bytes`.
-    pub(super) fn read_rebuilt(&mut self, bytes: usize) -> Option<Update> {
+    /// which is compacted. The update has at least one event, and ends once it reaches `max_bytes`.
+    pub(super) fn read_rebuilt(&mut self, max_bytes: usize) -> Option<Update> {
         let revision = self.rebuilt.last()?.revision();
         let mut events = Vec::new();
         let mut size = 0;
-        while let Some(change) = self.rebuilt.pop_if(|_| events.is_empty() || size < bytes) {
+        while let Some(change) = self
+            .rebuilt
+            .pop_if(|_| events.is_empty() || size < max_bytes)
+        {
             let previous = None;
             let event = Event { change, previous };
             size += event.bytes();

@@ -43,8 +43,10 @@ pub struct Watchers {
 }
 
 impl Watchers {
-    /// Registers a watch until one of its keys changes. A watch that is behind is due immediately.
-    /// Call [`Watchers::resume`] before it reads again, and when it is closed.
+    /// Registers a watch as idle until one of its keys changes. It then becomes due, which means
+    /// that it should read. A watch that has not read up to the store's revision is due at once.
+    ///
+    /// Call [`Watchers::resume`] before the watch reads again, and when it is closed.
     pub fn wait(&mut self, id: u64, watch: &Watch) {
         assert!(!self.states.contains_key(&id), "a watch waits only once");
         if watch.progress() < self.revision {
@@ -86,7 +88,9 @@ impl Watchers {
             return;
         }
         let has_migrated = store.has_migrated_after(&Keys::all(), before);
-        let (Ok(changes), false) = (store.changed_keys(before, 0), has_migrated) else {
+        let already_read = 0;
+        let changes = store.changed_keys(before, already_read).ok();
+        let Some(changes) = changes.filter(|_| !has_migrated) else {
             // The new changes are already compacted, or a migration moved keys without events, so
             // any key may have changed. Wake every watch, and let each one check its own keys when
             // it reads.
@@ -101,8 +105,9 @@ impl Watchers {
             return;
         };
         for (revision, _, key) in changes {
-            for id in self.idle.take(&Bound::Key(key.clone())) {
+            for id in self.idle.take_containing(&Bound::Key(key.clone())) {
                 self.idle_len -= 1;
+                // The watch can skip everything before this change.
                 self.make_due(id, revision - 1);
             }
         }

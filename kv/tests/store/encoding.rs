@@ -84,6 +84,7 @@ proptest! {
             let is_same = Request::decode_with_detail(&checksummed) == Ok((request.clone(), detail));
             assert_eq!(is_same, is_upgraded);
         });
+        // No prefix of the content decodes, and neither does content with an extra byte.
         for end in 0..content.len() {
             assert!(Request::decode(&Request::with_checksum(content[..end].to_vec())).is_err());
             assert_corruption_detected(&bytes[..end]);
@@ -256,7 +257,16 @@ fn invalid_counts_are_rejected() {
 
     // The changes must lead from the compacted revision to the current one, and the latest change
     // is never compacted.
-    for (revision, compacted, changes) in [(1, 1, 0), (5, 5, 0), (5, 0, 3), (5, u64::MAX, 6)] {
+    let new_store_compacted = (1, 1, 0);
+    let latest_change_compacted = (5, 5, 0);
+    let change_missing = (5, 0, 3);
+    let sum_overflows = (5, u64::MAX, 6);
+    for (revision, compacted, changes) in [
+        new_store_compacted,
+        latest_change_compacted,
+        change_missing,
+        sum_overflows,
+    ] {
         assert_eq!(
             decode_without_keys(applied, revision, compacted, changes),
             Err(DecodeError::Inconsistent("revisions of the history"))
@@ -294,8 +304,9 @@ fn unknown_versions_and_tags_are_reported() {
     assert_eq!(Request::decode(&entry), Err(DecodeError::BadChecksum));
     let decode = |content: &[u8]| Request::decode(&Request::with_checksum(content.to_vec()));
     let of = "session flag";
+    let invalid_flag = 7;
     assert_eq!(
-        decode(&[format_2, 7, OPEN_SESSION]),
+        decode(&[format_2, invalid_flag, OPEN_SESSION]),
         Err(DecodeError::InvalidTag { of, found: 7 })
     );
     // Revocations and compactions came with format 4, so older formats reject their tags.

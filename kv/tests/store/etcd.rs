@@ -94,9 +94,9 @@ fn store_with_a_b_c_d() -> Log {
     log
 }
 
-/// An empty store with MVCC history, which the first compaction request enables.
+/// An empty store with MVCC history.
 fn empty_store() -> Log {
     let mut log = Log::default();
-    log.submit(Command::Compact { revision: 0 });
+    log.submit(crate::ENABLE_MVCC);
     log
 }

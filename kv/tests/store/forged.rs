@@ -10,14 +10,20 @@ struct RawKey {
     revisions: [u64; 3],
 }
 
+/// A session that has executed no request, and so has no cached result.
+#[derive(Clone, Copy, Debug)]
+struct RawSession {
+    id: u64,
+    last_used: u64,
+}
+
 /// The parts of a snapshot, to be written without any check.
 #[derive(Clone)]
 struct RawSnapshot {
     applied: u64,
     revision: u64,
     keys: Vec<RawKey>,
-    /// [ID, last sequence number, last use]. The sequence is 0, so no cached result follows.
-    sessions: Vec<[u64; 3]>,
+    sessions: Vec<RawSession>,
     compacted: u64,
     changes: Vec<RawKey>,
 }
@@ -53,7 +59,16 @@ impl RawSnapshot {
             applied: 9,
             revision: 5,
             keys: vec![a, b],
-            sessions: vec![[6, 0, 8], [7, 0, 7]],
+            sessions: vec![
+                RawSession {
+                    id: 6,
+                    last_used: 8,
+                },
+                RawSession {
+                    id: 7,
+                    last_used: 7,
+                },
+            ],
             compacted: 3,
             changes: vec![a, b],
         }
@@ -75,9 +90,10 @@ impl RawSnapshot {
         );
         self.keys.iter().for_each(|key| write_key(&mut out, key));
         write_numbers(&mut out, &[self.sessions.len() as u64]);
-        self.sessions
-            .iter()
-            .for_each(|session| write_numbers(&mut out, session));
+        for session in &self.sessions {
+            let last_sequence = 0;
+            write_numbers(&mut out, &[session.id, last_sequence, session.last_used]);
+        }
         write_numbers(&mut out, &[self.compacted, self.changes.len() as u64]);
         for change in &self.changes {
             // Tag 1 is a put.
@@ -143,6 +159,7 @@ fn impossible_key_revisions_are_rejected() {
 
 #[test]
 fn unsorted_or_future_keys_are_rejected() {
+    // The valid snapshot has the keys `a` and `b`, at revision 5 after nine applied entries.
     assert_eq!(
         decode_modified(|snapshot| snapshot.keys.swap(0, 1)),
         inconsistent("order of keys")
@@ -153,6 +170,7 @@ fn unsorted_or_future_keys_are_rejected() {
     );
     let newer = decode_modified(|snapshot| snapshot.keys[1].revisions = [6, 6, 1]);
     assert_eq!(newer, inconsistent("a key is newer than the store"));
+    // From revision 1, nine entries can reach at most revision 10.
     assert_eq!(
         decode_modified(|snapshot| snapshot.revision = 11),
         inconsistent("revision of the store")
@@ -161,19 +179,24 @@ fn unsorted_or_future_keys_are_rejected() {
 
 #[test]
 fn invalid_session_indexes_are_rejected() {
-    let decode_with =
-        |sessions: [[u64; 3]; 2]| decode_modified(|snapshot| snapshot.sessions = sessions.to_vec());
-    assert!(decode_with([[1, 0, 1], [9, 0, 9]]).is_ok());
-    // [ID, sequence, last use]: ID 0, a duplicate, unsorted, used before it was opened, and used
-    // after the applied index.
-    let invalid = [
-        [[0, 0, 1], [7, 0, 7]],
-        [[6, 0, 8], [6, 0, 8]],
-        [[7, 0, 8], [6, 0, 8]],
-        [[6, 0, 5], [7, 0, 7]],
-        [[6, 0, 8], [7, 0, 10]],
-    ];
-    for sessions in invalid {
+    let decode_with = |sessions: [RawSession; 2]| {
+        decode_modified(|snapshot| snapshot.sessions = sessions.to_vec())
+    };
+    // A session's ID is the index of the entry that opened it. The store has applied nine entries.
+    let session = |id, last_used| RawSession { id, last_used };
+    assert!(decode_with([session(1, 1), session(9, 9)]).is_ok());
+    let zero_id = [session(0, 1), session(7, 7)];
+    let duplicate = [session(6, 8), session(6, 8)];
+    let unsorted = [session(7, 8), session(6, 8)];
+    let used_before_opened = [session(6, 5), session(7, 7)];
+    let used_in_future = [session(6, 8), session(7, 10)];
+    for sessions in [
+        zero_id,
+        duplicate,
+        unsorted,
+        used_before_opened,
+        used_in_future,
+    ] {
         assert_eq!(
             decode_with(sessions),
             inconsistent("indexes of a session"),
@@ -184,6 +207,7 @@ fn invalid_session_indexes_are_rejected() {
 
 #[test]
 fn incomplete_history_is_rejected() {
+    // The valid snapshot is compacted at 3, and has the changes of `a` at 4 and `b` at 5.
     let gap = inconsistent("revisions of the history");
     assert_eq!(decode_modified(|snapshot| snapshot.compacted = 2), gap);
     assert_eq!(decode_modified(|snapshot| snapshot.changes.swap(0, 1)), gap);

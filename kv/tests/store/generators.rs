@@ -1,5 +1,6 @@
 //! Random commands and reads. They use few keys, values and leases, so that they often collide.
 
+use crate::NO_LEASE;
 use proptest::prelude::*;
 use raftwerk_kv::{
     Command, Compare, Detail, Expect, Keys, Operation, Order, Payload, Put, Range, Relation,
@@ -55,8 +56,10 @@ pub fn detail() -> impl Strategy<Value = Detail> {
 
 /// Basic commands, some of them in sessions.
 pub fn steps() -> impl Strategy<Value = Vec<GeneratedRequest>> {
+    let session_index = 0..6usize;
+    let sequence = 0..5u64;
     let step = (
-        prop::option::of((0..6usize, 0..5u64)),
+        prop::option::of((session_index, sequence)),
         basic_command(),
         detail(),
     );
@@ -110,8 +113,10 @@ pub fn range() -> impl Strategy<Value = Range> {
         prop::bool::weighted(0.2),
         prop::bool::weighted(0.2),
     );
+    // Revision 0 is the current one, and a limit of 0 means none.
     let revision = prop_oneof![1 => Just(0), 2 => 0..30u64];
-    (keys(), revision, 0..5u64, bounds(), bounds(), order, flags).prop_map(
+    let limit = 0..5u64;
+    (keys(), revision, limit, bounds(), bounds(), order, flags).prop_map(
         |(keys, revision, limit, modified, created, order, (descending, keys_only, count_only))| {
             Range {
                 keys,
@@ -150,7 +155,9 @@ fn compare() -> impl Strategy<Value = Compare> {
 }
 
 fn operation() -> impl Strategy<Value = Operation> {
-    let lease = prop_oneof![4 => Just(Some(0)), 1 => Just(None), 2 => (1..4i64).prop_map(Some)];
+    // A lease or value of `None` keeps the key's current one.
+    let lease =
+        prop_oneof![4 => Just(Some(NO_LEASE)), 1 => Just(None), 2 => (1..4i64).prop_map(Some)];
     let value = prop_oneof![5 => value().prop_map(Some), 1 => Just(None)];
     let put = (key(), value, lease, any::<bool>()).prop_map(|(key, value, lease, previous)| {
         Operation::Put(Put {

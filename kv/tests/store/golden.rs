@@ -79,6 +79,7 @@ fn request_bytes_are_pinned() {
 fn digests_are_pinned() {
     let store = history().store;
     assert_eq!((store.applied(), store.revision()), (14, 6));
-    let pinned = (store.digest(), store.state_digest(), store.encode().len());
-    assert_eq!(pinned, (0x554f_740d_86bc_3fea, 0xb768_0edf_4870_b77b, 321));
+    assert_eq!(store.digest(), 0x554f_740d_86bc_3fea);
+    assert_eq!(store.state_digest(), 0xb768_0edf_4870_b77b);
+    assert_eq!(store.encode().len(), 321);
 }

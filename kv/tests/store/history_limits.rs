@@ -5,12 +5,12 @@ use raftwerk_kv::{
     Request, Store, Transaction,
 };
 
-use crate::{Log, NO_LIMIT, bytes};
+use crate::{ENABLE_MVCC, Log, NO_LIMIT, bytes};
 
-/// An empty store with MVCC history, which the first compaction request enables.
+/// An empty store with MVCC history.
 fn empty_store() -> Log {
     let mut log = Log::default();
-    log.submit(Command::Compact { revision: 0 });
+    log.submit(ENABLE_MVCC);
     log
 }
 
@@ -43,6 +43,7 @@ fn the_store_compacts_itself_after_many_changes() {
 fn replaced_values_are_bounded_and_current_ones_do_not_count() {
     let mut log = empty_store();
     let value = vec![b'v'; MAX_VALUE_BYTES];
+    // Each version has a one-byte key. The last put stays current, and so does not count.
     let max_values = MAX_KEPT_BYTES / (MAX_VALUE_BYTES as u64 + 1);
     for _ in 0..=max_values {
         log.submit(Command::put("x", &value));
@@ -77,17 +78,21 @@ fn only_the_newest_revision_may_be_larger() {
     }));
     let newest = log.store.revision();
     assert_eq!(log.store.oldest_revision(), newest);
-    let events = log.store.changes_after(newest - 1, 1).unwrap();
+    // A page never divides a revision, so it has all deletions despite its limit.
+    let limit = 1;
+    let events = log.store.changes_after(newest - 1, limit).unwrap();
     assert_eq!((events.items.len(), events.more), (keys, false));
     assert_eq!(Store::decode(&log.store.encode()).as_ref(), Ok(&log.store));
+    // The next write compacts the oversized revision.
     log.put("x", "1");
     assert_eq!(log.store.oldest_revision(), newest + 1);
 }
 
-/// A store in format 6 that has written one key at revisions 2 to 11, with 1,000 bytes each.
-fn without_fixed_limits() -> Log {
+/// A store in request format 6, which does not compact itself. It has written one key at revisions
+/// 2 to 11, each time with 1,000 bytes of key and value.
+fn store_with_ten_puts() -> Log {
     let mut log = Log::default();
-    let first = Request::from(Command::Compact { revision: 0 }).encode();
+    let first = Request::from(ENABLE_MVCC).encode();
     log.append(Request::upgrade_format(&first, 6).expect("it is older"));
     (0..10).for_each(|_| drop(log.put("x", &"v".repeat(999))));
     log
@@ -95,7 +100,7 @@ fn without_fixed_limits() -> Log {
 
 #[test]
 fn format_6_lifts_the_fixed_limits_also_after_a_snapshot() {
-    let mut log = without_fixed_limits();
+    let mut log = store_with_ten_puts();
     log.store = Store::decode(&log.store.encode()).unwrap();
     assert!(!log.store.compacts_itself());
     let success = (0..128).map(|key| Operation::Put(Put::new([key], "")));
@@ -110,9 +115,10 @@ fn format_6_lifts_the_fixed_limits_also_after_a_snapshot() {
 
 #[test]
 fn compaction_step_stops_at_first_limit() {
-    let mut log = without_fixed_limits();
-    // Each revision is one change. Each overwrite frees 1,200 bytes: 1,000 for the old key and
-    // value, and 200 of overhead. A step is the revision at which to compact next.
+    let mut log = store_with_ten_puts();
+    // Revisions 2 to 11 each put the same key. Compacting an overwrite frees 1,200 bytes: 1,000 for
+    // the old key and value, and 200 of overhead. `compaction_step` takes a range from the last
+    // compaction to the goal, and returns the revision at which to compact next.
     let store = &log.store;
     let unlimited_step = |revisions| store.compaction_step(revisions, u64::MAX, NO_LIMIT);
     assert_eq!(unlimited_step(0..99), 11);

@@ -76,9 +76,12 @@ fn import_is_isolated_and_idempotent() {
         backed_up_items()
     );
     assert_eq!(Vec::from_iter(log.store.leases()), [LEASE]);
-    assert_eq!((log.store.revision(), log.store.bytes()), (1_000, 10));
+    assert_eq!(log.store.revision(), 1_000);
+    let imported_bytes = ["a", "1", "lock", "held"].concat().len();
+    assert_eq!(log.store.bytes(), imported_bytes as u64);
 
-    // The session did not cache the rejection, so the retry executes.
+    // The session did not cache the rejection, so the retry executes. It overwrites version 5 of
+    // `a`, from the backup.
     log.submit(write);
     assert_eq!(
         log.store.get(b"a"),
@@ -89,7 +92,10 @@ fn import_is_isolated_and_idempotent() {
                 .with_version(6)
         )
     );
-    log.submit(Command::RevokeLeases { leases: vec![7] });
+    // The imported key `lock` is still attached to its lease.
+    log.submit(Command::RevokeLeases {
+        leases: vec![LEASE.id],
+    });
     assert_eq!(log.store.get(b"lock"), None);
     assert_eq!(Store::decode(&log.store.encode()).unwrap(), log.store);
     assert_eq!(log.import(6, ImportStep::Begin), Err(StoreError::NotEmpty));
@@ -98,22 +104,24 @@ fn import_is_isolated_and_idempotent() {
 #[test]
 fn an_interrupted_import_is_replaced_or_aborted() {
     let mut log = Log::default();
-    let [begin, first, second, finish] = import_steps(0);
-    // Import 2 replaces import 1. An abort ends it, whatever ID the abort has. `second` adds a key
-    // that needs the lease from `first`.
+    let min_revision = 0;
+    let [begin, add_lease, add_leased_key, finish] = import_steps(min_revision);
+    // Import 2 replaces import 1, and has to start over. An abort ends it, whatever ID the abort
+    // has.
     for (id, step, expected) in [
         (1, &begin, Ok(())),
-        (1, &first, Ok(())),
+        (1, &add_lease, Ok(())),
         (2, &begin, Ok(())),
-        (1, &second, Err(StoreError::NoSuchImport)),
-        (2, &second, Err(StoreError::NoSuchLease)),
-        (2, &first, Ok(())),
+        (1, &add_leased_key, Err(StoreError::NoSuchImport)),
+        (2, &add_leased_key, Err(StoreError::NoSuchLease)),
+        (2, &add_lease, Ok(())),
         (2, &finish, Err(StoreError::IncompleteImport)),
         (3, &ImportStep::Abort, Ok(())),
         (2, &finish, Err(StoreError::NoSuchImport)),
     ] {
         assert_eq!(log.import(id, step.clone()), expected, "{id}: {step:?}");
     }
+    // Nothing was imported, and the store accepts writes again.
     log.put("b", "1");
     assert_eq!((log.store.keys(), log.store.revision()), (1, 2));
 }

@@ -29,6 +29,13 @@ const NO_LIMIT: usize = usize::MAX;
 /// A byte limit for `Watch::read` at which every update has exactly one event.
 const ONE_EVENT: usize = 0;
 
+/// The lease ID of a key that has no lease.
+const NO_LEASE: i64 = 0;
+
+/// A compaction at revision 0 discards nothing, but its request format makes the store keep past
+/// versions.
+const ENABLE_MVCC: Command = Command::Compact { revision: 0 };
+
 /// A store that assigns the next log index to each entry, and records the entries.
 #[derive(Default)]
 struct Log {
@@ -90,7 +97,7 @@ fn item(key: &str, value: &str) -> KeyValue {
         create_revision: 0,
         mod_revision: 0,
         version: 0,
-        lease: 0,
+        lease: NO_LEASE,
     }
 }
 

@@ -102,8 +102,10 @@ fn steps() -> impl Strategy<Value = Vec<Action>> {
 /// A reference model that keeps every state, change and migration.
 #[derive(Default)]
 struct Model {
+    /// All keys, at each revision that an action has reached.
     states: BTreeMap<u64, Vec<KeyValue>>,
     changes: Vec<Change>,
+    /// Each migrated interval, with the store's revision after its migration.
     migrations: Vec<(u64, Keys)>,
     compacted: u64,
 }
@@ -249,7 +251,8 @@ fn older_entries_still_compact_the_whole_store() {
     let mut log = Log::default();
     log.put("a", "1");
     log.migrate_out(LEASE_LOG_VERSION, between(b'm', b't'));
-    // The store skips to revision 4, and compacts everything before it.
+    // The store skips to revision 4, and compacts everything before it. Request format 7 needs
+    // snapshot version 5, and format 8 needs version 6.
     assert_eq!(log.store.oldest_revision(), 4);
     assert_eq!(snapshot_version(&log.store), 5);
     log.put("a", "2");
@@ -265,6 +268,7 @@ fn older_entries_still_compact_the_whole_store() {
 #[test]
 fn a_migration_frees_the_history_of_its_keys() {
     let mut log = Log::default();
+    // This migration moves nothing, but switches the store to request format 8.
     log.migrate_out(MIGRATED_VERSION, between(b'x', b'y'));
     log.put("m", "1");
     log.put("m", "2");
@@ -314,9 +318,9 @@ fn too_many_migrated_intervals_compact_the_oldest_history() {
     for number in (0..MAX_MIGRATED_INTERVALS).chain([7]) {
         log.migrate_out(MIGRATED_VERSION, interval(number));
     }
-    assert_eq!(log.store.oldest_revision(), 0);
+    assert_eq!(log.store.oldest_revision(), 0, "nothing is compacted");
     log.migrate_out(MIGRATED_VERSION, Keys::prefix(b"z"));
-    // The first migration had skipped from revision 1 to 3.
+    // Interval 0 is forgotten. Its migration had made the new store skip from revision 1 to 3.
     assert_eq!(log.store.oldest_revision(), 3);
     assert_eq!(Watch::new(interval(0), 1).resume(&log.store), None);
     assert_eq!(Store::decode(&log.store.encode()), Ok(log.store));

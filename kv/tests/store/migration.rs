@@ -105,8 +105,9 @@ fn seal_and_copy(
     to: &mut Log,
     seal: &MigrationStep,
 ) -> Result<u64, StoreError> {
+    let received_keys = to.apply_step(id, &receive_m_to_t())?;
     let mut copied = ChunkCursor {
-        keys: to.apply_step(id, &receive_m_to_t())?,
+        keys: received_keys,
         lease: None,
     };
     from.apply_step(id, seal)?;
@@ -164,6 +165,7 @@ fn round_trip_preserves_revisions_and_leases() {
     migrate(2, &mut second, &mut first, &seal_for_merge()).unwrap();
     assert_eq!(first.all_items(), before);
     assert!(matches!(first.put("m2", "back"), CommandResult::Put { .. }));
+    // Both `a` and the returned `m1` are attached to lease 7, so three of the five keys remain.
     first.submit(Command::RevokeLeases { leases: vec![7] });
     assert_eq!(first.store.keys(), 3);
 }
@@ -190,7 +192,8 @@ fn abort_keeps_keys_and_rejects_late_steps() {
         let restore = log.submit(Command::Import { id, step });
         assert_eq!(restore, CommandResult::Rejected(StoreError::NotEmpty));
     }
-    // A backup that is taken now can include the migrating keys.
+    // A backup that is taken now clears the migration from its copy of the store. That puts the
+    // staged keys back.
     let mut saved = first.store.clone();
     let owns_every_key = |_: &[u8]| true;
     saved.clear_migrations(owns_every_key);
@@ -226,6 +229,7 @@ fn key_loss_and_lease_collision_are_rejected() {
         populated_store().apply_step(1, &receive_m_to_t()),
         Err(StoreError::NotEmpty)
     );
+    // The source's migrating key `m1` has a lease with the ID 7 too.
     let mut second = Log::default();
     second.grant(7);
     let result = seal_and_copy(1, &mut populated_store(), &mut second, &seal_m_to_t());
@@ -386,12 +390,14 @@ fn only_watches_of_migrated_keys_end() {
 #[test]
 fn restored_store_rejects_keys_that_had_moved() {
     let import = |log: &mut Log, step| log.submit(Command::Import { id: 1, step });
+    // The import step for one key of `populated_store`.
     let add = |key: &[u8]| ImportStep::Add {
         leases: Vec::new(),
         items: populated_store().store.range(key, None, 1).items,
     };
     let mut log = Log::default();
     import(&mut log, ImportStep::Begin);
+    // The lost store's last migration had ID 3.
     let moved_away = m_to_t();
     log.apply_step(3, &MigrationStep::Recover { moved_away })
         .unwrap();
@@ -407,6 +413,7 @@ fn restored_store_rejects_keys_that_had_moved() {
     log.apply_step(4, &MigrationStep::Recover { moved_away })
         .unwrap();
     assert_eq!((log.put("m2", ""), log.store.keys()), (moved, 1));
+    // Migration 3, which the first `Recover` named, counts as finished, and cannot start again.
     assert_eq!(
         log.apply_step(3, &seal_m_to_t()),
         Err(StoreError::NoSuchMigration)
@@ -434,6 +441,7 @@ fn restored_store_rejects_moved_keys_after_a_later_abort() {
 #[test]
 fn from_format_7_on_a_shared_lease_is_only_released_by_its_mark() {
     let revoke = Command::RevokeLeases { leases: vec![7] };
+    // Unless it is upgraded, a migration step is encoded in format 6.
     let mut old = populated_store();
     old.apply_step(1, &seal_m_to_t()).unwrap();
     assert!(matches!(

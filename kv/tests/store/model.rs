@@ -8,8 +8,8 @@ use raftwerk_kv::{
     Payload, Range, RangeResult, Relation, Request, StoreError, Target, Transaction,
 };
 
-use crate::Log;
 use crate::generators::GeneratedRequest;
+use crate::{ENABLE_MVCC, Log, NO_LEASE};
 
 #[derive(Clone, Default)]
 pub struct Model {
@@ -45,15 +45,20 @@ impl Model {
         self.at(self.revision())
     }
 
+    /// The current version of a key.
+    fn get(&self, key: &Payload) -> Option<KeyValue> {
+        self.now().get(key).cloned()
+    }
+
     /// At `revision`, sets a key `to` a (value, lease), or deletes it if that is `None`. Returns
     /// the previous version.
-    fn change(
+    fn set_or_delete(
         &mut self,
         revision: u64,
         key: &Payload,
         to: Option<(Payload, i64)>,
     ) -> Option<KeyValue> {
-        let before = self.now().remove(key);
+        let before = self.get(key);
         if before.is_none() && to.is_none() {
             return None;
         }
@@ -136,13 +141,14 @@ impl Model {
             items.push(None);
         }
         items.into_iter().all(|item| {
-            let number = |of: fn(&KeyValue) -> i64| item.as_ref().map_or(0, of);
-            // For a value, `cmp` gives -1, 0 or 1, which is then compared with 0.
+            // Every numeric field of a missing key is 0.
+            let number = |field: fn(&KeyValue) -> i64| item.as_ref().map_or(0, field);
             let (left, right) = match &compare.target {
                 Target::Version(n) => (number(|item| item.version as i64), *n),
                 Target::CreateRevision(n) => (number(|item| item.create_revision as i64), *n),
                 Target::ModRevision(n) => (number(|item| item.mod_revision as i64), *n),
                 Target::Lease(n) => (number(|item| item.lease), *n),
+                // `cmp` gives -1, 0 or 1, which is then compared with 0.
                 Target::Value(value) => match &item {
                     Some(item) => (item.value.cmp(value) as i64, 0),
                     None => return false,
@@ -163,7 +169,7 @@ impl Model {
         before: &Model,
         transaction: &Transaction,
     ) -> Result<(bool, Vec<OperationResult>), StoreError> {
-        let next = before.revision() + 1;
+        let next_revision = before.revision() + 1;
         let succeeded = transaction
             .compares
             .iter()
@@ -187,7 +193,7 @@ impl Model {
                     OperationResult::Range { revision, found }
                 }
                 Operation::Put(put) => {
-                    let present = self.now().remove(&put.key);
+                    let present = self.get(&put.key);
                     let value = match (&put.value, &present) {
                         (Some(value), _) => value.clone(),
                         (None, Some(item)) => item.value.clone(),
@@ -198,10 +204,10 @@ impl Model {
                         (None, Some(item)) => item.lease,
                         (None, None) => return Err(StoreError::NoSuchKey),
                     };
-                    if lease != 0 && !self.leases.contains_key(&lease) {
+                    if lease != NO_LEASE && !self.leases.contains_key(&lease) {
                         return Err(StoreError::NoSuchLease);
                     }
-                    self.change(next, &put.key, Some((value, lease)));
+                    self.set_or_delete(next_revision, &put.key, Some((value, lease)));
                     OperationResult::Put {
                         revision: self.revision(),
                         previous: present.filter(|_| put.previous),
@@ -211,7 +217,7 @@ impl Model {
                     let mut deleted: Vec<KeyValue> = self.now().into_values().collect();
                     deleted.retain(|item| keys.contains(&item.key));
                     for item in &deleted {
-                        self.change(next, &item.key, None);
+                        self.set_or_delete(next_revision, &item.key, None);
                     }
                     OperationResult::Deleted {
                         revision: self.revision(),
@@ -253,7 +259,7 @@ impl Model {
     }
 
     fn execute(&mut self, index: u64, command: &Command, detail: Detail) -> CommandResult {
-        let mut result = self.command(index, command);
+        let mut result = self.execute_command(index, command);
         // With `Detail::Revisions`, the returned key has an empty value.
         if let (
             Detail::Revisions,
@@ -277,33 +283,38 @@ impl Model {
     }
 
     /// Executes a command, ignoring sessions and result detail.
-    fn command(&mut self, index: u64, command: &Command) -> CommandResult {
-        let next = self.revision() + 1;
+    fn execute_command(&mut self, index: u64, command: &Command) -> CommandResult {
+        let next_revision = self.revision() + 1;
         match command {
             Command::Put { key, value } => {
-                let previous = self.change(next, key, Some((value.clone(), 0)));
+                let previous =
+                    self.set_or_delete(next_revision, key, Some((value.clone(), NO_LEASE)));
                 let revision = self.revision();
                 CommandResult::Put { revision, previous }
             }
             Command::Delete { key } => {
-                let previous = self.change(next, key, None);
+                let previous = self.set_or_delete(next_revision, key, None);
                 let revision = self.revision();
                 CommandResult::Deleted { revision, previous }
             }
             Command::CompareAndSet { key, expect, value } => {
-                let found = self.now().remove(key);
+                let found = self.get(key);
                 let succeeded = match expect {
                     Expect::Absent | Expect::Revision(0) => found.is_none(),
                     Expect::Value(value) => found.map(|item| item.value).as_ref() == Some(value),
                     Expect::Revision(n) => found.map(|item| item.mod_revision) == Some(*n),
                 };
                 if succeeded {
-                    self.change(next, key, value.clone().map(|value| (value, 0)));
+                    self.set_or_delete(
+                        next_revision,
+                        key,
+                        value.clone().map(|value| (value, NO_LEASE)),
+                    );
                 }
                 CommandResult::Compared {
                     succeeded,
                     revision: self.revision(),
-                    current: self.now().remove(key),
+                    current: self.get(key),
                 }
             }
             Command::Transaction(transaction) => {
@@ -360,7 +371,7 @@ impl Model {
                 for lease in leases {
                     count += u64::from(self.leases.remove(lease).is_some());
                     for item in self.now().into_values().filter(|item| item.lease == *lease) {
-                        self.change(next, &item.key, None);
+                        self.set_or_delete(next_revision, &item.key, None);
                     }
                 }
                 let revision = self.revision();
@@ -382,14 +393,13 @@ impl Model {
 pub fn run(program: &[Command]) -> (Log, Model) {
     let mut log = Log::default();
     let mut model = Model::default();
-    // This compacts nothing, but its request format enables MVCC.
-    log.submit(Command::Compact { revision: 0 });
+    log.submit(ENABLE_MVCC);
     assert!(log.store.keeps_versions());
     for command in program {
         let result = log.submit(command.clone());
         assert_eq!(
             result,
-            model.command(log.store.applied(), command),
+            model.execute_command(log.store.applied(), command),
             "{command:?}"
         );
     }

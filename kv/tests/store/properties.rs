@@ -77,6 +77,7 @@ proptest! {
         let session = log.open_session();
         let request = Request::tagged(session, 1, command);
         let result = log.submit(request.clone());
+        // A request that closes its own session also discards its cached result.
         prop_assume!(request.command != Command::CloseSession { session });
         let before = (log.store.revision(), log.store.range(b"", None, NO_LIMIT));
         for _ in 0..3 {
@@ -120,11 +121,13 @@ proptest! {
         }
         // From every start revision, a page of changes must be a prefix of the model's changes.
         for after in 0..model.revision() + 2 {
+            // A compaction keeps the changes of its own revision.
+            let is_compacted = after + 1 < model.compacted;
             let Ok(found) = store.changes_after(after, limit) else {
-                prop_assert!(after + 1 < model.compacted);
+                prop_assert!(is_compacted);
                 continue;
             };
-            prop_assert!(after + 1 >= model.compacted);
+            prop_assert!(!is_compacted);
             let reported: Vec<(u64, Payload, Option<KeyValue>)> = found.items.iter().map(|change| {
                 let item = match change {
                     Change::Put(item) => Some(item.clone()),

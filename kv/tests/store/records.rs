@@ -1,6 +1,6 @@
 //! Store size, historical reads, and the records behind `HashKV`.
 
-use crate::{Log, bytes};
+use crate::{ENABLE_MVCC, Log, NO_LEASE, bytes};
 use raftwerk_kv::{Command, Keys, Operation, Put, Range, Request, Store, Transaction};
 
 /// A record is a change that etcd's `HashKV` covers. Its position is its index among the changes of
@@ -11,7 +11,7 @@ fn size_and_positions_survive_compactions_and_snapshots() {
         Operation::Put(Put {
             key: bytes(key),
             value: Some(bytes("vv")),
-            lease: Some(0),
+            lease: Some(NO_LEASE),
             previous: false,
         })
     };
@@ -79,8 +79,9 @@ fn a_snapshot_shares_what_the_older_store_has() {
     ] {
         log.submit(Request::from(command));
     }
-    let mut all = log.store.encode();
-    let store = Store::decode_chunked(&mut |buffer| buffer.append(&mut all), &older).unwrap();
+    // The first call moves the whole snapshot into the buffer. The second has nothing to add.
+    let mut unread = log.store.encode();
+    let store = Store::decode_chunked(&mut |buffer| buffer.append(&mut unread), &older).unwrap();
     assert_eq!(store, log.store);
     let [old, new] = [&older, &store].map(|store| store.get(b"same").unwrap());
     assert_eq!(old.value.as_ptr(), new.value.as_ptr());
@@ -90,7 +91,7 @@ fn a_snapshot_shares_what_the_older_store_has() {
 #[test]
 fn every_revision_of_a_long_history_is_read_as_it_was() {
     let mut log = Log::default();
-    log.submit(Request::from(Command::Compact { revision: 0 }));
+    log.submit(ENABLE_MVCC);
     let read = |store: &Store, revision| {
         [Keys::all(), Keys::One(bytes("1"))].map(|keys| {
             store.read(&Range {
@@ -101,8 +102,8 @@ fn every_revision_of_a_long_history_is_read_as_it_was() {
     };
     let mut states = Vec::new();
     for step in 0..600_u64 {
-        // Overwrite a few keys many times, with an occasional burst of deletes. Squares modulo 7
-        // give the keys 0, 1, 2 and 4.
+        // Overwrite the keys 0, 1, 2 and 4 (the squares modulo 7) many times. Every 151 steps,
+        // there is a burst of deletes, and then a single delete.
         let key = (step * step % 7).to_string();
         log.submit(Request::from(match step % 151 {
             100..110 | 115 => Command::delete(key),
@@ -111,9 +112,10 @@ fn every_revision_of_a_long_history_is_read_as_it_was() {
         let current = 0;
         states.push((log.store.revision(), read(&log.store, current)));
     }
+    // Compact at the first write, and then in the middle of the history.
     for oldest in [2, 333] {
         log.submit(Request::from(Command::Compact { revision: oldest }));
-        for (revision, state) in states.iter().filter(|state| state.0 >= oldest) {
+        for (revision, state) in states.iter().filter(|(revision, _)| *revision >= oldest) {
             assert_eq!(read(&log.store, *revision), *state, "{revision}");
         }
         // The snapshot must also round-trip in chunks of seven bytes, and fail with a chunk too few

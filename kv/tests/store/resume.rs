@@ -54,10 +54,10 @@ impl Log {
     }
 }
 
-/// An empty store in request format 7, from which on a store keeps a summary of the deletions that
-/// compaction has removed. A watch needs that summary to resume.
+/// An empty store that keeps a summary of compacted deletions, which a watch needs to resume.
 fn empty_store() -> Log {
     let mut log = Log::default();
+    // This compacts nothing, but it is sent in request format 7, which enables the summary.
     log.compact_and_reload(0);
     log
 }
@@ -86,29 +86,30 @@ proptest! {
                 false => log.delete(&padded(&key)),
             };
         }
-        let full = log.store.clone();
+        let uncompacted = log.store.clone();
         let key = bytes(&padded(&watched));
         let keys = if is_prefix { Keys::prefix(&key) } else { Keys::One(key) };
-        for compacted in (2..=full.revision()).step_by(3) {
+        for compacted in (2..=uncompacted.revision()).step_by(3) {
             log.compact_and_reload(compacted);
             for after in 0..compacted - 1 {
                 let mut watch = Watch::new(keys.clone(), after);
-                // The watch must resume if no compacted revision after its first one changed its
-                // keys.
-                let is_idle = events(Watch::new(keys.clone(), after + 1), &full)
+                // The events of the watch's first revision can be rebuilt. If its next event is
+                // not compacted, the watch has lost nothing.
+                let first_revision = after + 1;
+                let must_resume = events(Watch::new(keys.clone(), first_revision), &uncompacted)
                     .first()
                     .is_none_or(|event| event.change.revision() > compacted);
                 watch.puts = puts;
                 watch.deletes = deletes;
                 watch.previous = previous;
-                let mut expected = events(watch.clone(), &full);
+                let mut expected = events(watch.clone(), &uncompacted);
                 // The events of the first revision are rebuilt, so they lack previous values.
-                for event in expected.iter_mut().filter(|event| event.change.revision() == after + 1) {
+                for event in expected.iter_mut().filter(|event| event.change.revision() == first_revision) {
                     event.previous = None;
                 }
                 match watch.resume(&log.store) {
                     Some(watch) => prop_assert_eq!(events(watch, &log.store), expected),
-                    None => prop_assert!(!is_idle),
+                    None => prop_assert!(!must_resume),
                 }
             }
         }
@@ -135,10 +136,12 @@ fn a_full_summary_keeps_every_deletion_and_spares_other_prefixes() {
     }
     log.put("z", "v");
     log.compact_and_reload(log.store.revision());
+    // The snapshot has too few bytes to list all 10,000 deleted keys.
     assert!(log.store.encode().len() < 100_000);
     assert!(log.can_resume_after("config/", 1) && log.can_resume_after("absent", 1));
-    // A watch that starts at the put of a key has missed its deletion, so it must not resume.
+    // `config/a` was put at revision 2. Each further key took two revisions: a put and a delete.
     let put_revision = |n: u64| 2 * n + 3;
+    // A watch that starts at the put of a key has missed its deletion, so it must not resume.
     assert!((0..10_000).all(|n| !log.can_resume_after(&key(n), put_revision(n) - 1)));
     // Now start each watch at the deletion, once for the deleted key and once for a neighbor that
     // never existed. A merged interval cannot tell the two apart, and then the watch is cancelled.
@@ -179,10 +182,12 @@ fn no_watch_resumes_across_a_restore_or_a_migration_of_its_keys() {
         ["deleted", "idle", "moved"].map(|key| log.can_resume_after(key, 4)),
         [false, true, false]
     );
-    let migrated = log.compact_past_current();
-    // A watch may start at the revision to which the migration skipped, but no earlier.
-    assert!(log.can_resume_after("moved", migrated - 1));
-    assert!(!log.can_resume_after("moved", migrated - 2));
+    // The migration made the store skip ahead. Compact that revision too. A watch of the migrated
+    // key may start there, but no earlier.
+    let skipped_to = log.compact_past_current();
+    let can_start_at = |revision: u64| log.can_resume_after("moved", revision - 1);
+    assert!(can_start_at(skipped_to));
+    assert!(!can_start_at(skipped_to - 1));
     // A restore skips to revision 100, and nothing is known about earlier changes.
     log.store.skip_to(100);
     log.compact_past_current();
@@ -202,14 +207,14 @@ fn a_large_first_revision_is_rebuilt_in_fragments() {
     log.put_all("a", 0..100, None);
     let watch = Watch::new(Keys::prefix(b"a"), 1);
     let mut original = watch.clone();
-    let full = log.store.clone();
+    let uncompacted = log.store.clone();
     log.compact_past_current();
     let mut resumed = watch.resume(&log.store).unwrap();
     while let Some(update) = original.read(&full, 1_000).unwrap() {
         assert_eq!(resumed.read(&log.store, 1_000), Ok(Some(update)));
         assert_eq!(
             resumed.rest_of_revision(&log.store),
-            original.rest_of_revision(&full)
+            original.rest_of_revision(&uncompacted)
         );
     }
     assert_eq!(resumed.read(&log.store, 1_000), Ok(None));
@@ -254,11 +259,12 @@ fn long_keys_do_not_enlarge_the_summary() {
 fn a_watch_far_above_a_restored_store_is_cancelled() {
     let mut log = empty_store();
     let opens = |log: &Log, after| Watch::new(Keys::all(), after).check(&log.store).is_ok();
-    assert!(opens(&log, 1 << 50));
+    let [near_future, far_future] = [1_000_000, 1 << 50];
+    assert!(opens(&log, far_future));
     let keys = 0;
     let revision = 5_000;
     for step in [ImportStep::Begin, ImportStep::Finish { keys, revision }] {
         log.submit(Command::Import { id: 1, step });
     }
-    assert!(opens(&log, 1_000_000) && !opens(&log, 1 << 50));
+    assert!(opens(&log, near_future) && !opens(&log, far_future));
 }

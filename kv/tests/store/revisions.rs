@@ -172,7 +172,8 @@ fn an_entry_that_breaks_a_limit_or_the_format_is_a_no_op() {
         CommandResult::Malformed
     );
     assert_eq!(log.append(vec![]), CommandResult::Malformed);
-    let without_checksum = vec![2, 0, 4];
+    let [format_2, no_session, open_session] = [2, 0, 4];
+    let without_checksum = vec![format_2, no_session, open_session];
     assert_eq!(log.append(without_checksum), CommandResult::Malformed);
     assert_eq!(log.store.revision(), before.revision());
     assert!(log.store.range(b"", None, NO_LIMIT).items == before.range(b"", None, NO_LIMIT).items);

@@ -194,6 +194,7 @@ fn total_cached_values_are_bounded() {
     let fit = MAX_SESSION_CACHE_BYTES / MAX_VALUE_BYTES as u64;
     let mut log = Log::default();
     let sessions = replace_large_values(&mut log, fit + 2, Detail::Value);
+    // The snapshot holds the cached results, the current value and the recent changes.
     assert!((log.store.encode().len() as u64) < 3 * MAX_SESSION_CACHE_BYTES);
     for (at, session) in (0..).zip(&sessions) {
         let result = retry(&mut log, *session);
@@ -223,9 +224,10 @@ fn total_cached_values_are_bounded() {
 #[test]
 fn result_without_value_is_never_evicted() {
     let mut log = Log::default();
-    let small = replace_large_values(&mut log, 20, Detail::Revisions);
+    let sessions_without_value = replace_large_values(&mut log, 20, Detail::Revisions);
+    // These sessions cache 20 MiB of values, which overflows the cache.
     replace_large_values(&mut log, 20, Detail::Value);
-    for session in small {
+    for session in sessions_without_value {
         let CommandResult::Put { previous, .. } = retry(&mut log, session) else {
             panic!("session {session} lost its cached result");
         };
@@ -234,7 +236,8 @@ fn result_without_value_is_never_evicted() {
     }
 }
 
-/// Nodes that support only formats 1 and 2 never evict results, so newer nodes must match them.
+/// Requests with `Detail::Unbounded` are encoded in format 2. Older nodes execute them without
+/// evicting any result, so newer nodes must do the same.
 #[test]
 fn older_formats_evict_nothing() {
     let mut log = Log::default();

@@ -109,7 +109,7 @@ fn command() -> impl Strategy<Value = Command> {
         Operation::Put(Put {
             key: bytes(key),
             value: Some(bytes(key)),
-            lease: Some(0),
+            lease: Some(crate::NO_LEASE),
             previous: false,
         })
     };
@@ -142,9 +142,9 @@ proptest! {
     fn every_event_comes_once_and_in_order(
         program in prop::collection::vec(command(), 0..50),
         watches in prop::collection::vec(watch(), 6),
-        // For each log entry: whether the replica misses it and later needs a snapshot, and a list
-        // of reads. Each read has a reader's index, and whether it uses the replica's store from
-        // before the entry.
+        // One `(missed, reads)` for each log entry. If the replica misses an entry, it later needs
+        // a snapshot. A read is `(reader index, reads_stale_copy)`, where the stale copy is the
+        // replica's store from before the entry.
         schedule in prop::collection::vec(
             (prop::bool::weighted(0.3), prop::collection::vec((0..6usize, any::<bool>()), 0..9)),
             51,
@@ -197,7 +197,8 @@ proptest! {
 /// idle watch, `b`, does not change before the compaction, so that watch advances with the store.
 #[test]
 fn compaction_cancels_slow_but_not_idle_watch() {
-    let mut log = run(&[]).0;
+    let mut log = Log::default();
+    log.submit(crate::ENABLE_MVCC);
     let mut watchers = Watchers::default();
     let [mut slow, mut idle] = ["a", "b"].map(|key| Watch::new(Keys::One(bytes(key)), 1));
     let [slow_id, idle_id] = [1, 2];
@@ -206,6 +207,7 @@ fn compaction_cancels_slow_but_not_idle_watch() {
     for (command, woken_watch) in [
         (Command::put("a", "1"), Some(slow_id)),
         (Command::put("a", "2"), None),
+        // This is the very next key after `b`, which the idle watch must not notice.
         (Command::put("b\0", "3"), None),
         (Command::Compact { revision: 4 }, None),
         (Command::put("b", "4"), Some(idle_id)),

@@ -84,7 +84,8 @@ fn operation_limits() {
             failure: vec![],
         };
         let entry = Request::from(Command::Transaction(transaction.clone())).encode();
-        // A larger transaction may still decode, but only in a newer request format than 4.
+        // Request format 4 has the same limits as `validate`. A transaction beyond them is encoded
+        // in a newer format, or does not decode at all.
         assert_eq!(
             transaction.validate().is_ok(),
             Request::version_of(&entry) == 4 && Request::decode(&entry).is_ok()
