@@ -65,8 +65,11 @@ struct Ring {
 }
 
 struct Record {
+    /// When the item was recorded, in microseconds on this process's clock.
     at: u64,
+    /// The item's approximate size.
     bytes: usize,
+    /// A node's own reports are wrapped in `SupervisorEvent::Node`.
     item: Arc<SupervisorEvent>,
 }
 
@@ -235,11 +238,12 @@ impl Timestamp {
     /// wall clock's next millisecond, and still denote the same instant.
     #[must_use]
     pub fn now() -> Timestamp {
-        let since = SystemTime::now().duration_since(UNIX_EPOCH);
-        let since = since.unwrap_or_default();
+        let unix_time = SystemTime::now().duration_since(UNIX_EPOCH);
+        let unix_time = unix_time.unwrap_or_default();
+        let micros_to_next_milli = 1_000 - u64::from(unix_time.subsec_micros() % 1_000);
         Timestamp {
-            clock: clock::now().0 + 1_000 - u64::from(since.subsec_micros() % 1_000),
-            date: u64::try_from(since.as_millis() + 1).unwrap_or(u64::MAX),
+            clock: clock::now().0 + micros_to_next_milli,
+            date: u64::try_from(unix_time.as_millis() + 1).unwrap_or(u64::MAX),
         }
     }
 }

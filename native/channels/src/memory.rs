@@ -122,6 +122,7 @@ fn system_limit(root: &Path) -> Option<u64> {
         for group in Path::new(group.trim_start_matches('/')).ancestors() {
             for file in files {
                 let limit = read(&Path::new(mount).join(group).join(file));
+                // A missing file, or the value "max", does not parse and so adds no limit.
                 limits.extend(limit.trim().parse::<u64>());
             }
         }

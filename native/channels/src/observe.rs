@@ -216,22 +216,22 @@ impl Observer {
         self.ring().newest
     }
 
-    /// Items after a number, at most [`OBSERVE_BATCH`].
+    /// The items that follow the one with the number `last_seen`, at most [`OBSERVE_BATCH`].
     #[must_use]
-    pub fn after(&self, number: u64) -> ItemsAfter {
+    pub fn after(&self, last_seen: u64) -> ItemsAfter {
         let ring = self.ring();
         let retained = ring.items.len() as u64;
-        let first = ring.newest - retained + 1;
-        if number >= ring.newest {
+        let oldest = ring.newest - retained + 1;
+        if last_seen >= ring.newest {
             return ItemsAfter::Items(Vec::new());
         }
-        if number + 1 < first {
+        if last_seen + 1 < oldest {
             return ItemsAfter::Gap {
-                from: number + 1,
-                to: first - 1,
+                from: last_seen + 1,
+                to: oldest - 1,
             };
         }
-        let skip = usize::try_from(number + 1 - first).unwrap_or(usize::MAX);
+        let skip = usize::try_from(last_seen + 1 - oldest).unwrap_or(usize::MAX);
         ItemsAfter::Items(
             ring.items
                 .iter()

@@ -132,8 +132,9 @@ impl LocalSettings {
     pub fn on_auth_enabled(&self, revision: u64) {
         self.auth_enabled_revision.fetch_max(revision, SeqCst);
         // Until this node has applied that revision, every report raises the epoch, which makes
-        // anonymous requests check the settings again. A repeated report counts too: the first may
-        // have come from an uncommitted entry, so a request may have passed its check since.
+        // anonymous requests check the settings again. A repeated report counts too. The first may
+        // have come from an uncommitted entry, so a request that checked after it may still have
+        // found authentication disabled.
         if self.revision.load(SeqCst) < revision {
             self.auth_epoch.fetch_add(1, SeqCst);
         }
@@ -196,7 +197,7 @@ mod tests {
         settings.on_auth_enabled(5);
         assert_eq!(settings.auth_epoch(), 3);
 
-        // The node applies revision 5. After that, further reports of it change nothing.
+        // Applying revision 5 raises the epoch one last time. Further reports change nothing.
         let mut enabled = Settings {
             revision: 5,
             ..Settings::default()

@@ -231,47 +231,75 @@ pub fn total(numbers: impl Iterator<Item = u64>) -> u64 {
 mod tests {
     use super::*;
 
-    /// A sample with `count` requests that took `micros` in total, the longest of them half of
-    /// that. The node's store has `1_000 + node` bytes.
-    fn sample(node: u64, at: u64, (count, micros): (u64, u64), writes: u64) -> Sample {
-        let main = GroupSample {
-            bytes: 1_000 + node,
-            writes,
-            ..GroupSample::default()
-        };
+    /// A sample of node 1 without requests or writes.
+    fn idle_sample(at: u64) -> Sample {
         Sample {
-            node,
+            node: 1,
             at,
-            requests: Times {
-                count,
-                micros,
-                longest: micros / 2,
-                ..Times::default()
-            },
-            groups: vec![main],
+            groups: vec![GroupSample::default()],
             ..Sample::default()
         }
     }
 
-    /// A sample of node 1 without requests or writes.
-    fn idle_sample(at: u64) -> Sample {
-        sample(1, at, (0, 0), 0)
+    /// What one node did during a second.
+    struct Activity {
+        node: u64,
+        requests: u64,
+        total_micros: u64,
+        writes: u64,
+    }
+
+    impl Activity {
+        /// The longest request takes half of the total time. The store has `1_000 + node` bytes.
+        fn sample(self, at: u64) -> Sample {
+            let main = GroupSample {
+                bytes: 1_000 + self.node,
+                writes: self.writes,
+                ..GroupSample::default()
+            };
+            Sample {
+                node: self.node,
+                at,
+                requests: Times {
+                    count: self.requests,
+                    micros: self.total_micros,
+                    longest: self.total_micros / 2,
+                    ..Times::default()
+                },
+                groups: vec![main],
+                ..Sample::default()
+            }
+        }
     }
 
     #[test]
     fn duplicates_count_once_and_means_are_weighted() {
-        // The arguments are the node, the second, (requests, total microseconds) and the writes.
-        let leader = sample(1, 7, (30, 3_000), 50);
-        let catching_up = sample(3, 7, (0, 0), 9_000);
-        let all = vec![
-            leader.clone(),
-            sample(2, 7, (10, 5_000), 50),
-            leader,
-            catching_up,
-        ];
-        let all = by_second(all);
+        let at = 7;
+        let leader = Activity {
+            node: 1,
+            requests: 30,
+            total_micros: 3_000,
+            writes: 50,
+        }
+        .sample(at);
+        let follower = Activity {
+            node: 2,
+            requests: 10,
+            total_micros: 5_000,
+            writes: 50,
+        }
+        .sample(at);
+        let catching_up = Activity {
+            node: 3,
+            requests: 0,
+            total_micros: 0,
+            writes: 9_000,
+        }
+        .sample(at);
+        // The leader's sample arrives twice.
+        let all = by_second(vec![leader.clone(), follower, leader, catching_up]);
         let expected = MetricsSample {
-            at: 7,
+            at,
             requests: 40,
             // The mean is 8,000 microseconds over 40 requests, and node 2 has the longest.
             latency: (200, 2_500),
@@ -281,7 +309,7 @@ mod tests {
         };
         assert_eq!(seconds(&all), [expected]);
         // The median ignores the 9,000 writes of the replica that is catching up.
-        assert_eq!(groups(&all[&7])[0].writes, 50);
+        assert_eq!(groups(&all[&at])[0].writes, 50);
     }
 
     #[test]

@@ -150,7 +150,8 @@ mod tests {
         let index = store.applied() + 1;
         let entry = Request::from(Command::put(key, "")).encode();
         watches.lock().before_apply(store, index, &entry);
-        store.apply(index, 0, &entry);
+        let timestamp = 0;
+        store.apply(index, timestamp, &entry);
         watches.lock().after_apply(store);
         watches.publish(store);
     }
@@ -159,9 +160,13 @@ mod tests {
     /// only after the watcher has seen this one, so a lost wakeup makes the test time out.
     #[tokio::test]
     async fn watcher_never_misses_a_wakeup() {
-        let watches = Watches::new(1);
+        let max_watches = 1;
+        let watches = Watches::new(max_watches);
         let mut store = Store::new();
-        let mut watcher = watches.open(Watch::new(Keys::all(), 1), &store).unwrap();
+        // An empty store is at revision 1, so the first write creates revision 2.
+        let after_revision = 1;
+        let watch = Watch::new(Keys::all(), after_revision);
+        let mut watcher = watches.open(watch, &store).unwrap();
         let (sender, keys) = std::sync::mpsc::sync_channel(1);
         std::thread::spawn(move || keys.iter().for_each(|key| put(&watches, &mut store, key)));
         for revision in 2..2_000 {

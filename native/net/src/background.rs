@@ -132,16 +132,16 @@ pub fn serve(connection: impl Future<Output = ()> + Send + 'static) -> impl Futu
 
 /// Returns the connection once it has a large message, or `None` if it closes first.
 async fn until_large(mut connection: Connection) -> Option<Connection> {
-    let is_open = poll_fn(|context| match poll_connection(&mut connection, context) {
-        None => Poll::Ready(false),
-        Some(has_large_message) if has_large_message => Poll::Ready(true),
-        Some(_) => Poll::Pending,
+    let polled = poll_fn(|context| match poll_connection(&mut connection, context) {
+        Polled::NoLargeMessage => Poll::Pending,
+        polled => Poll::Ready(polled),
     });
-    is_open.await.then_some(connection)
+    (polled.await == Polled::LargeMessage).then_some(connection)
 }
 
 /// A connection while the low-priority threads poll it.
 struct BackgroundConnection {
+    /// `None` once the connection has been handed back or dropped.
     connection: Option<Connection>,
     /// The main runtime, which owns the connection's sockets, timers and spawned tasks.
     main_runtime: Handle,
@@ -156,14 +156,11 @@ impl BackgroundConnection {
         });
         poll_fn(|context| {
             let _guard = self.main_runtime.enter();
-            match self
-                .connection
-                .as_mut()
-                .and_then(|connection| poll_connection(connection, context))
-            {
-                None => return Poll::Ready(None),
-                Some(true) => idle.as_mut().reset(Instant::now() + BACKGROUND_TIME),
-                Some(false) => {}
+            let connection = self.connection.as_mut();
+            match connection.map(|connection| poll_connection(connection, context)) {
+                None | Some(Polled::Closed) => return Poll::Ready(None),
+                Some(Polled::LargeMessage) => idle.as_mut().reset(Instant::now() + BACKGROUND_TIME),
+                Some(Polled::NoLargeMessage) => {}
             }
             idle.as_mut().poll(context).map(|()| self.connection.take())
         })
@@ -179,11 +176,24 @@ impl Drop for BackgroundConnection {
     }
 }
 
-/// Polls a connection. Returns whether it had a large message, or `None` if it has closed.
-fn poll_connection(connection: &mut Connection, context: &mut Context<'_>) -> Option<bool> {
+/// What a connection did during one poll.
+#[derive(PartialEq)]
+enum Polled {
+    Closed,
+    LargeMessage,
+    NoLargeMessage,
+}
+
+fn poll_connection(connection: &mut Connection, context: &mut Context<'_>) -> Polled {
+    // During the poll, the connection sets this flag by calling `report_message_size`.
     HAS_LARGE_MESSAGE.set(false);
-    let is_open = connection.as_mut().poll(context).is_pending();
-    is_open.then(|| HAS_LARGE_MESSAGE.get())
+    if connection.as_mut().poll(context).is_ready() {
+        Polled::Closed
+    } else if HAS_LARGE_MESSAGE.get() {
+        Polled::LargeMessage
+    } else {
+        Polled::NoLargeMessage
+    }
 }
 
 /// Returns a hook that lowers a new thread's priority. If that is not permitted, priorities stay
@@ -191,9 +201,10 @@ fn poll_connection(connection: &mut Connection, context: &mut Context<'_>) -> Op
 #[cfg(target_os = "linux")]
 fn lower_priority() -> impl Fn() {
     use rustix::process::{getpriority_process, setpriority_process};
-    let lower =
+    let niceness =
         getpriority_process(None).map(|current| current + crate::limits::BACKGROUND_NICENESS);
-    move || _ = lower.and_then(|lower| setpriority_process(None, lower))
+    // On Linux, `None` stands for the calling thread only.
+    move || _ = niceness.and_then(|niceness| setpriority_process(None, niceness))
 }
 
 /// On other systems, `setpriority` would affect the whole process.
@@ -216,7 +227,8 @@ mod tests {
                 response::reserve(bytes).await.unwrap();
                 run_if_large(is_in_background).await.unwrap()
             });
-            assert_eq!(response::scope(request).await.0, is_large);
+            let (ran_in_background, _reservation) = response::scope(request).await;
+            assert_eq!(ran_in_background, is_large);
         }
     }
 

@@ -175,9 +175,9 @@ impl Budget {
         if bytes <= BUDGET_SMALL {
             return Reservation::default();
         }
-        let limits_connection = true;
+        let applies_connection_limit = true;
         // Boxed, so that the future of a small request stays small.
-        Box::pin(self.acquire_permits(bytes, limits_connection))
+        Box::pin(self.acquire_permits(bytes, applies_connection_limit))
             .await
             .into_reservation(bytes)
     }
@@ -185,12 +185,12 @@ impl Budget {
     /// Reserves memory for data that many connections share, so no per-connection limit applies.
     /// `held` is the caller's existing reservation from this budget.
     pub async fn wait_shared(&self, bytes: usize, held: &Reservation) -> Reservation {
-        let limits_connection = false;
+        let applies_connection_limit = false;
         match bytes {
             ..=BUDGET_SMALL => Reservation::default(),
             // The overdraft covers any size, and waiting for it a second time could deadlock.
             _ if held.is_overdraft() => held.clone(),
-            _ => Box::pin(self.wait_for_more(bytes, held, limits_connection))
+            _ => Box::pin(self.wait_for_more(bytes, held, applies_connection_limit))
                 .await
                 .into_reservation(bytes),
         }
@@ -200,12 +200,13 @@ impl Budget {
     pub async fn grow(&self, base: Reservation, bytes: usize) -> Reservation {
         let missing_bytes = bytes.saturating_sub(base.bytes());
         let is_write = base.is_write;
+        // A small shortfall is free, as a small message is.
         if missing_bytes <= BUDGET_SMALL {
             return base;
         }
-        let limits_connection = true;
+        let applies_connection_limit = true;
         let mut permits =
-            Box::pin(self.wait_for_more(missing_bytes, &base, limits_connection)).await;
+            Box::pin(self.wait_for_more(missing_bytes, &base, applies_connection_limit)).await;
         permits.base = base;
         permits.into_reservation(bytes).for_write(is_write)
     }
@@ -219,12 +220,13 @@ impl Budget {
         &self,
         bytes: usize,
         held: &Reservation,
-        limits_connection: bool,
+        applies_connection_limit: bool,
     ) -> Permits {
         tokio::select! {
             biased;
-            permits = self.acquire_permits(bytes, limits_connection) => permits,
-            // The overdraft is outside the budget, so it takes zero units from the pool.
+            permits = self.acquire_permits(bytes, applies_connection_limit) => permits,
+            // Only a caller that holds memory may use the overdraft. It is outside the budget, so
+            // it takes zero units from the pool.
             overdraft = acquire(Arc::clone(&self.overdraft), EXCLUSIVE_PERMITS),
                 if held.is_counted() => Permits {
                 units: acquire(self.pools.for_size(bytes), 0).await,
@@ -239,27 +241,14 @@ impl Budget {
     /// `oversized` lock if the message needs it, and memory from the budget's pool. The pool comes
     /// last, so that a connection at its limit does not hold up the queue that all connections
     /// share.
-    async fn acquire_permits(&self, bytes: usize, limits_connection: bool) -> Permits {
+    async fn acquire_permits(&self, bytes: usize, applies_connection_limit: bool) -> Permits {
         let needed_units = bytes.div_ceil(UNIT);
         // A message is charged at most a quarter of the budget, so that any size can be admitted.
         let charged_units = u32::try_from(needed_units.min(self.quarter_units)).unwrap_or(u32::MAX);
-        // A connection may use half of the budget.
-        let new_connection_pools = || Pools::new(self.quarter_units / 2);
-        let connection_pool = |pools_of: fn(&Share) -> &OnceLock<Pools>| {
-            share::with(|share| {
-                pools_of(share)
-                    .get_or_init(new_connection_pools)
-                    .for_size(bytes)
-            })
-        };
         let mut connection_units = None;
         let mut exclusive = None;
-        if let Some(semaphore) = self
-            .connection_pools
-            .filter(|_| limits_connection)
-            .and_then(connection_pool)
-        {
-            connection_units = Some(acquire(semaphore, charged_units).await);
+        if applies_connection_limit && let Some(pool) = self.connection_pool(bytes) {
+            connection_units = Some(acquire(pool, charged_units).await);
         }
         // A message above a quarter of the budget uses more memory than it is charged for, so only
         // one such message is admitted at a time.
@@ -273,6 +262,15 @@ impl Budget {
             exclusive,
             base: Reservation::default(),
         }
+    }
+
+    /// The current connection's own pool for a message of this size. `None` outside a connection,
+    /// or if this budget has no per-connection limit.
+    fn connection_pool(&self, bytes: usize) -> Option<Arc<Semaphore>> {
+        let pools_of = self.connection_pools?;
+        // A connection's pools are half the size of the budget's pools.
+        let new_pools = || Pools::new(self.quarter_units / 2);
+        share::with(|share| pools_of(share).get_or_init(new_pools).for_size(bytes))
     }
 
     /// Like [`Budget::wait`], but returns `None` if the request's queue timeout
@@ -308,6 +306,7 @@ async fn acquire(semaphore: Arc<Semaphore>, count: u32) -> OwnedSemaphorePermit 
 
 impl Permits {
     fn into_reservation(self, bytes: usize) -> Reservation {
+        // A large message moves its connection to the low-priority threads.
         crate::background::report_message_size(bytes);
         Reservation {
             permits: Some(Arc::new(self)),
@@ -375,22 +374,19 @@ impl Reservation {
     /// size (`base`). A reservation that has been cloned is left unchanged, because the clones may
     /// need all of it.
     pub fn shrink(&mut self, bytes: usize) {
-        if let Some(permits) = self.permits.as_mut().and_then(Arc::get_mut)
-            && let Some(surplus_units) = permits
-                .units
-                .num_permits()
-                .checked_sub(bytes.saturating_sub(permits.base.bytes()).div_ceil(UNIT))
-        {
-            drop(permits.units.split(surplus_units));
-            drop(
-                permits
-                    .connection_units
-                    .as_mut()
-                    .and_then(|connection_units| connection_units.split(surplus_units)),
-            );
-            // The pool's units now cover the whole size, so let the next oversized message in.
-            permits.exclusive = None;
+        let Some(permits) = self.permits.as_mut().and_then(Arc::get_mut) else {
+            return;
+        };
+        let needed_units = bytes.saturating_sub(permits.base.bytes()).div_ceil(UNIT);
+        let Some(surplus_units) = permits.units.num_permits().checked_sub(needed_units) else {
+            return;
+        };
+        drop(permits.units.split(surplus_units));
+        if let Some(connection_units) = &mut permits.connection_units {
+            drop(connection_units.split(surplus_units));
         }
+        // The remaining units cover `bytes`, so the right to use any amount is no longer needed.
+        permits.exclusive = None;
     }
 
     /// Shrinks the reservation to fit `bytes`, and ties it to them. It is released when the last

@@ -14,6 +14,16 @@ use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use tokio::time::Instant;
 
+/// The size of the prefix of each message: a compression flag and a four-byte length.
+pub(crate) const PREFIX_BYTES: usize = 5;
+
+/// The prefix of an uncompressed message of this length.
+pub(crate) fn message_prefix(length: usize) -> [u8; PREFIX_BYTES] {
+    // The length fits in four bytes, so the byte before them is zero, which means "uncompressed".
+    let [_, _, _, prefix @ ..] = (length as u64).to_be_bytes();
+    prefix
+}
+
 /// The encoded requests of a call. An error ends them.
 pub type Messages = BoxStream<'static, Result<Bytes, Status>>;
 

@@ -159,8 +159,8 @@ mod tests {
     #[test]
     fn browsers_may_use_only_known_names() {
         let names = || ["n1".to_string(), "raft.example".to_string()];
-        let public = Guard::new([0, 0, 0, 0].into(), names());
-        let local = Guard::new([127, 0, 0, 1].into(), names());
+        let on_network = Guard::new([0, 0, 0, 0].into(), names());
+        let on_localhost = Guard::new([127, 0, 0, 1].into(), names());
         let browsers = [
             headers(&[("accept-language", "en")]),
             headers(&[("origin", "http://evil.example")]),
@@ -172,28 +172,30 @@ mod tests {
         ];
         let node_js = headers(&[("sec-fetch-mode", "cors"), ("accept-language", "*")]);
         let other_clients = [HeaderMap::new(), node_js];
-        // Each host is followed by whether `public` allows it for browsers, whether `public` allows
-        // it for other clients, and whether `local` allows it for anyone.
-        for (host, browser, other_client, on_loopback) in [
-            ("localhost:80", true, true, true),
-            ("n1:7001", true, true, true),
-            ("RAFT.example", true, true, true),
-            ("10.0.0.7:7001", true, true, false),
-            ("[fd00::7]:7001", true, true, false),
-            ("elsewhere.example:7001", false, true, false),
-            ("10.0.0.7.elsewhere.example", false, true, false),
-            ("", false, true, false),
-        ] {
-            for (sent, expected) in [(&browsers[..], browser), (&other_clients[..], other_client)] {
-                for headers in sent {
-                    assert_eq!(
-                        public.allows_host(host, headers),
-                        expected,
-                        "{host:?} {headers:?}"
-                    );
-                    assert_eq!(local.allows_host(host, headers), on_loopback, "{host:?}");
-                }
+        let check = |guard: &Guard, host: &str, clients: &[HeaderMap], is_allowed: bool| {
+            for headers in clients {
+                let allows = guard.allows_host(host, headers);
+                assert_eq!(allows, is_allowed, "{host:?} {headers:?}");
             }
+        };
+        let allows = |guard, host, clients| check(guard, host, clients, true);
+        let rejects = |guard, host, clients| check(guard, host, clients, false);
+        let browsers = &browsers[..];
+        let other_clients = &other_clients[..];
+        let everyone = [browsers, other_clients].concat();
+        let everyone = &everyone[..];
+        for known_name in ["localhost:80", "n1:7001", "RAFT.example"] {
+            allows(&on_network, known_name, everyone);
+            allows(&on_localhost, known_name, everyone);
+        }
+        for address in ["10.0.0.7:7001", "[fd00::7]:7001"] {
+            allows(&on_network, address, everyone);
+            rejects(&on_localhost, address, everyone);
+        }
+        for unknown_name in ["elsewhere.example:7001", "10.0.0.7.elsewhere.example", ""] {
+            rejects(&on_network, unknown_name, browsers);
+            allows(&on_network, unknown_name, other_clients);
+            rejects(&on_localhost, unknown_name, everyone);
         }
     }
 

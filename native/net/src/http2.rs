@@ -27,7 +27,7 @@ use crate::limits::{
 use axum::body::Body;
 use axum::http::{Request, Response};
 use bytes::{Buf, BytesMut};
-use frames::Reader;
+use frames::{CONNECTION_ID, NO_FLAGS, PING, Reader};
 use futures_util::StreamExt;
 use futures_util::future::{Abortable, BoxFuture};
 use futures_util::stream::FuturesUnordered;
@@ -97,59 +97,58 @@ pub async fn serve(
     let mut grpc_calls = FuturesUnordered::new();
     let mut http_requests = FuturesUnordered::new();
     let mut ping = interval_at(Instant::now() + HTTP2_PING_INTERVAL, HTTP2_PING_INTERVAL);
-    let mut busy = false;
+    // Whether requests were in progress when `service.set_busy` was last called.
+    let mut reported_busy = false;
     let result = poll_fn(|context| {
         if let Poll::Ready(Some(())) = closing.poll_next_unpin(context) {
             reader.go_away(&mut streams.lock(), frames::NO_ERROR);
         }
         // A dead client is detected only when something is sent to it.
         while ping.poll_tick(context).is_ready() {
-            streams.lock().frame(frames::PING, 0, 0, &[0; 8]);
+            streams.lock().frame(PING, NO_FLAGS, CONNECTION_ID, &[0; 8]);
         }
         // Read frames and start new requests, until the socket is drained or a read limit is
         // reached.
-        let mut received = 0;
-        // `has_more` is true if reading stopped early, so the task must be polled again.
-        let has_more = loop {
-            let opened = reader.next_request(&mut input, &mut streams.lock());
-            match opened {
-                Ok(Some((id, cancel))) => {
-                    let streams = streams.clone();
-                    if let Some(head) = CallHeaders::from_fields(reader.fields()) {
-                        let max_bytes = service.max_message_bytes();
-                        let deadline = head.deadline;
-                        let requests = grpc::call::requests(streams.clone(), id, max_bytes);
-                        let responses = service.call(head, requests);
-                        let call = grpc::call::respond(streams, id, responses, deadline);
-                        grpc_calls.push(Abortable::new(call, cancel));
-                    } else if let Some(ticket) = admission.enter(reader.fields()) {
-                        let request = exchange::request(&streams, id, reader.fields());
-                        http_requests.push(exchange::respond(
-                            streams, id, request, service, cancel, ticket,
-                        ));
-                    } else {
-                        // Too many non-gRPC requests are already running or queued.
-                        streams.lock().reset(id, frames::REFUSED_STREAM);
-                    }
-                    continue;
-                }
-                Ok(None) => {}
+        let mut bytes_read = 0;
+        let may_have_more_input = loop {
+            let parsed = reader.next_request(&mut input, &mut streams.lock());
+            let new_request = match parsed {
+                Ok(new_request) => new_request,
                 Err(code) => {
                     reader.go_away(&mut streams.lock(), code);
                     let _ = flush(&mut socket, &streams, context);
                     return Poll::Ready(Err(io::ErrorKind::InvalidData.into()));
                 }
+            };
+            if let Some((id, cancel)) = new_request {
+                let streams = streams.clone();
+                if let Some(head) = CallHeaders::from_fields(reader.fields()) {
+                    let max_bytes = service.max_message_bytes();
+                    let deadline = head.deadline;
+                    let requests = grpc::call::requests(streams.clone(), id, max_bytes);
+                    let responses = service.call(head, requests);
+                    let call = grpc::call::respond(streams, id, responses, deadline);
+                    grpc_calls.push(Abortable::new(call, cancel));
+                } else if let Some(ticket) = admission.enter(reader.fields()) {
+                    let request = exchange::request(&streams, id, reader.fields());
+                    let respond = exchange::respond(streams, id, request, service, cancel, ticket);
+                    http_requests.push(respond);
+                } else {
+                    // Too many non-gRPC requests are already running or queued.
+                    streams.lock().reset(id, frames::REFUSED_STREAM);
+                }
+                continue;
             }
             // Stop after a burst, so that other tasks can run. Also stop if the client is not
             // reading its responses, because each further ping would add to the output buffer.
-            if received >= READ_BURST_BYTES || streams.lock().output.len() > 2 * HTTP2_BUFFER_BYTES
-            {
+            let is_output_backed_up = || streams.lock().output.len() > 2 * HTTP2_BUFFER_BYTES;
+            if bytes_read >= READ_BURST_BYTES || is_output_backed_up() {
                 break true;
             }
             input.reserve(frames::FRAME_BYTES / 4);
             match pin!(socket.read_buf(&mut input)).poll(context)? {
                 Poll::Ready(0) => return Poll::Ready(Ok(())),
-                Poll::Ready(bytes) => received += bytes,
+                Poll::Ready(bytes) => bytes_read += bytes,
                 Poll::Pending => break false,
             }
         };
@@ -157,18 +156,17 @@ pub async fn serve(
         while let Poll::Ready(Some(_)) = grpc_calls.poll_next_unpin(context) {}
         while !http_requests.is_empty() && http_requests.poll_next_unpin(context).is_ready() {}
         streams.lock().limit_unread();
-        let is_idle = grpc_calls.is_empty() && http_requests.is_empty();
-        let is_busy_now = !is_idle;
-        if busy != is_busy_now {
-            busy = is_busy_now;
-            service.set_busy(busy);
+        let has_requests = !grpc_calls.is_empty() || !http_requests.is_empty();
+        if reported_busy != has_requests {
+            reported_busy = has_requests;
+            service.set_busy(has_requests);
         }
         ready!(flush(&mut socket, &streams, context))?;
         // `closing` is empty once its future has completed, so GOAWAY has been sent.
-        if closing.is_empty() && is_idle {
+        if closing.is_empty() && !has_requests {
             return Poll::Ready(Ok(()));
         }
-        if has_more {
+        if may_have_more_input {
             context.waker().wake_by_ref();
         }
         Poll::Pending
@@ -192,7 +190,8 @@ pub async fn starts_with_plain_request(
     socket: &mut (impl AsyncRead + Unpin),
     input: &mut BytesMut,
 ) -> bool {
-    let streams = SharedStreams::new(1);
+    let max_streams = 1;
+    let streams = SharedStreams::new(max_streams);
     let mut reader = Reader::default();
     // Parsing consumes its input, so it works on a copy. `input` keeps every byte for `serve`.
     let mut copy = input.clone();
@@ -229,7 +228,7 @@ fn flush(
             sent => streams.output.advance(sent),
         }
         // The buffer has room again for a response that is waiting to send.
-        streams.wake_next_writer();
+        streams.wake_next_in_send_queue();
     }
     Pin::new(socket).poll_flush(context)
 }

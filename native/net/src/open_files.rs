@@ -141,10 +141,12 @@ mod tests {
                 relays,
                 watch_connections,
             } = SocketLimits::for_file_limit(files);
-            // A relay's second socket, to the browser, is already counted in `clients`.
+            // A relay's second socket, to the browser, is already counted in `clients`. The margin
+            // of 3 is for the three limits that are never below 1.
             assert!(clients + reserved + relays + watch_connections <= files / 4 * 3 + 3);
         }
         assert_eq!(SocketLimits::for_file_limit(1_024).clients, 512);
+        // With 1,024 files, watches get 64 connections of their own and half of the 512 above.
         let watches =
             [1_024, 16_384, usize::MAX].map(|files| SocketLimits::for_file_limit(files).watches());
         assert_eq!(watches, [320, 10_944, WATCHES]);

@@ -140,7 +140,7 @@ impl ProxyRequest {
                     *response.headers_mut() = headers;
                     return Ok(response);
                 }
-                Err(rejection) => rejection,
+                Err(error_response) => error_response,
             }
         } else {
             let method = self.method.clone();
@@ -256,16 +256,17 @@ mod tests {
     #[test]
     fn reads_renewals_and_session_writes_are_idempotent() {
         let session = [HEADER_SESSION, HEADER_SEQUENCE];
+        let no_headers = &session[..0];
         let without_sequence = &session[..1];
-        for (method, path, headers, expected) in [
-            (Method::GET, "/v1/kv/x", &session[..0], true),
-            (Method::PUT, "/v1/kv/x", &[], false),
+        for (method, path, headers, is_idempotent) in [
+            (Method::GET, "/v1/kv/x", no_headers, true),
+            (Method::PUT, "/v1/kv/x", no_headers, false),
             (Method::PUT, "/v1/kv/x", without_sequence, false),
             (Method::DELETE, "/v1/kv/x", &session, true),
             // Renewing a lease is idempotent, but granting or revoking one is not.
-            (Method::POST, "/v1/leases/7", &[], true),
-            (Method::POST, "/v1/leases", &[], false),
-            (Method::DELETE, "/v1/leases/7", &[], false),
+            (Method::POST, "/v1/leases/7", no_headers, true),
+            (Method::POST, "/v1/leases", no_headers, false),
+            (Method::DELETE, "/v1/leases/7", no_headers, false),
         ] {
             let header = |name: &&str| (name.parse().unwrap(), 1.into());
             let headers: HeaderMap = headers.iter().map(header).collect();
@@ -275,7 +276,7 @@ mod tests {
                 headers,
                 ..ProxyRequest::default()
             };
-            assert_eq!(request.is_idempotent(), expected, "{path}");
+            assert_eq!(request.is_idempotent(), is_idempotent, "{path}");
         }
     }
 }

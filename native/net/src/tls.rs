@@ -201,7 +201,7 @@ impl Tls {
             .rejections
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        let suppressed = match rejections.count(from.ip(), reason, Instant::now()) {
+        let suppressed = match rejections.admit(from.ip(), reason, Instant::now()) {
             None => return,
             Some(0) => String::new(),
             Some(count) => format!(" ({count} earlier rejections were not logged)"),

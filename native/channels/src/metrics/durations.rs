@@ -34,7 +34,7 @@ impl Durations {
         let counts = self.counts.iter().map(|count| count.load(Relaxed));
         Series {
             labels,
-            seconds: self.nanoseconds.load(Relaxed) as f64 / 1e9,
+            total_seconds: self.nanoseconds.load(Relaxed) as f64 / 1e9,
             buckets: BOUNDS.into_iter().zip(counts).collect(),
         }
     }
@@ -45,17 +45,19 @@ impl Durations {
     }
 }
 
+/// A snapshot of one histogram.
 #[derive(Debug)]
 pub(super) struct Series {
     labels: Labels,
-    seconds: f64,
+    total_seconds: f64,
+    /// Each bucket's upper bound in seconds, and its count.
     buckets: Vec<(f64, u64)>,
 }
 
 impl Series {
     fn encode(&self, encoder: &mut MetricEncoder) -> std::fmt::Result {
         let count = self.buckets.iter().map(|(_, count)| count).sum();
-        encoder.encode_histogram::<NoLabelSet>(self.seconds, count, &self.buckets, None)
+        encoder.encode_histogram::<NoLabelSet>(self.total_seconds, count, &self.buckets, None)
     }
 }
 

@@ -69,7 +69,7 @@ impl CallCounts {
     }
 }
 
-/// The labels that gRPC servers give a method.
+/// The labels that gRPC servers give a method. `path` has the form `/package.Service/Method`.
 fn labels(path: &str) -> Labels {
     let (service, method) = path[1..].split_once('/').unwrap_or_default();
     let rpc_type = match (service, method) {
@@ -122,12 +122,13 @@ impl Metrics {
     ) {
         self.calls.register(registry);
         let etcd = registry.sub_registry_with_prefix("etcd");
-        // The `role` gauge is 3 for a leader.
+        // The `role` gauge is 3 for a leader. The `leader` gauge is 0 if no leader is known.
         let is_leader = self.role.get() == 3;
+        let has_leader = self.leader.get() != 0;
         let pending = self.last.get().saturating_sub(self.commit.get());
         #[rustfmt::skip]
         let gauges = [
-            ("server_has_leader", "1 if a leader is known", self.leader.get().min(1)),
+            ("server_has_leader", "1 if a leader is known", has_leader.into()),
             ("server_is_leader", "1 if this node is the leader", is_leader.into()),
             ("server_is_learner", "1 if this node is a learner", self.learner.get()),
             ("server_proposals_committed_total", "Commit index", self.commit.get()),
@@ -196,8 +197,8 @@ impl Metrics {
             None => etcd.register(name, help, ConstGauge::new(f64::INFINITY)),
         }
         let full = scrape.etcd_version;
-        let (minor, _patch) = full.rsplit_once('.').unwrap_or_default();
-        for (name, version) in [("server_version", full), ("cluster_version", minor)] {
+        let (major_minor, _patch) = full.rsplit_once('.').unwrap_or_default();
+        for (name, version) in [("server_version", full), ("cluster_version", major_minor)] {
             let labeled = etcd.sub_registry_with_label((name.into(), version.to_string().into()));
             gauge(labeled, name, "etcd version reported to clients", 1);
         }

@@ -10,8 +10,12 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 #[derive(Debug)]
 pub struct Labeled<L, V = AtomicU64>(OnceLock<Box<Link<L, V>>>);
 
-/// A label, its value, and the rest of the list.
-type Link<L, V> = (L, V, Labeled<L, V>);
+#[derive(Debug)]
+struct Link<L, V> {
+    label: L,
+    value: V,
+    rest: Labeled<L, V>,
+}
 
 impl<L, V> Default for Labeled<L, V> {
     fn default() -> Labeled<L, V> {
@@ -26,22 +30,30 @@ impl<L: Copy + Ord, V: Default> Labeled<L, V> {
         // has appended a different label first, the walk continues behind that link.
         let mut rest = self;
         loop {
-            let new = || Box::new((label, V::default(), Labeled::default()));
-            let (found, value, next) = &**rest.0.get_or_init(new);
-            if *found == label {
-                return value;
+            let link = rest.0.get_or_init(|| {
+                Box::new(Link {
+                    label,
+                    value: V::default(),
+                    rest: Labeled::default(),
+                })
+            });
+            if link.label == label {
+                return &link.value;
             }
-            rest = next;
+            rest = &link.rest;
         }
     }
 
     /// The labels that have occurred, in order, with their values.
     pub fn all(&self) -> Vec<(L, &V)> {
-        // Each link is a tuple of a label, its value, and the rest of the list.
-        let links = std::iter::successors(self.0.get(), |link| link.2.0.get());
-        let mut all = Vec::from_iter(links.map(|link| (link.0, &link.1)));
+        let links = std::iter::successors(self.first(), |link| link.rest.first());
+        let mut all = Vec::from_iter(links.map(|link| (link.label, &link.value)));
         all.sort_unstable_by_key(|(label, _)| *label);
         all
+    }
+
+    fn first(&self) -> Option<&Link<L, V>> {
+        self.0.get().map(Box::as_ref)
     }
 }
 

@@ -79,7 +79,9 @@ mod tests {
         (0..98).for_each(|_| fast.add(1_000));
         (0..2).for_each(|_| slow.add(80_000));
         let sum = fast.take().plus(&slow.take());
+        // A percentile is the middle of its bucket: 896 to 1,024, and 65,536 to 81,920.
         assert_eq!((sum.percentile(50), sum.percentile(99)), (960, 73_728));
+        // `take` has emptied the histogram.
         assert_eq!(fast.take().percentile(50), 0);
     }
 }

@@ -32,15 +32,19 @@ pub struct Delivery {
     bytes: usize,
     /// For the response to a write: its entry in the connection's list of unread responses. While
     /// that exists, a short pause does not close the connection.
-    _response: Option<Arc<Unread>>,
+    _unread_write: Option<Arc<Unread>>,
 }
 
 impl Delivery {
     /// Starts tracking a response whose first byte was ready at `started_at`.
     #[must_use]
     pub fn new(reservation: Reservation, started_at: Instant) -> Delivery {
+        let unread_write = Unread {
+            deadline: None,
+            is_write: true,
+        };
         Delivery {
-            _response: reservation.is_write.then(|| Unread::register(None, true)),
+            _unread_write: reservation.is_write.then(|| unread_write.register()),
             reservation,
             started_at,
             bytes: 0,
@@ -82,10 +86,10 @@ pub fn track_buffered(body: Bytes, is_write: bool) -> Bytes {
     if body.len() <= BUDGET_SMALL {
         return body;
     }
-    let deadline = Instant::now() + time_for(body.len(), is_write);
+    let deadline = Some(Instant::now() + time_for(body.len(), is_write));
     Bytes::from_owner(BodyBytes {
         bytes: body,
-        _guard: Unread::register(Some(deadline), is_write),
+        _guard: Unread { deadline, is_write }.register(),
     })
 }
 
@@ -99,10 +103,10 @@ struct Unread {
 }
 
 impl Unread {
-    /// Adds a response to the current connection's list of unread responses. The list holds only a
-    /// weak reference, so the response counts as read once the result is dropped.
-    fn register(deadline: Option<Instant>, is_write: bool) -> Arc<Unread> {
-        let response = Arc::new(Unread { deadline, is_write });
+    /// Adds this response to the current connection's list of unread responses. The list holds only
+    /// a weak reference, so the response counts as read once the result is dropped.
+    fn register(self) -> Arc<Unread> {
+        let response = Arc::new(self);
         share::with(|share| {
             let mut responses = share.unread.lock();
             // Drop finished responses before the vector would grow.
@@ -194,7 +198,10 @@ mod tests {
 
     #[test]
     fn slow_reader_times_out_before_waiters() {
-        assert!(time_for(OUTBOUND_BYTES / 4, true) < QUEUE_WAIT);
+        // No message is charged more than a quarter of the budget.
+        let largest_charge = OUTBOUND_BYTES / 4;
+        let is_write = true;
+        assert!(time_for(largest_charge, is_write) < QUEUE_WAIT);
     }
 
     #[tokio::test]

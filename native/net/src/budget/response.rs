@@ -58,8 +58,7 @@ pub fn scope<F: Future + Unpin>(mut request: F) -> impl Future<Output = (F::Outp
 }
 
 /// Charges an HTTP response to the outbound memory budget until the client has read it.
-/// `reservation` is the memory that the handler has already reserved. `is_safe` says whether the
-/// request's method is safe in the HTTP sense, that is, read-only.
+/// `reservation` is the memory that the handler has already reserved.
 ///
 /// # Errors
 /// No memory became available in time. Only a read-only request can fail this way: a write has been
@@ -67,7 +66,7 @@ pub fn scope<F: Future + Unpin>(mut request: F) -> impl Future<Output = (F::Outp
 pub async fn charge(
     mut response: Response<Body>,
     mut reservation: Reservation,
-    is_safe: bool,
+    is_read_only: bool,
 ) -> Result<Response<Body>, ApiError> {
     let length = response
         .body()
@@ -79,10 +78,10 @@ pub async fn charge(
     {
         return Ok(response);
     }
-    reservation = reservation.for_write(!is_safe);
+    reservation = reservation.for_write(!is_read_only);
     if let Some(length) = length {
         // A read that has reserved nothing yet may still be rejected, so it waits with a timeout.
-        if is_safe && !reservation.is_counted() {
+        if is_read_only && !reservation.is_counted() {
             reservation = allocate(length).await?;
         }
         // Grow or shrink the reservation to the response's actual length.
@@ -146,8 +145,9 @@ pub async fn wait(bytes: usize) {
 /// Releases what the current request has reserved beyond this many bytes.
 pub fn shrink(bytes: usize) {
     with_account(|account| {
+        // A small response is free, so it needs no reservation at all.
         if bytes <= BUDGET_SMALL {
-            account.take();
+            drop(account.take());
         } else {
             account.reservation.shrink(bytes);
         }
@@ -160,7 +160,7 @@ pub fn mark_write() {
     with_account(|account| account.is_write = true);
 }
 
-/// Whether the current request has a reservation.
+/// Whether the request that is being polled has reserved memory for its next response.
 #[must_use]
 pub fn is_reserved() -> bool {
     with_account(|account| account.reservation.is_counted())
@@ -217,7 +217,7 @@ mod tests {
     /// One connection may hold one response of this size, but not two.
     const LARGE: usize = OUTBOUND_BYTES / 5;
 
-    /// The `is_safe` argument of `charge`.
+    /// The `is_read_only` argument of `charge`.
     const IS_READ_ONLY: bool = true;
 
     /// Whether another large response would get its memory immediately.

@@ -4,7 +4,7 @@
 
 use super::connection::unreachable;
 use super::{Client, ClientError, Limits};
-use crate::grpc::{Code, Status};
+use crate::grpc::{Code, PREFIX_BYTES, Status, message_prefix};
 use crate::http2::frames::FRAME_BYTES;
 use crate::limits::{
     BUDGET_SMALL, FORWARD_PING_INTERVAL, FORWARD_PING_TIMEOUT, HTTP2_BUFFER_BYTES,
@@ -21,9 +21,6 @@ use std::future::{pending, poll_fn};
 use tokio::io::BufWriter;
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
-
-/// The size of the prefix of each gRPC message: a compression flag and a four-byte length.
-const PREFIX_BYTES: usize = 5;
 
 /// The configuration of a [`Channel`].
 #[derive(Clone, Copy, Debug)]
@@ -172,7 +169,8 @@ impl Channel {
             .await
             .map_err(|err| unreachable(node, err))?;
         let mut pings = self.options.pings.then(|| driver.ping_pong()).flatten();
-        // A frozen node still accepts connections. Detect it while the call can go to another node.
+        // A frozen node still accepts connections. Ping it before any call is sent, so that the
+        // caller can still safely try another node.
         if let Some(pings) = &mut pings {
             tokio::select! {
                 _ = &mut driver => return Err(unreachable(node, "connection closed")),
@@ -209,20 +207,19 @@ async fn ping_timeout(pings: Option<PingPong>) {
 impl Requests {
     /// Sends a message as flow control permits, so at most one window of it is copied at a time.
     pub async fn send(&mut self, message: &[u8]) {
-        // The gRPC prefix is a zero compression flag and a 32-bit length. That equals the last five
-        // bytes of the length as a big-endian `u64`.
-        let prefix = (message.len() as u64).to_be_bytes();
-        let mut unsent = Buf::chain(&prefix[3..], message);
+        let stream = &mut self.0;
+        let prefix = message_prefix(message.len());
+        let mut unsent = Buf::chain(&prefix[..], message);
         while unsent.has_remaining() {
-            self.0
-                .reserve_capacity(unsent.remaining().min(HTTP2_BUFFER_BYTES));
-            while self.0.capacity() == 0 {
-                let Some(Ok(_)) = poll_fn(|context| self.0.poll_capacity(context)).await else {
+            stream.reserve_capacity(unsent.remaining().min(HTTP2_BUFFER_BYTES));
+            while stream.capacity() == 0 {
+                let Some(Ok(_)) = poll_fn(|context| stream.poll_capacity(context)).await else {
                     return;
                 };
             }
-            let chunk = unsent.copy_to_bytes(self.0.capacity().min(unsent.remaining()));
-            if self.0.send_data(chunk, false).is_err() {
+            let chunk = unsent.copy_to_bytes(stream.capacity().min(unsent.remaining()));
+            let end_of_stream = false;
+            if stream.send_data(chunk, end_of_stream).is_err() {
                 return;
             }
         }
@@ -230,13 +227,14 @@ impl Requests {
 
     /// Closes the request stream, optionally with a last message.
     pub fn finish(mut self, last: Option<&[u8]>) {
-        let _ = self.0.send_data(last.map(framed).unwrap_or_default(), true);
+        let data = last.map(with_prefix).unwrap_or_default();
+        let end_of_stream = true;
+        let _ = self.0.send_data(data, end_of_stream);
     }
 }
 
-/// Adds the five-byte gRPC prefix: a zero compression flag and the length.
-fn framed(message: &[u8]) -> Bytes {
-    [&(message.len() as u64).to_be_bytes()[3..], message]
+fn with_prefix(message: &[u8]) -> Bytes {
+    [&message_prefix(message.len())[..], message]
         .concat()
         .into()
 }

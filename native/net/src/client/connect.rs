@@ -171,6 +171,7 @@ impl Resolver {
         let candidates = addresses.iter().map(|ip| SocketAddr::new(*ip, port));
         let stream = race(&candidates.collect::<Vec<_>>(), time_limit).await?;
         if let Ok(address) = stream.peer_addr() {
+            // Moving all other addresses to the back puts this one first.
             self.demote(host, |ip| *ip != address.ip());
         }
         Ok(stream)

@@ -75,7 +75,7 @@ impl Client {
         url: &PeerUrl,
         timeouts: ConnectTimeouts,
     ) -> Result<Stream, ClientError> {
-        self.try_dial(url, timeouts).await
+        self.dial_boxed(url, timeouts).await
     }
 
     /// Like [`Client::dial`], but within a request's limits and with an error that names the node.
@@ -88,7 +88,7 @@ impl Client {
             dns: limits.total,
             connect: limits.connect,
         };
-        match timeout(limits.total, self.try_dial(node, timeouts)).await {
+        match timeout(limits.total, self.dial_boxed(node, timeouts)).await {
             Err(_) => Err(unreachable(node, "connection timed out")),
             Ok(Err(ClientError::Invalid(reason))) => {
                 Err(ClientError::Invalid(format!("cannot use {node}: {reason}")))
@@ -98,7 +98,7 @@ impl Client {
     }
 
     /// Fails with [`ClientError::Invalid`] if a retry would not help.
-    fn try_dial<'a>(
+    fn dial_boxed<'a>(
         &'a self,
         url: &'a PeerUrl,
         timeouts: ConnectTimeouts,

@@ -15,6 +15,7 @@ pub struct ResponseStream {
     pub headers: HeaderMap,
     authority: String,
     body: Incoming,
+    /// Here `limits.total` is the timeout for each chunk.
     limits: Limits,
     _connection: Connection,
 }

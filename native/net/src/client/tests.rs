@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket};
 
+const BODY_LIMIT: usize = 64;
+
 /// For requests that must not time out, even on a busy host.
 fn long_limits() -> Limits {
     Limits {
@@ -19,7 +21,7 @@ fn short_limits() -> Limits {
     Limits {
         connect: Duration::from_millis(500),
         total: Duration::from_millis(700),
-        body: 64,
+        body: BODY_LIMIT,
     }
 }
 
@@ -118,12 +120,13 @@ async fn closed_idle_connection_is_replaced() {
 
 #[tokio::test]
 async fn oversized_response_is_rejected() {
+    // The body's 70 bytes exceed `BODY_LIMIT`.
     let response = "HTTP/1.1 200 OK\r\ncontent-length: 70\r\n\r\n\
                   01234567890123456789012345678901234567890123456789012345678901234567890";
     let address = server(response, KEEP_OPEN).await;
     let error = get(&Client::default(), address).await.unwrap_err();
     assert!(
-        matches!(error, ClientError::TooLarge { limit: 64, .. }),
+        matches!(error, ClientError::TooLarge { limit, .. } if limit == BODY_LIMIT),
         "{error:?}"
     );
 }

@@ -2,7 +2,7 @@
 //! and a length), and trailers carry the status.
 
 use super::errors::BUSY;
-use super::{Code, Messages, Outgoing, Responses, Status, deadline};
+use super::{Code, Messages, Outgoing, PREFIX_BYTES, Responses, Status, deadline, message_prefix};
 use crate::background;
 use crate::budget::INBOUND;
 use crate::budget::delivery::Delivery;
@@ -48,9 +48,10 @@ async fn receive(
     id: u32,
     max_bytes: usize,
 ) -> Result<Option<Bytes>, Status> {
-    // The prefix is a compression flag, followed by the length in four bytes. `take` returns `None`
-    // if the server has dropped the stream's input for lack of memory.
-    let length = match streams.take(id, 5, 5).await.ok_or(BUSY)?[..] {
+    // `take_input` returns `None` if the server has dropped the stream's input for lack of memory.
+    let prefix = streams.take_input(id, PREFIX_BYTES..=PREFIX_BYTES).await;
+    // The prefix is a compression flag, followed by the length in four bytes.
+    let length = match prefix.ok_or(BUSY)?[..] {
         [] => return Ok(None),
         [0, a, b, c, d] => u32::from_be_bytes([a, b, c, d]) as usize,
         [_, _, _, _, _] => {
@@ -65,7 +66,10 @@ async fn receive(
         )));
     }
     let message = match length {
-        ..=BUDGET_SMALL => streams.take(id, length, length).await.ok_or(BUSY)?.freeze(),
+        ..=BUDGET_SMALL => {
+            let message = streams.take_input(id, length..=length).await;
+            message.ok_or(BUSY)?.freeze()
+        }
         _ => Box::pin(receive_large(streams, id, length)).await?,
     };
     if message.len() < length {
@@ -89,7 +93,8 @@ async fn receive_large(streams: &SharedStreams, id: u32, length: usize) -> Resul
         let goal = length.min(message.len() + SLOW_BYTES);
         let step = async {
             while message.len() < goal {
-                match streams.take(id, 1, length - message.len()).await {
+                let missing_bytes = length - message.len();
+                match streams.take_input(id, 1..=missing_bytes).await {
                     // The server has dropped the stream's input for lack of memory.
                     None => return Err(BUSY),
                     Some(chunk) if chunk.is_empty() => return Err(TRUNCATED),
@@ -154,10 +159,8 @@ pub async fn respond(
 /// Sends a message. Returns false if the client reads it too slowly.
 async fn send(streams: &SharedStreams, id: u32, message: Outgoing) -> bool {
     let message_bytes = message.length();
-    let length = (message_bytes as u64).to_be_bytes();
-    // The gRPC prefix is a zero compression flag and a 32-bit length. That equals the last five
-    // bytes of the length as a big-endian `u64`.
-    let mut prefix = &length[3..];
+    let prefix = message_prefix(message_bytes);
+    let mut prefix = &prefix[..];
     let is_small = message_bytes <= BUDGET_SMALL;
     let holds_memory = message.reservation.is_counted();
     // A `Delivery` cancels the response if the client reads it too slowly. A small message that
@@ -198,13 +201,13 @@ async fn send_large(
     while !delivery.is_overdue() {
         // The delivery's reservation is all the memory that this message holds.
         let is_charged_elsewhere = false;
-        let before = data.remaining();
+        let remaining_before = data.remaining();
         // Completes as soon as any bytes are sent, so that the loop restarts the stall timer. Its
         // result says whether the whole chunk is sent.
         let progress =
             poll_fn(
                 |context| match streams.lock().send(id, &mut data, context.waker()) {
-                    Poll::Pending if data.remaining() == before => Poll::Pending,
+                    Poll::Pending if data.remaining() == remaining_before => Poll::Pending,
                     sent => Poll::Ready(sent.is_ready()),
                 },
             );

@@ -27,26 +27,26 @@ pub struct Outgoing {
 type Encoder = Box<dyn FnOnce() -> Outgoing + Send>;
 
 impl Outgoing {
-    /// Encodes a response, and charges it to the memory budget until it is sent. `memory` is the
-    /// size of the data from which `encode` builds the message.
+    /// Encodes a response, and charges it to the memory budget until it is sent. `data_bytes` is
+    /// the size of the data from which `encode` builds the message.
     ///
     /// # Errors
     /// It is too large for gRPC, or the node is stopping.
     pub async fn charged(
-        memory: usize,
+        data_bytes: usize,
         encode: impl FnOnce() -> Outgoing + Send + 'static,
     ) -> Result<Outgoing, Status> {
-        let outgoing = match memory {
+        let outgoing = match data_bytes {
             ..=BUDGET_SMALL => encode().within_limit(),
-            _ => Box::pin(Outgoing::encode_large(memory, Box::new(encode))).await,
+            _ => Box::pin(Outgoing::encode_large(data_bytes, Box::new(encode))).await,
         };
-        outgoing.map(|outgoing| outgoing.attach_reservation(memory))
+        outgoing.map(|outgoing| outgoing.attach_reservation(data_bytes))
     }
 
-    /// Waits until the request has reserved `memory` bytes, and then encodes the message.
-    async fn encode_large(memory: usize, encode: Encoder) -> Result<Outgoing, Status> {
-        response::grow(memory).await;
-        match memory {
+    /// Waits until the request has reserved `data_bytes` of memory, and then encodes the message.
+    async fn encode_large(data_bytes: usize, encode: Encoder) -> Result<Outgoing, Status> {
+        response::grow(data_bytes).await;
+        match data_bytes {
             ..=BUDGET_MEDIUM => encode().within_limit(),
             // Check the size in the background too, because dropping a message that is too large
             // also takes time.
@@ -62,10 +62,10 @@ impl Outgoing {
     }
 
     /// Moves the request's reservation to this message.
-    fn attach_reservation(mut self, memory: usize) -> Outgoing {
-        // Keep enough for both the data and its encoding. Data that was read locally shares its
-        // memory with the store, but data that a remote leader returned does not.
-        response::shrink(memory + self.length);
+    fn attach_reservation(mut self, data_bytes: usize) -> Outgoing {
+        // Keep enough for both the encoding and the data. The data counts because it may have come
+        // from a remote leader, and then shares no memory with the local store.
+        response::shrink(data_bytes + self.length);
         self.reservation = response::take();
         self
     }

@@ -64,6 +64,7 @@ pub fn request(streams: &SharedStreams, id: u32, fields: &[Field]) -> Option<Req
         }
     }
     let headers = headers(regular, authority).filter(|_| scheme.is_some())?;
+    // A request may have at most one `Content-Length` header.
     let mut lengths = headers.get_all(header::CONTENT_LENGTH).iter();
     let remaining = match (lengths.next(), lengths.next()) {
         (None, _) => None,
@@ -133,7 +134,8 @@ impl HttpBody for Incoming {
             streams.grow_window(body.id, expected.min(HTTP2_BODY_WINDOW_BYTES));
         }
         // `None` means that the server has dropped the stream's input for lack of memory.
-        let Some(chunk) = ready!(streams.take(body.id, 1, SLOW_BYTES, context.waker())) else {
+        let chunk = ready!(streams.take_input(body.id, 1..=SLOW_BYTES, context.waker()));
+        let Some(chunk) = chunk else {
             return Poll::Ready(Some(Err(io::ErrorKind::OutOfMemory.into())));
         };
         if let Some(remaining) = &mut body.remaining {
@@ -214,8 +216,9 @@ fn expects_continue(request: &Request<Body>) -> bool {
 async fn deliver(streams: &SharedStreams, id: u32, response: Response<Body>, is_head: bool) {
     // Read and discard the rest of the request first, because a client that is still sending may
     // lose the response. A `Duplex` response reads the request itself.
+    let next_chunk = || streams.take_input(id, 1..=usize::MAX);
     let has_more = |chunk: bytes::BytesMut| !chunk.is_empty();
-    let drain = async { while streams.take(id, 1, usize::MAX).await.is_some_and(has_more) {} };
+    let drain = async { while next_chunk().await.is_some_and(has_more) {} };
     if response.extensions().get::<Duplex>().is_none() {
         let _ = timeout(FIRST_REQUEST_TIMEOUT, drain).await;
     }
@@ -248,6 +251,7 @@ fn encode_headers(head: Parts) -> Vec<u8> {
 /// Sends a body, with the same slow-reader timeout as HTTP/1. The error is the code for RST_STREAM.
 async fn send(streams: &SharedStreams, id: u32, mut body: Body) -> Result<(), u32> {
     while let Some(frame) = body.frame().await {
+        // Trailers are not data, so they are skipped.
         let data = frame.or(Err(INTERNAL_ERROR))?.into_data();
         for mut chunk in data.unwrap_or_default().chunks(SLOW_BYTES) {
             tokio::select! {

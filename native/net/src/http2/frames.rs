@@ -14,6 +14,9 @@ pub const FRAME_BYTES: usize = 16_384;
 
 const FRAME_HEADER_BYTES: usize = 9;
 
+/// The stream ID of frames that apply to the whole connection.
+pub const CONNECTION_ID: u32 = 0;
+
 // Frame types.
 pub const DATA: u8 = 0;
 pub const HEADERS: u8 = 1;
@@ -27,8 +30,9 @@ pub const WINDOW_UPDATE: u8 = 8;
 pub const CONTINUATION: u8 = 9;
 
 // Flags.
+pub const NO_FLAGS: u8 = 0;
 pub const END_STREAM: u8 = 1;
-const ACK: u8 = 1;
+pub const ACK: u8 = 1;
 pub const END_HEADERS: u8 = 4;
 const PADDED: u8 = 8;
 const HAS_PRIORITY: u8 = 32;
@@ -45,10 +49,10 @@ pub const COMPRESSION_ERROR: u32 = 9;
 pub const ENHANCE_YOUR_CALM: u32 = 11;
 
 // Settings.
-const ENABLE_PUSH: u16 = 2;
+pub const ENABLE_PUSH: u16 = 2;
 pub const MAX_CONCURRENT_STREAMS: u16 = 3;
-const INITIAL_WINDOW_SIZE: u16 = 4;
-const MAX_FRAME_SIZE: u16 = 5;
+pub const INITIAL_WINDOW_SIZE: u16 = 4;
+pub const MAX_FRAME_SIZE: u16 = 5;
 pub const MAX_HEADER_LIST_SIZE: u16 = 6;
 
 /// Stream IDs and windows have 31 bits.
@@ -61,15 +65,15 @@ type NewRequest = (u32, AbortRegistration);
 #[derive(Default)]
 pub struct Reader {
     has_preface: bool,
-    /// The last stream ID in the GOAWAY frame, once one was sent.
-    last_served: Option<u32>,
+    /// Once GOAWAY was sent: the highest stream ID that the server still serves.
+    goaway_last_id: Option<u32>,
     /// The highest stream ID that the client has used.
     last_id: u32,
     decoder: Decoder,
     /// The header block that is being assembled.
     block: Vec<u8>,
     /// The stream ID and HEADERS flags of that block, while it awaits CONTINUATION frames.
-    unfinished: Option<(u32, u8)>,
+    unfinished_block: Option<(u32, u8)>,
     fields: Vec<Field>,
 }
 
@@ -101,16 +105,17 @@ impl Reader {
                 break;
             };
             let mut request = None;
-            match (kind, self.unfinished) {
+            match (kind, self.unfinished_block) {
                 (HEADERS, None) => {
-                    self.unfinished = Some((id, flags));
+                    self.unfinished_block = Some((id, flags));
                     // Priority information takes five bytes, and is ignored.
                     let skipped = if flags & HAS_PRIORITY == 0 { 0 } else { 5 };
                     let fragment = unpadded(payload, flags)?.get(skipped..);
-                    request = self.headers(streams, flags, fragment.ok_or(FRAME_SIZE_ERROR)?)?;
+                    let fragment = fragment.ok_or(FRAME_SIZE_ERROR)?;
+                    request = self.add_header_fragment(streams, flags, fragment)?;
                 }
                 (CONTINUATION, Some((block_stream, _))) if block_stream == id => {
-                    request = self.headers(streams, flags, payload)?;
+                    request = self.add_header_fragment(streams, flags, payload)?;
                 }
                 // A CONTINUATION frame must continue an unfinished header block, and no other frame
                 // may interrupt one.
@@ -123,7 +128,7 @@ impl Reader {
                     return Err(ENHANCE_YOUR_CALM);
                 }
                 (SETTINGS, _) => settings(streams, payload)?,
-                (PING, _) => streams.frame(PING, ACK, 0, payload),
+                (PING, _) => streams.frame(PING, ACK, CONNECTION_ID, payload),
                 (WINDOW_UPDATE, _) => window_update(streams, id, payload)?,
                 _ => {}
             }
@@ -142,26 +147,28 @@ impl Reader {
 
     /// Announces that no later request will be executed, so the client may send those elsewhere.
     pub fn go_away(&mut self, streams: &mut Streams, code: u32) {
-        let last = *self.last_served.get_or_insert(self.last_id);
-        let payload = [last, code].map(u32::to_be_bytes);
-        streams.frame(GOAWAY, 0, 0, payload.as_flattened());
+        let last_served_id = *self.goaway_last_id.get_or_insert(self.last_id);
+        let payload = [last_served_id, code].map(u32::to_be_bytes);
+        streams.frame(GOAWAY, NO_FLAGS, CONNECTION_ID, payload.as_flattened());
     }
 
     /// Validates a frame's stream ID and length for its type.
     fn check(&self, kind: u8, flags: u8, id: u32, length: usize) -> Result<(), u32> {
-        // Clients use odd stream IDs, and ID 0 stands for the whole connection.
-        let is_known_stream = id % 2 == 1 && id <= self.last_id;
+        let is_for_connection = id == CONNECTION_ID;
+        let is_client_stream = id % 2 == 1;
+        let is_known_stream = is_client_stream && id <= self.last_id;
         let (is_valid_stream, is_valid_length) = match kind {
             DATA => (is_known_stream, true),
-            HEADERS => (id % 2 == 1, true),
-            PRIORITY => (id != 0, length == 5),
+            HEADERS => (is_client_stream, true),
+            PRIORITY => (!is_for_connection, length == 5),
             RST_STREAM => (is_known_stream, length == 4),
-            SETTINGS if flags & ACK != 0 => (id == 0, length == 0),
-            SETTINGS => (id == 0, length.is_multiple_of(6)),
+            SETTINGS if flags & ACK != 0 => (is_for_connection, length == 0),
+            SETTINGS => (is_for_connection, length.is_multiple_of(6)),
+            // Only a server may send this frame.
             PUSH_PROMISE => (false, true),
-            PING => (id == 0, length == 8),
-            GOAWAY => (id == 0, length >= 8),
-            WINDOW_UPDATE => (id == 0 || is_known_stream, length == 4),
+            PING => (is_for_connection, length == 8),
+            GOAWAY => (is_for_connection, length >= 8),
+            WINDOW_UPDATE => (is_for_connection || is_known_stream, length == 4),
             _ => (true, true),
         };
         if length > FRAME_BYTES || !is_valid_length {
@@ -174,7 +181,7 @@ impl Reader {
     }
 
     /// Adds a fragment to the header block. Once it is complete, decodes it and opens its stream.
-    fn headers(
+    fn add_header_fragment(
         &mut self,
         streams: &mut Streams,
         flags: u8,
@@ -184,26 +191,26 @@ impl Reader {
         if self.block.len() > REQUEST_HEAD_BYTES {
             return Err(PROTOCOL_ERROR);
         }
-        // The block is complete once a fragment has END_HEADERS. From here on, `flags` are those of
-        // the HEADERS frame that started the block.
-        let Some((id, flags)) = self.unfinished.take_if(|_| flags & END_HEADERS != 0) else {
+        let ends_block = flags & END_HEADERS != 0;
+        let Some((id, first_frame_flags)) = self.unfinished_block.take_if(|_| ends_block) else {
             return Ok(None);
         };
         let decoded = self.decoder.decode(&self.block, &mut self.fields);
         decoded.ok_or(COMPRESSION_ERROR)?;
         self.block.clear();
-        let is_last = flags & END_STREAM != 0;
+        let is_last = first_frame_flags & END_STREAM != 0;
         if id <= self.last_id {
             // A second header block on a stream holds the request's trailers. They must end the
             // request, and their content is ignored.
             if !is_last {
                 return Err(PROTOCOL_ERROR);
             }
-            return streams.receive(id, &[], 0, true).map(|()| None);
+            // Mark the end of the request, as an empty DATA frame would.
+            return data(streams, id, END_STREAM, &[]).map(|()| None);
         }
         self.last_id = id;
         // Refuse the stream if GOAWAY has been sent, or if too many streams are open.
-        if self.last_served.is_some() || streams.open.len() >= streams.max_streams {
+        if self.goaway_last_id.is_some() || streams.open.len() >= streams.max_streams {
             streams.reset(id, REFUSED_STREAM);
             return count_reset(streams).map(|()| None);
         }
@@ -258,9 +265,9 @@ fn settings(streams: &mut Streams, payload: &[u8]) -> Result<(), u32> {
     }
     // A larger initial window may have unblocked any stream.
     for stream in streams.open.values_mut() {
-        wake(&mut stream.writer);
+        wake(&mut stream.window_waker);
     }
-    streams.frame(SETTINGS, ACK, 0, &[]);
+    streams.frame(SETTINGS, ACK, CONNECTION_ID, &[]);
     Ok(())
 }
 
@@ -269,12 +276,11 @@ fn window_update(streams: &mut Streams, id: u32, mut payload: &[u8]) -> Result<(
     if increment == 0 {
         return Err(PROTOCOL_ERROR);
     }
-    // Stream ID 0 stands for the whole connection.
-    let window = if id == 0 {
-        streams.wake_next_writer();
+    let window = if id == CONNECTION_ID {
+        streams.wake_next_in_send_queue();
         &mut streams.send_window
     } else if let Some(stream) = streams.open.get_mut(&id) {
-        wake(&mut stream.writer);
+        wake(&mut stream.window_waker);
         &mut stream.send_window_change
     } else {
         return Ok(());

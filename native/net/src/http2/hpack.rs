@@ -56,6 +56,8 @@ impl Decoder {
         fields.clear();
         let mut remaining_bytes = REQUEST_HEAD_BYTES;
         while let Some(&first) = block.first() {
+            // The high bits of the first byte select the representation. Its remaining 7, 6, 5 or 4
+            // bits are the prefix of an integer.
             let field = match first {
                 // Indexed field.
                 0x80.. => self.entry(integer(&mut block, 7)?)?,

@@ -3,8 +3,8 @@
 
 use super::flood::TokenBucket;
 use super::frames::{
-    CONTINUATION, DATA, END_HEADERS, FLOW_CONTROL_ERROR, FRAME_BYTES, HEADERS,
-    MAX_CONCURRENT_STREAMS, MAX_HEADER_LIST_SIZE, RST_STREAM, SETTINGS, WINDOW_UPDATE,
+    CONNECTION_ID, CONTINUATION, DATA, END_HEADERS, FLOW_CONTROL_ERROR, FRAME_BYTES, HEADERS,
+    MAX_CONCURRENT_STREAMS, MAX_HEADER_LIST_SIZE, NO_FLAGS, RST_STREAM, SETTINGS, WINDOW_UPDATE,
 };
 use super::unread::Share;
 use crate::limits::{
@@ -15,14 +15,15 @@ use futures_util::future::{AbortHandle, AbortRegistration};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::mem;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
 
 /// The initial flow control window of a connection and of each stream.
 pub const INITIAL_WINDOW: usize = 65_535;
 
-/// The stream ID of frames that apply to the whole connection.
-const CONNECTION_ID: u32 = 0;
+/// The connection's receive window is replenished whenever this many bytes have arrived.
+const WINDOW_UPDATE_BYTES: usize = HTTP2_WINDOW_BYTES / 16;
 
 /// A shared handle to [`Streams`]. Only the connection's task takes the lock.
 #[derive(Clone)]
@@ -49,10 +50,10 @@ pub struct Streams {
     /// This connection's part of the process-wide limit on that memory.
     unread_share: Share,
     /// Bytes received since the last connection-level WINDOW_UPDATE.
-    received: usize,
+    received_since_update: usize,
     /// The queue of responses that wait for `send_window` or for space in `output`, by position.
     /// Each sends one frame per turn, so that a large response does not block the others.
-    writers: BTreeMap<u64, Waker>,
+    send_queue: BTreeMap<u64, Waker>,
 }
 
 /// One request and its response.
@@ -70,10 +71,10 @@ pub struct Stream {
     /// window is this plus `initial_send_window`.
     pub send_window_change: i64,
     /// Wakes the request when input arrives.
-    reader: Option<Waker>,
+    input_waker: Option<Waker>,
     /// Wakes the response when its send window grows.
-    pub writer: Option<Waker>,
-    /// The response's position in `writers`, if it is queued there.
+    pub window_waker: Option<Waker>,
+    /// The response's position in `send_queue`, if it is queued there.
     queue_position: Option<u64>,
     cancel: AbortHandle,
 }
@@ -82,7 +83,7 @@ impl Stream {
     /// Aborts the request. A handler that cannot be aborted is woken, and finds its input gone.
     pub fn cancel(mut self) {
         self.cancel.abort();
-        wake(&mut self.reader);
+        wake(&mut self.input_waker);
     }
 }
 
@@ -99,8 +100,8 @@ impl SharedStreams {
             reset_limit: TokenBucket::new(HTTP2_RESET_RATE),
             unread_bytes: 0,
             unread_share: Share::default(),
-            received: 0,
-            writers: BTreeMap::new(),
+            received_since_update: 0,
+            send_queue: BTreeMap::new(),
         };
         let mut settings = Vec::new();
         for (setting, value) in [
@@ -110,14 +111,14 @@ impl SharedStreams {
             settings.put_u16(setting);
             settings.put_u32(value as u32);
         }
-        streams.frame(SETTINGS, 0, CONNECTION_ID, &settings);
+        streams.frame(SETTINGS, NO_FLAGS, CONNECTION_ID, &settings);
         streams.send_window_update(CONNECTION_ID, HTTP2_WINDOW_BYTES - INITIAL_WINDOW);
         SharedStreams(Arc::new(Mutex::new(streams)))
     }
 
-    /// Waits for [`Streams::take`].
-    pub async fn take(&self, id: u32, min: usize, max: usize) -> Option<BytesMut> {
-        poll_fn(|context| self.lock().take(id, min, max, context.waker())).await
+    /// Waits for [`Streams::take_input`].
+    pub async fn take_input(&self, id: u32, bytes: RangeInclusive<usize>) -> Option<BytesMut> {
+        poll_fn(|context| self.lock().take_input(id, bytes.clone(), context.waker())).await
     }
 
     pub fn lock(&self) -> MutexGuard<'_, Streams> {
@@ -143,7 +144,11 @@ impl Streams {
         let mut kind = HEADERS;
         let mut parts = block.chunks(FRAME_BYTES);
         while let Some(part) = parts.next() {
-            let flags = if parts.len() == 0 { END_HEADERS } else { 0 };
+            let flags = if parts.len() == 0 {
+                END_HEADERS
+            } else {
+                NO_FLAGS
+            };
             self.frame(kind, flags, id, part);
             kind = CONTINUATION;
         }
@@ -157,21 +162,22 @@ impl Streams {
         {
             let stream_send_window = self.initial_send_window + stream.send_window_change;
             if stream_send_window <= 0 {
-                // Only this stream is blocked. Wait for its WINDOW_UPDATE outside the queue of
-                // writers, so that the other responses can proceed.
-                stream.writer = Some(waker.clone());
+                // Only this stream is blocked. Wait for its WINDOW_UPDATE outside the send queue,
+                // so that the other responses can proceed.
+                stream.window_waker = Some(waker.clone());
                 let queue_position = stream.queue_position.take();
-                self.leave_queue(queue_position);
+                self.leave_send_queue(queue_position);
                 return Poll::Pending;
             }
-            // Responses take turns, one frame each. This stream may send if it is first in
-            // `writers`, or if that queue is empty. It also needs room in the connection's window
-            // and in the output buffer. Otherwise it joins the queue, or keeps its place there.
-            let is_next = self.writers.keys().next() == stream.queue_position.as_ref();
+            // Responses take turns, one frame each. This stream may send if it is first in the send
+            // queue, or if that queue is empty (both sides are then `None`). It also needs room in
+            // the connection's window and in the output buffer. Otherwise it joins the queue, or
+            // keeps its place there.
+            let is_next = self.send_queue.keys().next() == stream.queue_position.as_ref();
             if !is_next || self.send_window <= 0 || self.output.len() >= HTTP2_BUFFER_BYTES {
-                let last_position = self.writers.keys().next_back().unwrap_or(&0);
+                let last_position = self.send_queue.keys().next_back().unwrap_or(&0);
                 let queue_position = *stream.queue_position.get_or_insert(last_position + 1);
-                self.writers.insert(queue_position, waker.clone());
+                self.send_queue.insert(queue_position, waker.clone());
                 return Poll::Pending;
             }
             let length = stream_send_window
@@ -180,11 +186,11 @@ impl Streams {
             stream.send_window_change -= length;
             self.send_window -= length;
             let queue_position = stream.queue_position.take();
-            self.leave_queue(queue_position);
+            self.leave_send_queue(queue_position);
             // gRPC clients estimate bandwidth by sending a ping after each DATA frame, so allow one
             // more ping.
             self.ping_limit.add_token();
-            self.frame_head(DATA, 0, id, length as usize);
+            self.frame_head(DATA, NO_FLAGS, id, length as usize);
             self.output.put(data.take(length as usize));
         }
         Poll::Ready(())
@@ -200,8 +206,8 @@ impl Streams {
             ended,
             receive_window: INITIAL_WINDOW,
             send_window_change: 0,
-            reader: None,
-            writer: None,
+            input_waker: None,
+            window_waker: None,
             queue_position: None,
             cancel,
         };
@@ -214,17 +220,23 @@ impl Streams {
         self.open.get(&id).is_none_or(|stream| stream.ended)
     }
 
-    /// Buffers a DATA frame's payload. `length` includes the padding.
+    /// Buffers a DATA frame's payload. Flow control counts `padded_length`, not just `data`.
     ///
     /// # Errors
     /// The error code for GOAWAY.
-    pub fn receive(&mut self, id: u32, data: &[u8], length: usize, last: bool) -> Result<(), u32> {
+    pub fn receive(
+        &mut self,
+        id: u32,
+        data: &[u8],
+        padded_length: usize,
+        is_last: bool,
+    ) -> Result<(), u32> {
         // The connection window is replenished whether or not the requests have read their input,
         // so that a blocked request cannot stall the others. `limit_unread` bounds the memory
         // instead.
-        self.received += length;
-        if self.received >= HTTP2_WINDOW_BYTES / 16 {
-            let received = mem::take(&mut self.received);
+        self.received_since_update += padded_length;
+        if self.received_since_update >= WINDOW_UPDATE_BYTES {
+            let received = mem::take(&mut self.received_since_update);
             self.send_window_update(CONNECTION_ID, received);
         }
         let Some(stream) = self.open.get_mut(&id).filter(|stream| !stream.ended) else {
@@ -232,29 +244,29 @@ impl Streams {
         };
         stream.receive_window = stream
             .receive_window
-            .checked_sub(length)
+            .checked_sub(padded_length)
             .ok_or(FLOW_CONTROL_ERROR)?;
-        stream.ended = last;
+        stream.ended = is_last;
         if let Some(input) = &mut stream.input {
             input.extend_from_slice(data);
             let grown = input.capacity().saturating_sub(stream.input_capacity);
             stream.input_capacity += grown;
             self.unread_bytes += grown;
         }
-        wake(&mut stream.reader);
+        wake(&mut stream.input_waker);
         Ok(())
     }
 
-    /// Takes up to `max` bytes of a stream's input, once `min` are buffered or the client has
-    /// finished sending. `min` must be at most half of [`INITIAL_WINDOW`]. Returns `None` if the
-    /// input was dropped.
-    pub fn take(
+    /// Takes `min..=max` bytes of a stream's input, or fewer if the client has finished sending.
+    /// Returns `None` if the input was dropped. `min` must be at most half of [`INITIAL_WINDOW`],
+    /// or the client might never be allowed to send that much.
+    pub fn take_input(
         &mut self,
         id: u32,
-        min: usize,
-        max: usize,
+        bytes: RangeInclusive<usize>,
         waker: &Waker,
     ) -> Poll<Option<BytesMut>> {
+        let (min, max) = bytes.into_inner();
         let Some(stream) = self.open.get_mut(&id) else {
             return Poll::Ready(None);
         };
@@ -262,7 +274,7 @@ impl Streams {
             return Poll::Ready(None);
         };
         let taken = if input.len() < min && !stream.ended {
-            stream.reader = Some(waker.clone());
+            stream.input_waker = Some(waker.clone());
             Poll::Pending
         } else if input.len() > max {
             Poll::Ready(Some(input.split_to(max)))
@@ -302,7 +314,7 @@ impl Streams {
         for stream in streams.filter(|stream| stream.input_capacity > 0) {
             self.unread_bytes -= mem::take(&mut stream.input_capacity);
             stream.input = None;
-            wake(&mut stream.reader);
+            wake(&mut stream.input_waker);
             if self.unread_bytes <= granted {
                 break;
             }
@@ -311,13 +323,13 @@ impl Streams {
     }
 
     fn send_window_update(&mut self, id: u32, bytes: usize) {
-        self.frame(WINDOW_UPDATE, 0, id, &(bytes as u32).to_be_bytes());
+        self.frame(WINDOW_UPDATE, NO_FLAGS, id, &(bytes as u32).to_be_bytes());
     }
 
     /// Removes a stream's state without notifying the client.
     pub fn close(&mut self, id: u32) -> Option<Stream> {
         let stream = self.open.remove(&id)?;
-        self.leave_queue(stream.queue_position);
+        self.leave_send_queue(stream.queue_position);
         self.unread_bytes -= stream.input_capacity;
         Some(stream)
     }
@@ -336,7 +348,7 @@ impl Streams {
     /// Closes a stream with RST_STREAM.
     pub fn reset(&mut self, id: u32, code: u32) {
         self.close(id);
-        self.frame(RST_STREAM, 0, id, &code.to_be_bytes());
+        self.frame(RST_STREAM, NO_FLAGS, id, &code.to_be_bytes());
     }
 
     /// Cancels all streams after the connection has closed.
@@ -349,17 +361,17 @@ impl Streams {
     }
 
     /// Removes a response from the queue of those waiting to send, if it is in it.
-    fn leave_queue(&mut self, queue_position: Option<u64>) {
+    fn leave_send_queue(&mut self, queue_position: Option<u64>) {
         if let Some(queue_position) = queue_position {
-            self.writers.remove(&queue_position);
-            self.wake_next_writer();
+            self.send_queue.remove(&queue_position);
+            self.wake_next_in_send_queue();
         }
     }
 
     /// Wakes the response at the front of the queue.
-    pub fn wake_next_writer(&self) {
-        if let Some(writer) = self.writers.values().next() {
-            writer.wake_by_ref();
+    pub fn wake_next_in_send_queue(&self) {
+        if let Some(waker) = self.send_queue.values().next() {
+            waker.wake_by_ref();
         }
     }
 }

@@ -17,11 +17,21 @@ use h2::client::SendRequest;
 use std::future::pending;
 use tokio::sync::{Mutex, Semaphore, mpsc, oneshot};
 
+// Whether the client has finished sending on a stream.
+const REQUEST_ENDED: bool = true;
+const MORE_FOLLOWS: bool = false;
+
+/// The `grpc-status` value of a successful call.
+const GRPC_OK: &str = "0";
+
+/// For calls whose `token` header does not matter.
+const NO_TOKEN: &str = "";
+
 /// Serializes the tests that use the process-wide limit on unread input.
 static UNREAD_LOCK: Mutex<()> = Mutex::const_new(());
 
 /// Gets a permit whenever the handler of `/v1/steps` reaches its end.
-static FINISHED: Semaphore = Semaphore::const_new(0);
+static API_HANDLER_FINISHED: Semaphore = Semaphore::const_new(0);
 
 /// Echoes a call's token and messages, or a request's target, headers and body. `/wait` neither
 /// reads nor responds. Changes of the busy state go to the channel.
@@ -47,7 +57,7 @@ impl Service for Echo {
         async move {
             let body = body.await;
             if head.uri == "/v1/steps" {
-                FINISHED.add_permits(1);
+                API_HANDLER_FINISHED.add_permits(1);
             }
             (head.headers, added, body).into_response()
         }
@@ -61,7 +71,9 @@ impl Service for Echo {
 
 struct Client {
     sender: SendRequest<Bytes>,
+    /// Receives each change of whether the server has requests in progress.
     busy: mpsc::UnboundedReceiver<bool>,
+    /// Makes the server send GOAWAY.
     close: oneshot::Sender<()>,
 }
 
@@ -81,10 +93,11 @@ impl Client {
         }
     }
 
+    /// Makes a gRPC call, and returns its response bytes and trailers.
     async fn call(&self, token: &str, body: Vec<u8>) -> (Vec<u8>, HeaderMap) {
         let mut sender = self.sender.clone().ready().await.unwrap();
-        let (response, mut stream) = sender.send_request(request(token), false).unwrap();
-        stream.send_data(body.into(), true).unwrap();
+        let (response, mut stream) = sender.send_request(request(token), MORE_FOLLOWS).unwrap();
+        stream.send_data(body.into(), REQUEST_ENDED).unwrap();
         read_with_trailers(response.await.unwrap().into_body()).await
     }
 }
@@ -111,7 +124,7 @@ async fn read_with_trailers(mut body: h2::RecvStream) -> (Vec<u8>, HeaderMap) {
 
 /// Adds the five-byte gRPC prefix: a zero compression flag and the length.
 fn framed(message: &[u8]) -> Vec<u8> {
-    [&(message.len() as u64).to_be_bytes()[3..], message].concat()
+    [&crate::grpc::message_prefix(message.len())[..], message].concat()
 }
 
 /// Echoes messages around the frame and window sizes, until more than the connection window has
@@ -139,7 +152,7 @@ async fn concurrent_calls_of_all_sizes_exceed_every_window() {
             let token: String = ('!'..='~').cycle().take(size % 40_000).collect();
             let body = [framed(&vec![size as u8; size]), framed(b"next")].concat();
             let (echo, trailers) = client.call(&token, body.clone()).await;
-            assert_eq!(trailers["grpc-status"], "0", "{trailers:?}");
+            assert_eq!(trailers["grpc-status"], GRPC_OK, "{trailers:?}");
             assert!(echo == [framed(token.as_bytes()), body].concat(), "{size}");
         });
         join_all(calls).await;
@@ -153,10 +166,8 @@ async fn headers_survive_dynamic_table_eviction() {
         // The server echoes the `token` header. Its values recur and have various lengths, so that
         // the HPACK dynamic table both finds entries and evicts them.
         let token = format!("{:x>1$}", number * number % 97, number % 5 * 30);
-        assert_eq!(
-            client.call(&token, vec![]).await.0,
-            framed(token.as_bytes())
-        );
+        let (echo, _trailers) = client.call(&token, vec![]).await;
+        assert_eq!(echo, framed(token.as_bytes()));
     }
 }
 
@@ -176,25 +187,35 @@ async fn invalid_message_fails_only_its_call() {
         (vec![0, 0, 0], internal),
         (vec![0, 0, 0, 0, 2, 7], internal),
         (vec![0, 0, 1, 0, 0, 7], internal),
-        (framed(b"good"), "0"),
+        (framed(b"good"), GRPC_OK),
     ] {
-        assert_eq!(client.call("", body).await.1["grpc-status"], code);
+        let (_, trailers) = client.call(NO_TOKEN, body).await;
+        assert_eq!(trailers["grpc-status"], code);
     }
 }
 
 #[tokio::test]
 async fn cancelled_call_ends_and_open_call_survives_goaway() {
     let mut client = Client::new().await;
-    let (_response, mut stream) = client.sender.send_request(request(""), false).unwrap();
+    let (_response, mut stream) = client
+        .sender
+        .send_request(request(NO_TOKEN), MORE_FOLLOWS)
+        .unwrap();
     assert_eq!(client.busy.recv().await, Some(true));
     stream.send_reset(h2::Reason::CANCEL);
     assert_eq!(client.busy.recv().await, Some(false));
-    let (response, mut stream) = client.sender.send_request(request(""), false).unwrap();
+    let (response, mut stream) = client
+        .sender
+        .send_request(request(NO_TOKEN), MORE_FOLLOWS)
+        .unwrap();
     let body = response.await.unwrap().into_body();
     // The server sends GOAWAY, but the call that is already open still completes.
     client.close.send(()).unwrap();
-    stream.send_data(framed(b"last").into(), true).unwrap();
-    assert!(read_with_trailers(body).await.0.ends_with(b"last"));
+    stream
+        .send_data(framed(b"last").into(), REQUEST_ENDED)
+        .unwrap();
+    let (echo, _trailers) = read_with_trailers(body).await;
+    assert!(echo.ends_with(b"last"));
     // The channel closes when the server has finished with the connection.
     while client.busy.recv().await.is_some() {}
 }
@@ -202,12 +223,14 @@ async fn cancelled_call_ends_and_open_call_survives_goaway() {
 #[tokio::test]
 async fn unread_call_is_reset_at_deadline() {
     let mut client = Client::new().await;
-    let mut request = request("");
+    let mut request = request(NO_TOKEN);
     let timeout = "50m".parse().unwrap();
     request.headers_mut().insert(deadline::HEADER, timeout);
-    let (_response, mut stream) = client.sender.send_request(request, false).unwrap();
+    let (_response, mut stream) = client.sender.send_request(request, MORE_FOLLOWS).unwrap();
     let beyond_window = framed(&[0; 10_000]).repeat(10);
-    stream.send_data(beyond_window.into(), false).unwrap();
+    stream
+        .send_data(beyond_window.into(), MORE_FOLLOWS)
+        .unwrap();
     let reset = poll_fn(|context| stream.poll_reset(context)).await;
     assert_eq!(reset.unwrap(), h2::Reason::CANCEL);
 }

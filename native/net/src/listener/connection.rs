@@ -166,7 +166,7 @@ struct Context {
     /// Detects that the client has disconnected.
     hangup: Hangup,
     /// Whether all client permits were taken when the connection was accepted.
-    is_over_limit: bool,
+    was_accepted_over_limit: bool,
     probes_only: bool,
     routes: Router,
     phases: ShutdownPhases,
@@ -195,7 +195,7 @@ pub async fn connection(
             Either::Left(socket) => socket.hangup(),
             Either::Right(tls) => tls.get_ref().0.hangup(),
         },
-        is_over_limit: state.is_reserved(),
+        was_accepted_over_limit: state.has_reserved_permit(),
         probes_only: policy.probes_only,
         state: Arc::clone(&state),
         routes,
@@ -207,7 +207,7 @@ pub async fn connection(
     let response_phase = ResponsePhase::default();
     let mut http = Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(if context.is_over_limit {
+        .header_read_timeout(if context.was_accepted_over_limit {
             FIRST_REQUEST_TIMEOUT
         } else {
             REQUEST_HEAD_TIMEOUT
@@ -273,7 +273,7 @@ impl Context {
         // A connection that was accepted beyond the client limit holds a permit that is reserved
         // for peers and operators. It may serve gRPC only if it now gets a client permit.
         let has_client_permit =
-            !self.is_over_limit || self.permits.acquire_client_permit(&self.state).await;
+            !self.was_accepted_over_limit || self.permits.acquire_client_permit(&self.state).await;
         let protocols = protocols.filter(|_| has_client_permit && !self.probes_only);
         // A connection that cannot serve gRPC is closed at once if it starts with a gRPC call.
         // Otherwise it serves ordinary HTTP requests for a short time.
@@ -310,8 +310,7 @@ impl Context {
         // A WebSocket keeps its permit and is never idle.
         if response.status() != StatusCode::SWITCHING_PROTOCOLS {
             if is_event_stream(&response) {
-                // Make the stream of server-sent events end soon after its client has gone.
-                response = response.map(|events| self.hangup.clone().probe(events));
+                response = response.map(|events| self.hangup.clone().end_after_disconnect(events));
             }
             // The connection is idle now, unless it goes on streaming a watch.
             let is_watching = is_watch(&response);
@@ -319,7 +318,7 @@ impl Context {
             // During shutdown, close the connection after this response. The client then sends its
             // next request to another node, instead of racing with the shutdown here.
             let is_shutting_down = *self.phases.borrow() >= ShutdownPhase::Draining;
-            if self.is_over_limit || is_watching || is_shutting_down {
+            if self.was_accepted_over_limit || is_watching || is_shutting_down {
                 let close = HeaderValue::from_static("close");
                 response.headers_mut().insert(header::CONNECTION, close);
             }
@@ -332,7 +331,7 @@ impl Context {
         request.extensions_mut().insert(Arc::clone(&self.remote));
         // A connection beyond the client limit holds a reserved permit, which serves only peers,
         // probes and operators. For any other request, it must first get a client permit.
-        let is_admitted = !self.state.is_reserved()
+        let is_admitted = !self.state.has_reserved_permit()
             || is_reserved_for(&request)
             || self.permits.acquire_client_permit(&self.state).await;
         let mut response = if !is_admitted {

@@ -110,11 +110,11 @@ impl Hangup {
     /// EOF alone does not show that: the client may have closed only its sending side. So two empty
     /// comments are injected after EOF. A client that has gone responds to the first with a TCP
     /// reset, which makes writing the second fail.
-    pub fn probe(self, events: Body) -> Body {
-        // `probes` yields whenever a comment is due: at EOF, and again one round trip later.
+    pub fn end_after_disconnect(self, events: Body) -> Body {
+        // A comment is due at EOF, and again one round trip later.
         let at_eof = stream::once(self.wait());
         let after_round_trip = stream::once(async { sleep(ROUND_TRIP).await });
-        let mut probes = at_eof.chain(after_round_trip).fuse().boxed();
+        let mut comment_triggers = at_eof.chain(after_round_trip).fuse().boxed();
         let mut events = events.into_data_stream();
         // A comment must not split an event. Each event ends with an empty line.
         let mut is_between_events = true;
@@ -124,7 +124,7 @@ impl Hangup {
                 is_between_events = chunk.ends_with(b"\n\n");
             } else if chunk.is_pending()
                 && is_between_events
-                && ready!(probes.poll_next_unpin(context)).is_some()
+                && ready!(comment_triggers.poll_next_unpin(context)).is_some()
             {
                 return Poll::Ready(Some(Ok(COMMENT)));
             }

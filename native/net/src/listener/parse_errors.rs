@@ -38,7 +38,7 @@ impl ResponsePhase {
         request: Request<B>,
         route: impl FnOnce(Request<B>) -> F,
     ) -> Result<Response<TrackedBody>, E> {
-        self.0.store(RESPONDING, Relaxed);
+        self.set(RESPONDING);
         let response = match check_host_header(&request) {
             Ok(()) => route(request).await?,
             Err(error) => error.into_response(),
@@ -47,6 +47,19 @@ impl ResponsePhase {
         let is_upgrade = response.status() == StatusCode::SWITCHING_PROTOCOLS;
         let phase = (!is_upgrade).then(|| self.clone());
         Ok(response.map(|body| TrackedBody { body, phase }))
+    }
+
+    fn set(&self, phase: u8) {
+        self.0.store(phase, Relaxed);
+    }
+
+    fn is_idle(&self) -> bool {
+        self.0.load(Relaxed) == IDLE
+    }
+
+    /// If a route's whole response was waiting for this flush, the connection is now idle.
+    fn on_flushed(&self) {
+        let _ = self.0.compare_exchange(FLUSHING, IDLE, Relaxed, Relaxed);
     }
 }
 
@@ -70,7 +83,7 @@ pub struct TrackedBody {
 impl Drop for TrackedBody {
     fn drop(&mut self) {
         if let Some(phase) = &self.phase {
-            phase.0.store(FLUSHING, Relaxed);
+            phase.set(FLUSHING);
         }
     }
 }
@@ -125,7 +138,7 @@ impl<S> ExplainErrors<S> {
         let status = head.and_then(|head| head.get(2..5));
         // A response that is written while no request is being handled comes from hyper itself.
         let replacement = match status {
-            Some(status) if self.phase.0.load(Relaxed) == IDLE => replacement_for(status),
+            Some(status) if self.phase.is_idle() => replacement_for(status),
             _ => None,
         };
         self.replacement.extend(replacement.iter().flatten());
@@ -221,11 +234,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for ExplainErrors<S> {
             this.replacement.drain(..sent);
         }
         ready!(Pin::new(&mut this.stream).poll_flush(context))?;
-        // If a route's whole response was waiting for this flush, the connection is now idle.
-        let _ = this
-            .phase
-            .0
-            .compare_exchange(FLUSHING, IDLE, Relaxed, Relaxed);
+        this.phase.on_flushed();
         Poll::Ready(Ok(()))
     }
 

@@ -145,16 +145,12 @@ impl Permits {
                     }
                     return true;
                 }
-                // This connection keeps its reserved permit while it waits. If over half of the
-                // reserved permits are in use, wait only for an eviction, so that waiting clients
-                // cannot lock out peers.
-                let deadline = if table.reserved_count > self.max_reserved / 2 {
-                    started_at
-                } else {
-                    started_at + PERMIT_WAIT
-                };
-                // An evicted connection will free its permit soon, so keep waiting in that case.
-                if !table.evict_longest_idle() && Instant::now() >= deadline {
+                // An evicted connection frees its permit soon, so that is always worth waiting for.
+                let has_evicted = table.evict_longest_idle();
+                // This connection keeps its reserved permit while it waits. Waiting clients must
+                // not lock out peers, so it gives up if over half of those permits are in use.
+                let are_reserved_scarce = table.reserved_count > self.max_reserved / 2;
+                if !has_evicted && (are_reserved_scarce || started_at.elapsed() >= PERMIT_WAIT) {
                     return false;
                 }
             }
@@ -167,7 +163,7 @@ impl Permits {
     /// `None` if the connection holds only a permit that is reserved for peers and operators.
     #[must_use]
     pub fn begin_watch(self: &Arc<Self>, state: &Arc<ConnectionState>) -> Option<WatchPermit> {
-        if state.is_reserved() {
+        if state.has_reserved_permit() {
             return None;
         }
         // The table counts connections with watches, so only the first watch adds one.
@@ -224,7 +220,7 @@ impl ConnectionState {
     }
 
     /// Whether the connection holds one of the permits that are reserved for peers and operators.
-    pub fn is_reserved(&self) -> bool {
+    pub fn has_reserved_permit(&self) -> bool {
         self.reserved.load(Relaxed)
     }
 
@@ -245,7 +241,7 @@ impl ConnectionState {
         let idle_time = self.epoch.elapsed().saturating_sub(last_activity);
         // Evicting a reserved connection would free no client permit, and one that is already
         // evicted is about to close.
-        let is_exempt = self.is_reserved() || self.evicted.load(Relaxed);
+        let is_exempt = self.has_reserved_permit() || self.evicted.load(Relaxed);
         !self.is_active() && !is_exempt && idle_time >= IDLE_CLOSED_AFTER
     }
 }
@@ -268,7 +264,7 @@ impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         let mut table = self.permits.lock();
         table.open.remove(&self.state.id);
-        if self.state.is_reserved() {
+        if self.state.has_reserved_permit() {
             table.reserved_count -= 1;
         }
         drop(table);
@@ -290,12 +286,13 @@ impl Drop for WatchPermit {
 mod tests {
     use super::*;
 
+    /// Permits for this many client and reserved connections, and for one connection with a watch.
     fn permits(clients: usize, reserved: usize) -> Arc<Permits> {
         Arc::new(Permits::new(SocketLimits {
             clients,
             reserved,
+            relays: 0,
             watch_connections: 1,
-            ..SocketLimits::for_file_limit(0)
         }))
     }
 
@@ -329,7 +326,7 @@ mod tests {
         let first = permits.acquire().await;
         let second = permits.acquire().await;
         let third = permits.acquire().await;
-        let reserved = [&first, &second, &third].map(|permit| permit.state().is_reserved());
+        let reserved = [&first, &second, &third].map(|permit| permit.state().has_reserved_permit());
         assert_eq!(reserved, [false, false, true]);
         assert!(permits.try_acquire().is_none(), "all are taken");
         // While both clients are busy, the third cannot get a client permit.
@@ -348,12 +345,12 @@ mod tests {
             permits.acquire_client_permit(third.state()),
             close_on_eviction
         );
-        assert!(acquired && !third.state().is_reserved());
+        assert!(acquired && !third.state().has_reserved_permit());
         // The third has given up the reserved permit, which a new connection now gets.
-        assert!(permits.acquire().await.state().is_reserved());
+        assert!(permits.acquire().await.state().has_reserved_permit());
         drop((first, third));
         assert!(
-            !permits.acquire().await.state().is_reserved(),
+            !permits.acquire().await.state().has_reserved_permit(),
             "all are free again"
         );
     }

@@ -71,7 +71,7 @@ impl ListenerPolicy {
         let state = Arc::clone(permit.state());
         // A connection beyond the client limit holds a permit that is reserved for peers and
         // operators, so it gets less time.
-        let handshake_timeout = if state.is_reserved() {
+        let handshake_timeout = if state.has_reserved_permit() {
             FIRST_REQUEST_TIMEOUT
         } else {
             TLS_HANDSHAKE_TIMEOUT
@@ -99,25 +99,27 @@ impl ListenerPolicy {
         permit: ConnectionPermit,
         remote: &mut Remote,
     ) -> Option<Stream> {
-        let mut first = [0];
-        stream.peek(&mut first).await.ok()?;
+        let mut first_byte = [0];
+        stream.peek(&mut first_byte).await.ok()?;
         let socket = Socket::new(stream, permit);
-        if first != [HANDSHAKE_RECORD] {
+        if first_byte != [HANDSHAKE_RECORD] {
             if self.accepts_plaintext {
-                // The peer port serves both protocols only with `--tls-migration`.
+                // A peer port with TLS accepts plaintext only under `--tls-migration`, when some
+                // nodes do not use TLS yet. Those still need the routes for nodes.
                 remote.may_use_node_routes = self.accepts_nodes;
                 return Some(Either::Left(socket));
             }
             let reason = "this port requires TLS: use https:// in the URL";
-            // A TCP health check closes without sending anything, which leaves `first` at zero.
-            // That is not worth logging.
-            if first != [0] {
+            // A TCP health check closes without sending anything, which leaves `first_byte` at
+            // zero. That is not worth logging.
+            if first_byte != [0] {
                 tls.log_rejection(remote.address, "it does not use TLS");
             }
             let response = closing_response(ErrorKind::BadRequest, reason)?;
             return reject(socket, &response).await;
         }
         let address = remote.address;
+        // This handle can close the connection later, if its certificate becomes invalid.
         let connection = socket.hangup();
         // Log only TLS errors, not network errors.
         let log = |error: &io::Error| {
@@ -125,10 +127,10 @@ impl ListenerPolicy {
                 tls.log_rejection(address, &explain(err));
             }
         };
-        let start = LazyConfigAcceptor::new(Acceptor::default(), socket).await;
-        let start = start.inspect_err(log).ok()?;
+        let handshake = LazyConfigAcceptor::new(Acceptor::default(), socket).await;
+        let handshake = handshake.inspect_err(log).ok()?;
         // A node identifies itself by ALPN, and must then present a peer certificate.
-        let claims_node = start
+        let claims_node = handshake
             .client_hello()
             .alpn()
             .is_some_and(|names| names.eq([NODE_PROTOCOL]));
@@ -139,7 +141,11 @@ impl ListenerPolicy {
             .as_ref()
             .filter(|_| claims_node && self.accepts_nodes);
         let config = node_configs.map_or(&configs.clients, |node| &node.accept);
-        let stream = match start.into_stream(Arc::clone(config)).into_fallible().await {
+        let stream = match handshake
+            .into_stream(Arc::clone(config))
+            .into_fallible()
+            .await
+        {
             Ok(stream) => stream,
             Err((error, socket)) => {
                 log(&error);
@@ -147,7 +153,8 @@ impl ListenerPolicy {
                 return reject(socket, b"").await;
             }
         };
-        if let Some(chain @ [certificate, ..]) = stream.get_ref().1.peer_certificates() {
+        let (_, session) = stream.get_ref();
+        if let Some(chain @ [certificate, ..]) = session.peer_certificates() {
             // One CA may sign for both nodes and clients. Only a node's certificate is also valid
             // for a server.
             if let Some(Err(err)) = node_configs.map(|node| node.verify_as_server(chain)) {

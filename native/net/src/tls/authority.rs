@@ -88,6 +88,7 @@ fn ca_params() -> CertificateParams {
     params
         .distinguished_name
         .push(DnType::CommonName, "Raftwerk authority");
+    // The CA may sign node certificates, but no intermediate CAs.
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyCertSign, CrlSign];
     params
@@ -96,12 +97,13 @@ fn ca_params() -> CertificateParams {
 /// Creates a private directory, and syncs its parents so that it survives a power failure.
 fn create_private_dir(dir: &Path) -> io::Result<()> {
     let dir = std::path::absolute(dir)?;
-    let missing = dir
+    let missing_count = dir
         .ancestors()
         .take_while(|ancestor| !ancestor.exists())
         .count();
     DirBuilder::new().recursive(true).mode(0o700).create(&dir)?;
-    let mut parents = dir.ancestors().skip(1).take(missing);
+    // A new directory's name is stored in its parent, so sync one parent per new directory.
+    let mut parents = dir.ancestors().skip(1).take(missing_count);
     parents.try_for_each(|parent| File::open(parent)?.sync_all())
 }
 

@@ -73,14 +73,17 @@ impl NodeConfigs {
     /// Applies the checks that a peer with the same CA would apply, in both directions.
     fn verify_own(&self, host: &str) -> Result<(), Error> {
         let chain = &self.identity.cert;
-        verify(&*self.verifier, chain)?;
+        verify_as_client(&*self.verifier, chain)?;
         self.verify_as_server(chain)?;
         let name = ServerName::try_from(host).map_err(|_| Error::UnsupportedNameType)?;
         verify_server_name(&ParsedCertificate::try_from(&chain[0])?, &name)
     }
 }
 
-fn verify(verifier: &dyn ClientCertVerifier, chain: &[CertificateDer]) -> Result<(), Error> {
+fn verify_as_client(
+    verifier: &dyn ClientCertVerifier,
+    chain: &[CertificateDer],
+) -> Result<(), Error> {
     let (leaf, intermediates) = chain.split_first().ok_or(Error::NoCertificatesPresented)?;
     verifier
         .verify_client_cert(leaf, intermediates, UnixTime::now())
@@ -91,8 +94,8 @@ impl Configs {
     /// Repeats the handshake's certificate check for an open connection.
     pub(super) fn verify(&self, chain: &[CertificateDer], is_node: bool) -> Result<(), Error> {
         match self.between_nodes.as_ref().filter(|_| is_node) {
-            Some(configs) => verify(&*configs.verifier, chain),
-            None => verify(&*self.verifier, chain),
+            Some(configs) => verify_as_client(&*configs.verifier, chain),
+            None => verify_as_client(&*self.verifier, chain),
         }
     }
 
@@ -253,7 +256,7 @@ fn node_configs(
     // Reject a CA file that does not accept this node's own certificate. Open connections would
     // keep working, so the mistake would otherwise show only at the next reconnect, possibly weeks
     // later.
-    verify(&*without_crls, &identity.cert).map_err(|err| {
+    verify_as_client(&*without_crls, &identity.cert).map_err(|err| {
         file_error(
             ca,
             format!("it rejects this node's own certificate ({err})"),

@@ -152,7 +152,11 @@ fn check_dates(path: &Path, certificate: &CertificateDer) -> Result<(), TlsError
             format!("expected an X.509 version 3 certificate ({err})"),
         )
     })?;
-    match verify(&parsed, &RootCertStore::empty(), &[], UnixTime::now(), &[]) {
+    let no_roots = RootCertStore::empty();
+    let no_intermediates = &[];
+    let no_algorithms = &[];
+    let now = UnixTime::now();
+    match verify(&parsed, &no_roots, no_intermediates, now, no_algorithms) {
         Err(Error::InvalidCertificate(ExpiredContext { .. })) => {
             Err(file_error(path, "it has expired"))
         }

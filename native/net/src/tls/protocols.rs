@@ -47,6 +47,8 @@ impl Protocols {
             .map_err(|err| TlsError::CipherSuites(err.to_string()))
     }
 
+    /// The crypto provider without the TLS 1.2 suites that `--cipher-suites` leaves out. TLS 1.3
+    /// suites are always kept. Fails if the flag names no supported suite.
     fn provider(&self) -> Result<CryptoProvider, TlsError> {
         let mut provider = Arc::unwrap_or_clone(super::provider());
         if !provider
@@ -54,7 +56,7 @@ impl Protocols {
             .iter()
             .any(|suite| self.allows(suite))
         {
-            let names = Vec::from_iter(provider.cipher_suites.iter().map(name)).join(", ");
+            let names = Vec::from_iter(provider.cipher_suites.iter().map(iana_name)).join(", ");
             return Err(TlsError::NoSupportedCipherSuite(names));
         }
         provider
@@ -64,7 +66,7 @@ impl Protocols {
     }
 
     fn allows(&self, suite: &SupportedCipherSuite) -> bool {
-        let name = name(suite);
+        let name = iana_name(suite);
         // etcd uses Go's suite names, which may omit the hash suffix of the ChaCha20 suites.
         let names = [name.replace("POLY1305_SHA256", "POLY1305"), name];
         let is_listed = |name: &String| self.cipher_suites.iter().any(|given| given.trim() == name);
@@ -72,7 +74,7 @@ impl Protocols {
     }
 }
 
-fn name(suite: &SupportedCipherSuite) -> String {
+fn iana_name(suite: &SupportedCipherSuite) -> String {
     suite
         .suite()
         .as_str()

@@ -22,9 +22,9 @@ pub struct RejectionLog {
 }
 
 impl RejectionLog {
-    /// Counts a rejection. If it should be logged, returns how many were suppressed since the last
-    /// line.
-    pub fn count(&mut self, from: IpAddr, reason: &str, now: Instant) -> Option<u64> {
+    /// Decides whether a rejection is logged. If so, returns how many were suppressed since the
+    /// last line. Otherwise counts it as suppressed, and returns `None`.
+    pub fn admit(&mut self, from: IpAddr, reason: &str, now: Instant) -> Option<u64> {
         if self
             .period_start
             .is_none_or(|period_start| now >= period_start + PERIOD)
@@ -81,15 +81,15 @@ mod tests {
         let mut log = RejectionLog::default();
         let now = Instant::now();
         let from = |last: u8| IpAddr::from([192, 0, 2, last]);
-        // The first rejection from an address is logged, and its repeats are not. `count` returns
+        // The first rejection from an address is logged, and its repeats are not. `admit` returns
         // how many rejections were suppressed since the last line.
-        assert_eq!(log.count(from(0), "expired", now), Some(0));
-        assert!((0..100).all(|_| log.count(from(0), "expired", now).is_none()));
-        assert_eq!(log.count(from(1), "expired", now), Some(100));
+        assert_eq!(log.admit(from(0), "expired", now), Some(0));
+        assert!((0..100).all(|_| log.admit(from(0), "expired", now).is_none()));
+        assert_eq!(log.admit(from(1), "expired", now), Some(100));
         // Of 254 further addresses, only as many are logged as the period has lines left.
-        let logged = (2..=255).filter_map(|last| log.count(from(last), "expired", now));
+        let logged = (2..=255).filter_map(|last| log.admit(from(last), "expired", now));
         assert_eq!(logged.count(), MAX_LINES - 2);
         // The next period's first line reports the 224 that were not.
-        assert_eq!(log.count(from(0), "expired", now + PERIOD), Some(224));
+        assert_eq!(log.admit(from(0), "expired", now + PERIOD), Some(224));
     }
 }

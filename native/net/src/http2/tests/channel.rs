@@ -19,9 +19,9 @@ enum State {
 
 /// A server that echoes messages. `/fail` returns an error after the first one. `/endless` produces
 /// messages forever, and adds their size to the value in the channel.
-struct Replica(watch::Sender<usize>);
+struct EchoServer(watch::Sender<usize>);
 
-impl Service for Replica {
+impl Service for EchoServer {
     fn call(&self, head: CallHeaders, requests: Messages) -> Responses {
         let echo = requests.map(|message| message.map(Into::into));
         // An `/endless` call holds this receiver, so the channel closes when the call is dropped.
@@ -49,19 +49,24 @@ impl Service for Replica {
     fn set_busy(&self, _: bool) {}
 }
 
-type Call = (channel::Requests, channel::Responses);
+struct Call {
+    requests: channel::Requests,
+    responses: channel::Responses,
+}
 
-/// A client's channel to one `Replica`, with the controls of that server.
-struct Proxy {
+/// A client's channel to one `EchoServer`, with the controls of that server.
+struct Fixture {
     channel: Channel,
     url: PeerUrl,
+    /// Set this to stop or freeze the server.
     state: watch::Sender<State>,
+    /// The bytes that `/endless` has produced. Its channel has a receiver while that call runs.
     produced: watch::Sender<usize>,
 }
 
-impl Proxy {
-    /// Starts a replica that accepts a single connection.
-    async fn new() -> Proxy {
+impl Fixture {
+    /// Starts a server that accepts a single connection.
+    async fn new() -> Fixture {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = PeerUrl::parse(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
         let state = watch::Sender::new(State::Serving);
@@ -72,12 +77,12 @@ impl Proxy {
         };
         let stopping = reached(State::Stopping);
         let frozen = reached(State::Frozen);
-        let replica = Replica(produced.clone());
+        let server = EchoServer(produced.clone());
         tokio::spawn(async move {
             let (socket, _) = listener.accept().await.unwrap();
             socket.set_nodelay(true).unwrap();
             drop(listener);
-            let mut serving = Box::pin(serve(socket, BytesMut::new(), replica, stopping));
+            let mut serving = Box::pin(serve(socket, BytesMut::new(), server, stopping));
             tokio::select! {
                 _ = &mut serving => {}
                 // A frozen server keeps its socket open, but is no longer polled.
@@ -89,7 +94,7 @@ impl Proxy {
             window_bytes: WINDOW_BYTES as u32,
             pings: true,
         };
-        Proxy {
+        Fixture {
             channel: Channel::new(client::Client::default(), options),
             url,
             state,
@@ -101,60 +106,67 @@ impl Proxy {
         let head = Request::post(format!("http://node{path}"))
             .body(())
             .unwrap();
-        self.channel.call(&self.url, head).await.ok()
+        let (requests, responses) = self.channel.call(&self.url, head).await.ok()?;
+        Some(Call {
+            requests,
+            responses,
+        })
     }
 }
 
-async fn echo((requests, responses): &mut Call) {
-    requests.send(b"hello").await;
-    assert_eq!(responses.next().await.unwrap().unwrap(), "hello");
+async fn echo(call: &mut Call) {
+    call.requests.send(b"hello").await;
+    assert_eq!(call.responses.next().await.unwrap().unwrap(), "hello");
 }
 
 #[tokio::test]
 async fn error_follows_earlier_responses() {
-    let proxy = Proxy::new().await;
-    let mut call = proxy.open("/fail").await.unwrap();
+    let fixture = Fixture::new().await;
+    let mut call = fixture.open("/fail").await.unwrap();
     echo(&mut call).await;
-    assert!(
-        matches!(call.1.next().await, Err(CallError::Status(status)) if status == Code::NotFound.with_static("missing"))
-    );
+    let not_found = Code::NotFound.with_static("missing");
+    let next = call.responses.next().await;
+    assert!(matches!(next, Err(CallError::Status(status)) if status == not_found));
 }
 
 #[tokio::test]
 async fn unread_stream_blocks_no_other_and_is_cancelled_on_drop() {
-    let proxy = Proxy::new().await;
-    let unread = proxy.open("/endless").await.unwrap();
-    let mut call = proxy.open("/echo").await.unwrap();
+    let fixture = Fixture::new().await;
+    let unread = fixture.open("/endless").await.unwrap();
+    let mut call = fixture.open("/echo").await.unwrap();
     for _ in 0..100 {
         echo(&mut call).await;
     }
-    let produced = *proxy.produced.borrow();
+    let produced = *fixture.produced.borrow();
     // The unread call has stopped after one flow control window, plus up to two messages.
     assert!((1..=WINDOW_BYTES + 2_000).contains(&produced), "{produced}");
     drop(unread);
-    proxy.produced.closed().await;
+    fixture.produced.closed().await;
 }
 
 #[tokio::test]
 async fn stopping_node_finishes_open_streams_only() {
-    let proxy = Proxy::new().await;
-    let mut call = proxy.open("/echo").await.unwrap();
+    let fixture = Fixture::new().await;
+    let mut call = fixture.open("/echo").await.unwrap();
     echo(&mut call).await;
-    proxy.state.send_replace(State::Stopping);
+    fixture.state.send_replace(State::Stopping);
     // New calls are accepted until the client has seen the server's GOAWAY.
-    while proxy.open("/echo").await.is_some() {
+    while fixture.open("/echo").await.is_some() {
         echo(&mut call).await;
     }
     echo(&mut call).await;
-    call.0.finish(None);
-    assert_eq!(call.1.next().await.unwrap(), None);
+    call.requests.finish(None);
+    assert_eq!(call.responses.next().await.unwrap(), None);
 }
 
 #[tokio::test]
 async fn streams_to_frozen_node_fail() {
-    let proxy = Proxy::new().await;
-    let mut call = proxy.open("/echo").await.unwrap();
+    let fixture = Fixture::new().await;
+    let mut call = fixture.open("/echo").await.unwrap();
     echo(&mut call).await;
-    proxy.state.send_replace(State::Frozen);
-    assert!(matches!(call.1.next().await, Err(CallError::Unknown(_))));
+    fixture.state.send_replace(State::Frozen);
+    assert!(matches!(
+        call.responses.next().await,
+        Err(CallError::Unknown(_))
+    ));
 }

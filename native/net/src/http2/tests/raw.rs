@@ -11,19 +11,30 @@ use proptest::prelude::*;
 use std::time::Duration;
 use tokio::io::{AsyncWriteExt, DuplexStream};
 
-/// The `grpc-status` value of a successful call.
-const GRPC_OK: &str = "0";
-
-// Whether the client has finished sending on a stream.
-const REQUEST_ENDED: bool = true;
-const MORE_FOLLOWS: bool = false;
-
 /// Matches a frame whatever its flags are.
 const ANY_FLAGS: u8 = 0;
 
 fn frame(kind: u8, flags: u8, id: u32, payload: &[u8]) -> Vec<u8> {
     let length = (payload.len() as u32).to_be_bytes();
     [&length[1..], &[kind, flags], &id.to_be_bytes(), payload].concat()
+}
+
+/// A frame without flags that applies to the whole connection.
+fn connection_frame(kind: u8, payload: &[u8]) -> Vec<u8> {
+    frame(kind, NO_FLAGS, CONNECTION_ID, payload)
+}
+
+fn setting(name: u16, value: u32) -> Vec<u8> {
+    let payload = [&name.to_be_bytes()[..], &value.to_be_bytes()[..]].concat();
+    connection_frame(SETTINGS, &payload)
+}
+
+fn grow_connection_window(increment: u32) -> Vec<u8> {
+    connection_frame(WINDOW_UPDATE, &increment.to_be_bytes())
+}
+
+fn reset(id: u32) -> Vec<u8> {
+    frame(RST_STREAM, NO_FLAGS, id, &NO_ERROR.to_be_bytes())
 }
 
 fn headers(id: u32, fields: &[(&str, &str)]) -> Vec<u8> {
@@ -47,7 +58,7 @@ fn call(id: u32, path: &str) -> Vec<u8> {
 
 fn data(id: u32, bytes: &[u8]) -> Vec<u8> {
     let frames = bytes.chunks(FRAME_BYTES);
-    let frames = frames.map(|part| frame(DATA, 0, id, part));
+    let frames = frames.map(|part| frame(DATA, NO_FLAGS, id, part));
     Vec::from_iter(frames).concat()
 }
 
@@ -65,9 +76,8 @@ impl Raw {
         tokio::spawn(serve(server_io, BytesMut::new(), echo, pending()));
         let mut raw = Raw(client_io);
         raw.send(PREFACE).await;
-        // Raise the stream window (setting 4) and the connection window to 1 GiB.
-        raw.send(&frame(SETTINGS, 0, 0, &[0, 4, 64, 0, 0, 0])).await;
-        raw.send(&frame(WINDOW_UPDATE, 0, 0, &[64, 0, 0, 0])).await;
+        raw.send(&setting(INITIAL_WINDOW_SIZE, 1 << 30)).await;
+        raw.send(&grow_connection_window(1 << 30)).await;
         raw
     }
 
@@ -114,7 +124,8 @@ impl Raw {
 fn goaway_code(frames: &[u8]) -> Option<u32> {
     let mut input = BytesMut::from(&[PREFACE, frames].concat()[..]);
     let mut reader = Reader::default();
-    let streams = SharedStreams::new(10);
+    let max_streams = 10;
+    let streams = SharedStreams::new(max_streams);
     loop {
         match reader.next_request(&mut input, &mut streams.lock()) {
             Ok(Some(_)) => {}
@@ -135,8 +146,7 @@ async fn partial_messages_do_not_exhaust_connection_window() {
     let ids = (1..).step_by(2).take(count);
     for id in ids.clone() {
         while window < first.len() {
-            // Stream ID 0 stands for the whole connection.
-            window += raw.window_update(0).await;
+            window += raw.window_update(CONNECTION_ID).await;
         }
         window -= first.len();
         raw.send(&[call(id, "/echo"), data(id, first)].concat())
@@ -208,7 +218,11 @@ fn unread_input_limit_drops_newest_streams() {
     };
     // Returns how many bytes of a connection's input survived, counting from its oldest stream.
     let kept = |shared: &SharedStreams| {
-        let first_byte = |id| shared.lock().take(id, 1, 1, std::task::Waker::noop());
+        let first_byte = |id| {
+            shared
+                .lock()
+                .take_input(id, 1..=1, std::task::Waker::noop())
+        };
         let is_kept = |id: &u32| matches!(first_byte(*id), Poll::Ready(Some(_)));
         ids.clone().take_while(is_kept).count() * INITIAL_WINDOW
     };
@@ -331,15 +345,16 @@ async fn api_handler_survives_reset_and_disconnect() {
         let (report, mut busy) = mpsc::unbounded_channel();
         tokio::spawn(serve(server_io, BytesMut::new(), Echo(report), pending()));
         let mut raw = Raw(client_io);
-        let fields = [&PUT[..3], &[(":path", "/v1/steps")]].concat();
+        let [method, scheme, authority, _path] = PUT;
+        let fields = [method, scheme, authority, (":path", "/v1/steps")];
         raw.send(&[PREFACE, &headers(1, &fields)].concat()).await;
         assert_eq!(busy.recv().await, Some(true));
         if resets {
-            raw.send(&frame(RST_STREAM, 0, 1, &[0; 4])).await;
+            raw.send(&reset(1)).await;
         } else {
             drop(raw);
         }
-        let finished = timeout(Duration::from_secs(60), FINISHED.acquire());
+        let finished = timeout(Duration::from_secs(60), API_HANDLER_FINISHED.acquire());
         finished.await.unwrap().unwrap().forget();
     }
 }
@@ -363,33 +378,34 @@ fn malformed_frame_closes_connection() {
     bomb[0] = 0x40;
     bomb.extend([0xbe; 20]);
     for (frames, code) in [
-        // The arguments of `frame` are the type, the flags, the stream ID and the payload.
-        (frame(PING, 0, 0, &[0; 7]), FRAME_SIZE_ERROR),
-        (frame(PING, 0, 1, &[0; 8]), PROTOCOL_ERROR),
-        (frame(SETTINGS, 0, 1, &[]), PROTOCOL_ERROR),
-        // An acknowledgment (flag 1) with a payload.
-        (frame(SETTINGS, 1, 0, &[0; 6]), FRAME_SIZE_ERROR),
-        // Invalid values: ENABLE_PUSH = 2, INITIAL_WINDOW_SIZE = 2^31 and MAX_FRAME_SIZE = 1.
-        (frame(SETTINGS, 0, 0, &[0, 2, 0, 0, 0, 2]), PROTOCOL_ERROR),
+        // A PING must have eight bytes. PING and SETTINGS must not name a stream.
+        (connection_frame(PING, &[0; 7]), FRAME_SIZE_ERROR),
+        (frame(PING, NO_FLAGS, 1, &[0; 8]), PROTOCOL_ERROR),
+        (frame(SETTINGS, NO_FLAGS, 1, &[]), PROTOCOL_ERROR),
+        // An acknowledgment must have no payload.
         (
-            frame(SETTINGS, 0, 0, &[0, 4, 128, 0, 0, 0]),
-            FLOW_CONTROL_ERROR,
+            frame(SETTINGS, ACK, CONNECTION_ID, &[0; 6]),
+            FRAME_SIZE_ERROR,
         ),
-        (frame(SETTINGS, 0, 0, &[0, 5, 0, 0, 0, 1]), PROTOCOL_ERROR),
-        // An increment of zero, a payload of the wrong length, and an overflowing increment.
-        (frame(WINDOW_UPDATE, 0, 0, &[0; 4]), PROTOCOL_ERROR),
-        (frame(WINDOW_UPDATE, 0, 0, &[1; 5]), FRAME_SIZE_ERROR),
-        (frame(WINDOW_UPDATE, 0, 0, &[255; 4]), FLOW_CONTROL_ERROR),
-        // Stream 3 was never opened.
-        (frame(RST_STREAM, 0, 3, &[0; 4]), PROTOCOL_ERROR),
-        (frame(CONTINUATION, 0, 1, &[]), PROTOCOL_ERROR),
+        // These values are out of range.
+        (setting(ENABLE_PUSH, 2), PROTOCOL_ERROR),
+        (setting(INITIAL_WINDOW_SIZE, 1 << 31), FLOW_CONTROL_ERROR),
+        (setting(MAX_FRAME_SIZE, 1), PROTOCOL_ERROR),
+        (grow_connection_window(0), PROTOCOL_ERROR),
+        (grow_connection_window(u32::MAX), FLOW_CONTROL_ERROR),
+        // An increment must have four bytes.
+        (connection_frame(WINDOW_UPDATE, &[1; 5]), FRAME_SIZE_ERROR),
+        // Stream 3 was never opened, and stream 1 has no header block to continue.
+        (reset(3), PROTOCOL_ERROR),
+        (frame(CONTINUATION, NO_FLAGS, 1, &[]), PROTOCOL_ERROR),
         (frame(HEADERS, END_HEADERS, 3, &bomb), COMPRESSION_ERROR),
         // Stream 1 is already open, and a client must use odd stream IDs.
         (call(1, "/again"), PROTOCOL_ERROR),
         (call(2, "/even"), PROTOCOL_ERROR),
-        (data(0, b"x"), PROTOCOL_ERROR),
+        (data(CONNECTION_ID, b"x"), PROTOCOL_ERROR),
         (data(1, &[0; INITIAL_WINDOW + 1]), FLOW_CONTROL_ERROR),
     ] {
+        // Each case follows a valid call that opens stream 1.
         let all = [&call(1, "/echo")[..], &frames].concat();
         assert_eq!(goaway_code(&all), Some(code), "{:?}", &frames[..9]);
     }
@@ -407,12 +423,12 @@ fn control_frame_flood_closes_connection() {
             Some(ENHANCE_YOUR_CALM)
         );
     };
-    check(HTTP2_PING_RATE.burst, |_| frame(PING, 0, 0, &[0; 8]));
-    check(HTTP2_PING_RATE.burst, |_| frame(SETTINGS, 0, 0, &[]));
+    check(HTTP2_PING_RATE.burst, |_| connection_frame(PING, &[0; 8]));
+    check(HTTP2_PING_RATE.burst, |_| connection_frame(SETTINGS, &[]));
     // Streams beyond the limit on open streams are refused, which counts like a cancellation.
     check(HTTP2_RESET_RATE.burst, |id| headers(id, &[]));
     check(HTTP2_RESET_RATE.burst, |id| {
-        [headers(id, &[]), frame(RST_STREAM, 0, id, &[0; 4])].concat()
+        [headers(id, &[]), reset(id)].concat()
     });
 }
 
@@ -420,22 +436,22 @@ fn control_frame_flood_closes_connection() {
 async fn ping_after_each_response_is_not_a_flood() {
     let mut raw = Raw::new().await;
     for id in (1..).step_by(2).take(3 * HTTP2_PING_RATE.burst as usize) {
-        raw.send(&[frame(PING, 0, 0, &[0; 8]), call(id, "/echo"), end(id)].concat())
-            .await;
+        let ping = connection_frame(PING, &[0; 8]);
+        raw.send(&[ping, call(id, "/echo"), end(id)].concat()).await;
         assert_eq!(raw.status(id).await, GRPC_OK);
     }
 }
 
 #[tokio::test]
 async fn plain_request_is_told_from_grpc_call() {
-    for (first, is_served) in [(call(1, "/echo"), false), (headers(1, &PUT), true)] {
+    for (first, is_plain) in [(call(1, "/echo"), false), (headers(1, &PUT), true)] {
         let all = [PREFACE, &first].concat();
         // The preface and part of the first frame are buffered, and the rest is still unread.
         let mut input = BytesMut::from(&all[..30]);
         let mut socket = &all[30..];
         assert_eq!(
             starts_with_plain_request(&mut socket, &mut input).await,
-            is_served
+            is_plain
         );
         assert_eq!(input, all);
     }

@@ -9,7 +9,9 @@ async fn send(client: &Client, request: Builder, body: &[u8]) -> Response<Vec<u8
     let request = request.body(()).unwrap();
     let (response, mut stream) = sender.send_request(request, body.is_empty()).unwrap();
     if !body.is_empty() {
-        stream.send_data(body.to_vec().into(), true).unwrap();
+        stream
+            .send_data(body.to_vec().into(), REQUEST_ENDED)
+            .unwrap();
     }
     let (head, mut body) = response.await.unwrap().into_parts();
     let mut all = Vec::new();
@@ -64,13 +66,15 @@ async fn excess_requests_queue_without_blocking_calls() {
         poll_fn(|context| client.sender.poll_ready(context))
             .await
             .unwrap();
-        responses.push(client.sender.send_request(request, true).unwrap().0);
+        let (response, _) = client.sender.send_request(request, REQUEST_ENDED).unwrap();
+        responses.push(response);
     }
     // The next request has to wait, but gRPC calls still succeed.
     let mut queued = pin!(send(&client, Request::get("http://node/"), b""));
     for _ in 0..2 {
         assert!(queued.as_mut().now_or_never().is_none());
-        assert_eq!(client.call("", vec![]).await.1["grpc-status"], "0");
+        let (_, trailers) = client.call(NO_TOKEN, vec![]).await;
+        assert_eq!(trailers["grpc-status"], GRPC_OK);
     }
     // Cancelling one of the first requests lets the queued one run.
     drop(responses.pop());
