@@ -77,8 +77,8 @@ pub(crate) struct Operation {
     command: Option<Command>,
     /// The session is being opened first.
     is_opening_session: bool,
-    /// The encoded request for the log, once it is known.
-    payload: Option<Payload>,
+    /// The encoded write, from its first attempt on. Always `None` for a read.
+    sent_write: Option<Payload>,
     /// Attempts from this number on belong to the current phase: opening the session, or the
     /// operation itself.
     first_attempt: u64,
@@ -113,9 +113,13 @@ pub(crate) struct Client {
     /// The log index at which the last attempt was rejected because a key migration had sealed its
     /// key against writes; 0 if it was not. Not hashed.
     pub sealed_rejection_index: u64,
+    /// The client session, by which the store detects retried writes (thesis 6.3).
     session: Option<u64>,
+    /// The sequence number of the newest write in the session.
     sequence: u64,
+    /// The number of the newest request. It counts retries too, and is never reset.
     attempt: u64,
+    /// Generates the client's random operations.
     source: OperationSource,
 }
 
@@ -145,7 +149,7 @@ impl Client {
     pub fn due(&self) -> u64 {
         match &self.current {
             Some(current) => current.retry_at.min(current.deadline),
-            None => self.source.next,
+            None => self.source.next_start,
         }
     }
 
@@ -157,7 +161,7 @@ impl Client {
 
     /// Stops generating operations.
     pub fn stop_workload(&mut self) {
-        self.source.next = NEVER;
+        self.source.next_start = NEVER;
         self.source.is_enabled = false;
     }
 
@@ -190,7 +194,7 @@ impl Client {
             node,
             started: env.now,
             is_opening_session,
-            payload: None,
+            sent_write: None,
             first_attempt: self.attempt + 1,
             is_awaiting_response: false,
             retry_at: env.now,
@@ -214,7 +218,7 @@ impl Client {
             self.leader.take_if(|leader| *leader == current.node);
             current.is_awaiting_response = false;
             self.sealed_rejection_index = 0;
-            let has_sent_write = !current.is_opening_session && current.payload.is_some();
+            let has_sent_write = !current.is_opening_session && current.sent_write.is_some();
             current.may_have_executed |= has_sent_write;
             // `paper_log` disables client sessions, so a retry could execute the write twice.
             if current.may_have_executed && env.setup.paper_log {
@@ -241,6 +245,7 @@ impl Client {
                 key: key.as_bytes().into(),
                 mode: *mode,
             },
+            // Every operation other than a read has a command.
             (_, None) => return None,
             (_, Some(_)) if current.is_opening_session => {
                 RequestBody::Write(Request::from(Command::OpenSession).encode().into())
@@ -248,11 +253,11 @@ impl Client {
             // The paper's plain log has no sessions, so the command is sent untagged.
             (_, Some(command)) if env.setup.paper_log => {
                 let encode = || Request::from(command.clone()).encode().into();
-                RequestBody::Write(current.payload.get_or_insert_with(encode).clone())
+                RequestBody::Write(current.sent_write.get_or_insert_with(encode).clone())
             }
             (_, Some(command)) => {
                 let session = self.session?;
-                let payload = current.payload.get_or_insert_with(|| {
+                let payload = current.sent_write.get_or_insert_with(|| {
                     self.sequence += 1;
                     Request::tagged(session, self.sequence, command.clone())
                         .encode()
@@ -277,7 +282,7 @@ impl Client {
     /// attempt's failure triggers a retry.
     pub fn handle_reply(&mut self, env: &mut Env, reply: Reply) -> NextRequest {
         self.update_leader_hint(&reply);
-        let tag = self.tag();
+        let tag = self.session_tag();
         let current = self.current.as_mut()?;
         // Ignore responses to an earlier operation, or to the request that opened the session.
         if reply.attempt < current.first_attempt {
@@ -285,7 +290,7 @@ impl Client {
         }
         let is_latest_attempt = reply.attempt == self.attempt && current.is_awaiting_response;
         // With the paper's plain log there are no sessions, so a write must not be retried blindly.
-        let is_sessionless = env.setup.paper_log && current.payload.is_some();
+        let is_sessionless = env.setup.paper_log && current.sent_write.is_some();
         match reply.result {
             ReplyBody::Done { id, result } => {
                 // The command that this response is for: the client's write, or the request for a
@@ -415,6 +420,7 @@ impl Client {
                 return self.send_attempt(env);
             }
             CommandResult::UnknownSession | CommandResult::StaleSequence { .. } => {
+                // The session is unusable, so give up. The next write opens a new session.
                 let outcome = failed_or_unknown(current.may_have_executed, "op.session_expired");
                 self.finish(env, outcome);
                 self.session = None;
@@ -459,14 +465,14 @@ impl Client {
     }
 
     /// The session ID and sequence number of the newest write; `None` without a session.
-    fn tag(&self) -> Option<SessionTag> {
+    fn session_tag(&self) -> Option<SessionTag> {
         let sequence = self.sequence;
         self.session.map(|session| SessionTag { session, sequence })
     }
 
     /// Ends the current operation, and schedules the next one.
     fn finish(&mut self, env: &mut Env, outcome: OperationOutcome) {
-        let tag = self.tag();
+        let tag = self.session_tag();
         let Some(current) = self.current.take() else {
             return;
         };
@@ -478,7 +484,7 @@ impl Client {
             OperationOutcome::Written(_) | OperationOutcome::Read { .. } => {
                 self.response_count += 1
             }
-            OperationOutcome::Failed(_) if is_failure_certain && current.payload.is_some() => {
+            OperationOutcome::Failed(_) if is_failure_certain && current.sent_write.is_some() => {
                 // Let the checks verify that this write was not executed.
                 if let Some(tag) = tag {
                     env.checks.on_failed(tag);

@@ -15,6 +15,7 @@ use crate::faults::{Class, FaultCounts};
 use crate::rng::Stream;
 use crate::setup::SPACE_RESERVE;
 use crate::snapshot::Snapshot;
+use crate::world::TraceEventId;
 use corruption::Corruption;
 pub(crate) use corruption::NextWrite;
 pub(crate) use device::Device;
@@ -28,12 +29,12 @@ use std::sync::Arc;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Disk {
     device: Device,
-    /// Pending writes, oldest first, each with the event that issued it.
-    pending: VecDeque<(Write, u64)>,
+    /// Pending writes, oldest first, each with the trace event that issued it.
+    pending: VecDeque<(Write, TraceEventId)>,
     /// The number of writes that the running fsync covers; 0 while idle.
-    syncing: usize,
+    syncing_count: usize,
     /// The first missing index after a torn write.
-    torn: Option<Index>,
+    torn_at: Option<Index>,
     /// Fsyncs that were acknowledged but are not durable.
     cache: Cache,
     /// Bytes left for the log; `None` for no limit. Term and vote are overwritten in place, and
@@ -55,8 +56,8 @@ pub(crate) struct Disk {
 pub(crate) struct SyncResult {
     /// Every write up to here is on disk.
     pub seq: WriteSeq,
-    /// The event that issued the last write.
-    pub cause: u64,
+    /// The trace event that issued the last write.
+    pub cause: TraceEventId,
     /// The lowest index that the writes truncated.
     pub truncated_from: Option<Index>,
     /// The fsync failed: only a prefix of the writes is on disk.
@@ -84,21 +85,23 @@ impl Disk {
         let snapshot = durable.snapshot.clone();
         let index_before_log = durable.entries.first().map(|entry| entry.id.index.prev().0);
         self.device = Disk::new(durable).device;
-        self.torn = None;
+        self.torn_at = None;
         self.device.snapshot = snapshot.map(|meta| Arc::new(Snapshot::of(store, meta)));
+        // An empty log starts right after the snapshot.
         self.device.base = index_before_log.unwrap_or(self.device.snapshot_index());
     }
 
-    /// Submits a write.
-    pub fn submit(&mut self, write: Write, cause: u64) {
+    /// Queues a write for the next fsync.
+    pub fn submit(&mut self, write: Write, cause: TraceEventId) {
         self.pending.push_back((write, cause));
     }
 
-    /// Records the trace event that issued the pending writes from position `from` on.
-    pub fn set_cause_of_new_writes(&mut self, from: usize, cause: u64) {
+    /// Labels the new pending writes with the trace event that issued them. `old_write_count` is
+    /// the value of `pending_count` before they were submitted.
+    pub fn set_cause_of_new_writes(&mut self, old_write_count: usize, cause: TraceEventId) {
         self.pending
             .iter_mut()
-            .skip(from)
+            .skip(old_write_count)
             .for_each(|(_, issued_by)| *issued_by = cause);
     }
 
@@ -114,12 +117,12 @@ impl Disk {
 
     /// Whether there is work and no sync is running.
     pub fn wants_sync(&self) -> bool {
-        self.syncing == 0 && !self.pending.is_empty()
+        self.syncing_count == 0 && !self.pending.is_empty()
     }
 
     /// Starts an fsync of all pending writes.
     pub fn start_sync(&mut self) {
-        self.syncing = self.pending.len();
+        self.syncing_count = self.pending.len();
     }
 
     /// Completes the running fsync and persists the writes that it covers. If the disk fills up,
@@ -127,21 +130,21 @@ impl Disk {
     pub fn finish_sync(&mut self) -> Option<SyncResult> {
         let mut synced: Option<SyncResult> = None;
         self.cache.before_sync(&self.device);
-        for _ in 0..std::mem::take(&mut self.syncing) {
+        for _ in 0..std::mem::take(&mut self.syncing_count) {
             let (write, cause) = self.pending.pop_front()?;
             // Track the lowest truncated index across the batch. Once one write fails, all later
             // writes fail too.
-            let mut cut = synced.and_then(|synced| synced.truncated_from);
+            let mut truncated_from = synced.and_then(|synced| synced.truncated_from);
             let failed = synced.is_some_and(|synced| synced.failed) || !self.fits(&write);
             let seq = write.seq;
             if !failed {
-                cut = lower_index(cut, first_removed_index(&write));
+                truncated_from = lower_index(truncated_from, first_removed_index(&write));
                 self.persist(write);
             }
             synced = Some(SyncResult {
                 seq,
                 cause,
-                truncated_from: cut,
+                truncated_from,
                 failed,
             });
         }
@@ -166,27 +169,28 @@ impl Disk {
         }
         // Rewriting the hard state repairs it.
         if write.hard_state.is_some() {
-            self.corruption.hard_state = false;
+            self.corruption.is_hard_state_corrupt = false;
         }
         let cut = write.cut_from;
         let trimmed = write.trim_to;
-        let installs = write.install.is_some();
-        let appended = write.append.last().map(|entry| entry.id.index.0);
+        let installs_snapshot = write.install.is_some();
+        let last_appended = write.append.last().map(|entry| entry.id.index.0);
         self.device.perform(write);
         // A corrupt record remains only if the write did not replace, truncate or compact it.
         self.corruption.retain(|index| {
-            !installs
+            !installs_snapshot
                 && cut.is_none_or(|cut| index < cut.0)
                 && trimmed.is_none_or(|trim_to| index > trim_to.0)
         });
         // If a lost or misdirected write was injected, it affects this append.
-        if let Some(last) = appended {
+        if let Some(last) = last_appended {
             self.corruption.on_append(self.device.base, last);
         }
     }
 
     /// Records that a leader has repaired the corrupt log. Returns the first index that was lost.
     pub fn on_log_repaired(&mut self) -> Option<Index> {
+        // The checks no longer need the copies of the log from before the loss.
         self.corruption.copies_before_loss.clear();
         self.injected.count(Class::CorruptLogRepaired);
         Some(self.corruption.suspicion.take()?.from)
@@ -234,40 +238,40 @@ impl Disk {
     /// Fails the running fsync. A prefix of its writes may persist; the rest and all queued writes
     /// are lost (pitfall D2). The result includes any truncation that took effect.
     pub fn fail_sync(&mut self, rng: &mut Stream) -> Option<SyncResult> {
-        let surviving_writes = rng.below(self.syncing as u64) as usize;
+        let surviving_writes = rng.below(self.syncing_count as u64) as usize;
         let mut has_lost_write = false;
-        let mut failed: Option<SyncResult> = None;
-        for number in 0..std::mem::take(&mut self.syncing) {
+        let mut result: Option<SyncResult> = None;
+        for number in 0..std::mem::take(&mut self.syncing_count) {
             let (write, cause) = self.pending.pop_front()?;
             let seq = write.seq;
-            let mut cut = failed.and_then(|failed| failed.truncated_from);
+            let mut truncated_from = result.and_then(|result| result.truncated_from);
             // Once one write is lost, all later writes are lost too.
             has_lost_write |= number >= surviving_writes || !self.fits(&write);
             if !has_lost_write {
-                cut = lower_index(cut, first_removed_index(&write));
+                truncated_from = lower_index(truncated_from, first_removed_index(&write));
                 self.persist(write);
             }
-            failed = Some(SyncResult {
+            result = Some(SyncResult {
                 seq,
                 cause,
-                truncated_from: cut,
+                truncated_from,
                 failed: true,
             });
         }
         self.pending.clear();
-        failed
+        result
     }
 
     /// Recovers the durable state at startup. A torn tail is truncated, so it is reported only
     /// once. After corruption, the log stays *suspect* (it may lack acknowledged entries) across
     /// restarts, until a leader has repaired it.
     pub fn open(&mut self) -> Durable {
-        let are_snapshots_intact = self.device.drop_corrupt_snapshots(&mut self.corruption);
+        let had_corrupt_snapshot = self.device.drop_corrupt_snapshots(&mut self.corruption);
         self.injected
-            .count_if(Class::CorruptSnapshotDetected, !are_snapshots_intact);
-        self.device.recover(&mut self.corruption);
+            .count_if(Class::CorruptSnapshotDetected, had_corrupt_snapshot);
+        self.device.truncate_at_corruption(&mut self.corruption);
         // Detected corruption takes precedence over a torn tail.
-        let condition = match (self.corruption.suspicion, self.torn.take()) {
+        let condition = match (self.corruption.suspicion, self.torn_at.take()) {
             (Some(suspicion), _) => {
                 self.injected.count(Class::StartWithCorruptLog);
                 Condition::Suspect(suspicion)
@@ -339,17 +343,17 @@ impl Disk {
     /// Hashes all state that affects future events.
     pub fn hash(&self, hasher: &mut impl Hasher) {
         self.device.hash(hasher);
-        hasher.write_u64(self.syncing as u64);
-        self.torn.hash(hasher);
+        hasher.write_u64(self.syncing_count as u64);
+        self.torn_at.hash(hasher);
         self.cache.hash(hasher);
         self.free_bytes.hash(hasher);
         (
             &self.corruption.corrupt_indexes,
-            self.corruption.next,
+            self.corruption.next_append_fault,
             self.corruption.suspicion,
         )
             .hash(hasher);
-        self.corruption.hard_state.hash(hasher);
+        self.corruption.is_hard_state_corrupt.hash(hasher);
         self.pending
             .iter()
             .for_each(|(write, _)| write.hash(hasher));

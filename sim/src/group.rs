@@ -38,10 +38,10 @@ pub struct Group {
     pub(crate) checks: Checks,
     /// The actions that replay this group, if recording is enabled.
     pub(crate) journal: Option<Vec<TimedAction>>,
-    /// For a range: the cut links that its journal has recorded.
+    /// For a range: the cut links that `journal` has recorded, as (sender, receiver).
     pub(crate) recorded_cuts: Vec<(u64, u64)>,
-    /// Outputs for the test workloads, until they take them: their failed requests, and the reads
-    /// and writes that their lock waiters need.
+    /// Events that the test workloads have not taken yet: failed requests, and the reads and writes
+    /// that a client must perform next while it waits for a distributed lock.
     pub(crate) call_events: Vec<CallEvent>,
 }
 
@@ -69,16 +69,16 @@ impl Group {
         }
     }
 
-    /// Borrows a replica's host together with its machine and this group's checks.
-    pub(crate) fn host<'a>(
+    /// Borrows a node together with its machine and this group's checks.
+    pub(crate) fn borrow_node<'a>(
         &'a mut self,
         node_index: usize,
         machines: &'a mut [Machine],
     ) -> NodeMut<'a> {
-        let host = &mut self.nodes[node_index];
+        let node = &mut self.nodes[node_index];
         NodeMut {
-            machine: &mut machines[host.machine_id as usize - 1],
-            host,
+            machine: &mut machines[node.machine_id as usize - 1],
+            node,
             checks: &mut self.checks,
         }
     }

@@ -74,6 +74,7 @@ fn becomes_idle(world: &mut World) -> bool {
     if run_until(world, is_idle) {
         return true;
     }
+    // The wait has failed. Only the first violation is kept, so try the most specific one first.
     if world.applied_everywhere(world.committed()) {
         world.report_open_requests();
     }
@@ -114,10 +115,13 @@ fn readmit(world: &mut World) -> bool {
     let mut retry_at = world.now();
     let done = run_until(world, |world| {
         // Request the change at most once per heartbeat interval.
-        let leader = world.leaders().next().filter(|_| world.now() >= retry_at);
+        let leader = world.leaders().next();
         // The leader rejects the request during another change, or before its first commit. It is
         // then sent again.
-        if let Some(NodeId(node)) = leader.filter(|_| !all_are_voters(world)) {
+        if let Some(NodeId(node)) = leader
+            && world.now() >= retry_at
+            && !all_are_voters(world)
+        {
             retry_at = world.now() + world.setup().timing.heartbeat.0;
             let voters = nodes.clone();
             let learners = Vec::new();

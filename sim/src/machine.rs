@@ -45,6 +45,7 @@ pub(crate) fn node_options(setup: &Setup, id: u64) -> NodeConfig {
     let placement = &mut options.placement;
     placement.id = id;
     placement.max_replica_id = Some(setup.max_id());
+    // Only a sharded cluster has a number of availability zones.
     if let Some(zones) = setup.zones {
         // Assign zones round-robin. With zero zones, the label stays empty.
         let zone = id.checked_rem(zones).map(|zone| zone.to_string());
@@ -98,14 +99,22 @@ pub(crate) struct Peer {
     pub reachable_until: u64,
     /// When the last packet to it arrives. Later packets do not overtake it.
     pub last_arrival: u64,
-    /// The number of the open connection, and the requests that await a response on it.
-    pub connection: Option<(u64, Pending<AttemptId>)>,
+    pub connection: Option<Connection>,
+}
+
+/// An open connection over which a process forwards requests to a peer.
+#[derive(Clone, Debug)]
+pub(crate) struct Connection {
+    pub id: u64,
+    /// The requests that await a response.
+    pub pending: Pending<AttemptId>,
 }
 
 /// Identifies a forwarded request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RequestId {
     pub sender: u64,
+    /// The ID of the sender's connection, and of the request on that connection.
     pub connection: u64,
     pub id: u64,
 }

@@ -13,15 +13,16 @@ mod quality;
 
 use crate::faults::{Class, FaultCounts};
 use crate::machine::Packet;
-use crate::queue::{NEVER, Queue};
+use crate::queue::Queue;
 use crate::rng::{Purpose, Stream};
 use crate::setup::NetworkModel;
+use crate::world::{NO_CAUSE, TraceEventId};
 use clogs::Clogs;
 pub(crate) use content::{
     Chunk, ChunkAck, ClientRequest, Content, Endpoint, Reply, ReplyBody, RequestBody,
 };
 pub(crate) use envelope::Envelope;
-use envelope::{HELD, foreign_copy};
+use envelope::foreign_copy;
 use quality::LinkOverrides;
 use raftwerk_wire::view::StalledLink;
 use std::hash::{Hash, Hasher};
@@ -62,6 +63,7 @@ struct GroupEndpoints {
 
 impl GroupEndpoints {
     fn rng_of(&mut self, sender: Endpoint) -> &mut SenderRng {
+        // Node IDs and client IDs both start at 1.
         let number = match sender {
             Endpoint::Node(node) => node as usize,
             Endpoint::Client(client) => self.machines.len() + client as usize,
@@ -69,7 +71,8 @@ impl GroupEndpoints {
         &mut self.rng[number - 1]
     }
 
-    /// Maps replica IDs to machines, because links connect machines.
+    /// Maps replica IDs to machines, because links connect machines. An ID that has no replica in
+    /// this group stays as it is.
     fn link(&self, from: Endpoint, to: Endpoint) -> (Endpoint, Endpoint) {
         let locate = |endpoint| match endpoint {
             Endpoint::Node(id) => {
@@ -91,16 +94,17 @@ pub(crate) struct Network {
     /// User overrides of the model.
     pub overrides: LinkOverrides,
     nodes: u64,
-    /// For each node, a bit set of the nodes that it cannot reach.
+    /// Bit `to` of `cuts[from]` is set if node `from` cannot reach node `to`. Index 0 is unused.
     cuts: Vec<u32>,
     clogs: Clogs,
     /// A slab of messages. An arrival event refers to its message by slot.
     in_flight: Vec<Option<Envelope>>,
     free_slots: Vec<u32>,
+    /// The ID of the newest message.
     last_id: u64,
     groups: Vec<GroupEndpoints>,
-    /// The slots filled in this step. Their cause is recorded when the step ends.
-    pub sent_this_step: Vec<u32>,
+    /// The slots of new messages that are not yet labeled with the trace event that caused them.
+    pub slots_without_cause: Vec<u32>,
     /// Counts of the injected message faults.
     pub injected: FaultCounts,
 }
@@ -117,7 +121,7 @@ impl Network {
             free_slots: Vec::new(),
             last_id: 0,
             groups: Vec::new(),
-            sent_this_step: Vec::new(),
+            slots_without_cause: Vec::new(),
             injected: FaultCounts::default(),
         }
     }
@@ -147,6 +151,7 @@ impl Network {
     pub fn add_machine(&mut self, neighbor: u64) {
         self.nodes += 1;
         let node = self.nodes;
+        // Copy the neighbor's outgoing cuts, and then its incoming cuts.
         self.cuts.push(self.cuts[neighbor as usize]);
         for other in 1..node {
             let cut = self.is_cut(Endpoint::Node(other), Endpoint::Node(neighbor));
@@ -176,6 +181,7 @@ impl Network {
         let foreign = match &content {
             Content::Peer(message) if rng.foreign.chance(model.foreign_per_million) => {
                 let delay = rng.foreign.within(model.delay_min, model.delay_max);
+                // The copy has the same term as the original, or the next term.
                 let term_offset = rng.foreign.below(2);
                 Some((delay, Content::Peer(foreign_copy(message, term_offset))))
             }
@@ -206,9 +212,8 @@ impl Network {
         let route = (main_group, Endpoint::Node(from), Endpoint::Node(to));
         let lost = false;
         self.enqueue(queue, sent, due, route, lost, Content::Packet(packet));
-        // `enqueue` has listed the packet to be labeled with the trace event that caused it.
-        // Packets have no such event, so take it off that list.
-        self.sent_this_step.pop();
+        // No trace event causes a packet, so it must not be labeled with one later.
+        self.slots_without_cause.pop();
     }
 
     /// A message's endpoints, with machines in place of replicas.
@@ -251,11 +256,11 @@ impl Network {
             sent,
             due,
             lost,
-            cause: 0,
+            cause: NO_CAUSE,
             content,
         };
         self.in_flight[slot as usize] = Some(envelope);
-        self.sent_this_step.push(slot);
+        self.slots_without_cause.push(slot);
     }
 
     /// Requeues a held-back message for immediate delivery.
@@ -265,7 +270,7 @@ impl Network {
         let lost = false;
         self.enqueue(queue, envelope.sent, now, route, lost, envelope.content);
         // Keep the original cause instead of attributing the message to this step.
-        let slot = self.sent_this_step.pop();
+        let slot = self.slots_without_cause.pop();
         if let Some(envelope) = slot.and_then(|slot| self.in_flight[slot as usize].as_mut()) {
             envelope.cause = cause;
         }
@@ -273,8 +278,8 @@ impl Network {
 
     /// Labels the messages sent since the last call with the ID of the trace event that caused
     /// them.
-    pub fn set_cause_of_new_messages(&mut self, cause: u64) {
-        for slot in self.sent_this_step.drain(..) {
+    pub fn set_cause_of_new_messages(&mut self, cause: TraceEventId) {
+        for slot in self.slots_without_cause.drain(..) {
             if let Some(envelope) = &mut self.in_flight[slot as usize] {
                 envelope.cause = cause;
             }
@@ -282,14 +287,16 @@ impl Network {
     }
 
     /// Takes an arriving message, if it is still in flight and no clog holds it back.
+    ///
+    /// `seq` is the arrival event's sequence number. A message stores the number of its latest
+    /// arrival event, so an event with another number has been cancelled.
     pub fn arrive(&mut self, slot: u32, seq: u64) -> Option<Envelope> {
         let envelope = self.in_flight[slot as usize].as_mut();
         let envelope = envelope.filter(|envelope| envelope.seq == seq)?;
         let link = self.groups[envelope.group].link(envelope.from, envelope.to);
-        if self.clogs.holds_back(envelope, link) {
+        if self.clogs.try_queue(envelope, link) {
             self.injected.count(Class::MessageClogged);
-            envelope.due = NEVER;
-            envelope.seq = HELD;
+            envelope.hold();
             return None;
         }
         let envelope = self.in_flight[slot as usize].take()?;
@@ -341,12 +348,11 @@ impl Network {
         if let Some(slot) = self.slot_of(id)
             && let Some(envelope) = &mut self.in_flight[slot]
         {
-            envelope.due = NEVER;
-            envelope.seq = HELD;
+            envelope.hold();
         }
     }
 
-    /// Releases a held message.
+    /// Releases a held message, which then arrives after the link's minimum delay.
     pub fn release(&mut self, queue: &mut Queue, now: u64, id: u64) {
         let Some(slot) = self.slot_of(id) else {
             return;
@@ -437,11 +443,12 @@ impl Network {
             .iter()
             .flatten()
             .filter(|envelope| envelope.is_held());
-        let held: Vec<u64> = held.map(|envelope| envelope.id).collect();
+        let held_ids: Vec<u64> = held.map(|envelope| envelope.id).collect();
+        // A clog still lists messages that have since been dropped, so count only those still held.
         let clog = |(from, to, ids): (u64, u64, &[u64])| StalledLink {
             from,
             to,
-            held: ids.iter().filter(|id| held.contains(id)).count(),
+            held: ids.iter().filter(|id| held_ids.contains(id)).count(),
         };
         self.clogs.all().map(clog).collect()
     }
@@ -476,15 +483,15 @@ impl Network {
 
     /// Hashes all state that affects future events.
     pub fn hash(&self, group: usize, hasher: &mut impl Hasher) {
-        // Links to saved runs contain this hash, so it must not change. They expect each node's bit
-        // set of cut links as a `u16`. So hash the sets 16 bits at a time, and include the upper
-        // bits only if the cluster has node IDs that need them.
+        // Saved runs contain this hash, so it must not change. In them, each node's bit set of cuts
+        // was hashed as a `u16`. So hash the sets 16 bits at a time, and include the upper bits
+        // only if the cluster has node IDs that need them.
         for shift in (0..=self.nodes).step_by(16) {
             let part: Vec<u16> = self.cuts.iter().map(|set| (set >> shift) as u16).collect();
             part.hash(hasher);
         }
         self.clogs.hash(hasher);
-        // Likewise, the older links predate overrides, so hash overrides only if there are any.
+        // Likewise, older saved runs predate overrides, so hash overrides only if there are any.
         if !self.overrides.is_default() {
             self.overrides.hash(hasher);
         }

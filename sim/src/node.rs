@@ -20,6 +20,7 @@ use crate::queue::NEVER;
 use crate::rng::{Purpose, Stream};
 use crate::setup::{DiskModel, HostModel, Setup};
 use crate::snapshot::Snapshot;
+use crate::world::{NO_CAUSE, TraceEventId};
 pub(crate) use access::{NodeMut, NodeRef};
 use clients::SimReplica;
 pub(crate) use clients::{Caller, Process};
@@ -110,21 +111,23 @@ pub(crate) struct Node {
     pub snapshots: Snapshots,
     /// A received snapshot that the state machine must load next.
     loading: Option<Arc<Snapshot>>,
-    /// Its role, term and indexes after the previous input, which the checks compare with.
+    /// The core's role, term and indexes after the previous input. The checks compare the next
+    /// state with them.
     pub summary: NodeSummary,
     /// For tracing: the core's last known deadline, and the ID of the trace event that set it.
     pub timer: Time,
-    pub timer_cause: u64,
+    pub timer_cause: TraceEventId,
     /// The ID of the node's last trace event; 0 if unknown.
     pub last_event: u64,
     /// The ID of the trace event that emitted the current apply batch.
-    pub apply_cause: u64,
+    pub apply_cause: TraceEventId,
     /// When the running sync ends, unless the disk is stalled.
     sync_at: u64,
     /// The disk completes no writes.
     pub stalled: bool,
-    /// Whether the next write will fail, and whether a write has failed in this incarnation.
+    /// An injected fault makes the next fsync fail.
     pub fails_next_write: bool,
+    /// Whether a write has failed since the node last started.
     pub has_failed_write: bool,
     /// The active snapshot cannot be loaded, so the node must restart.
     pub has_unloadable_snapshot: bool,
@@ -171,9 +174,9 @@ impl Node {
             loading: None,
             summary: NodeSummary::default(),
             timer: Time::NEVER,
-            timer_cause: 0,
+            timer_cause: NO_CAUSE,
             last_event: 0,
-            apply_cause: 0,
+            apply_cause: NO_CAUSE,
             sync_at: NEVER,
             stalled: false,
             fails_next_write: false,
@@ -191,7 +194,7 @@ impl Node {
         }
     }
 
-    /// Discards all volatile state. Few or none of the unsynced writes survive.
+    /// Discards all volatile state. `model` decides which unsynced writes survive.
     fn power_off(&mut self, model: &DiskModel) {
         self.condition = NodeCondition::Crashed;
         self.apply_batch_end = 0;
@@ -216,6 +219,7 @@ impl Node {
     /// crashing it at once. The original run calls this function instead, so that the node's later
     /// random numbers are the same in both.
     pub fn draw_as_if_started_and_crashed(&mut self, model: &DiskModel) {
+        // A start draws the core's seed.
         self.boot_rng.bits();
         self.power_off(model);
     }
@@ -232,6 +236,7 @@ impl Node {
                 retention: Some(Retention {
                     time,
                     bytes,
+                    // No limit on the combined size of keys and history.
                     ceiling: u64::MAX,
                 }),
                 ..ReplicaOptions::server()
@@ -265,6 +270,15 @@ impl Node {
         self.disk = Disk::new(durable);
         self.disk.injected = injected;
         self.snapshots = Snapshots::new(self.snapshots.rng());
+    }
+
+    /// Like `wipe`, but keeps a copy of the old contents for the durability checks, because the
+    /// entries that this node has acknowledged still count toward the quorums of past commits.
+    pub fn wipe_keeping_copy(&mut self, durable: Durable) {
+        let mut copies = std::mem::take(&mut self.disk.corruption.copies_before_loss);
+        copies.push(Arc::new(self.disk.device().clone()));
+        self.wipe(durable);
+        self.disk.corruption.copies_before_loss = copies;
     }
 
     /// Whether the node exists, running or not.
@@ -313,7 +327,8 @@ impl Node {
         self.sync_at = NEVER;
         let synced = self.disk.finish_sync();
         let failed = synced.is_some_and(|synced| synced.failed);
-        self.has_failed_write |= self.injected.count_if(Class::NoSpace, failed);
+        self.injected.count_if(Class::NoSpace, failed);
+        self.has_failed_write |= failed;
         synced
     }
 
@@ -340,7 +355,8 @@ impl NodeMut<'_> {
     /// Recovers the disk, boots the core and starts the replica. A crashed node's store is rebuilt
     /// from its snapshot.
     pub fn start(&mut self, setup: &Setup, now: u64, is_tracing: bool) -> Result<(), StartError> {
-        let config = setup.config(self.id, self.boot_rng.bits());
+        let seed = self.boot_rng.bits();
+        let config = setup.config(self.id, seed);
         let durable = self.disk.open();
         let store = self
             .disk
@@ -373,9 +389,9 @@ impl NodeMut<'_> {
         self.host_state = setup.as_server.then(host_state);
         self.apply_batch_end = replica.applied().0;
         self.condition = NodeCondition::Up;
-        self.send_input(now, NodeInput::Start(self.host.group, replica.into()));
+        self.send_input(now, NodeInput::Start(self.node.group, replica.into()));
         self.timer = Time::NEVER;
-        self.timer_cause = 0;
+        self.timer_cause = NO_CAUSE;
         Ok(())
     }
 

@@ -49,7 +49,8 @@ impl HostState {
     }
 }
 
-/// The events that no workload has taken yet.
+/// The events that no workload has taken yet, as (node ID, event, the node's store after the
+/// event). `None` if recording is disabled.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NodeEvents(Option<Vec<(u64, NodeEvent, Store)>>);
 
@@ -59,6 +60,7 @@ impl NodeEvents {
         NodeEvents(is_enabled.then(Vec::new))
     }
 
+    /// Records an event. `event` is called only if recording is enabled.
     pub fn add(&mut self, node: u64, store: &Store, event: impl FnOnce() -> NodeEvent) {
         if let Some(events) = &mut self.0 {
             events.push((node, event(), store.clone()));

@@ -78,7 +78,7 @@ pub struct Cluster {
     /// switches removed ones off.
     is_membership_delegated: bool,
     /// The operator's pending range changes, oldest first.
-    requests: Vec<RangeChange>,
+    queued_changes: Vec<RangeChange>,
     /// The number of requests sent so far, including retries. It serves as the request ID.
     request_count: u64,
     writers: Writers,
@@ -120,7 +120,7 @@ impl Cluster {
             cut_off: Vec::new(),
             members: setup.initial_members(),
             is_membership_delegated: false,
-            requests: Vec::new(),
+            queued_changes: Vec::new(),
             request_count: 0,
             writers: Writers::default(),
             keys: &[],

@@ -77,6 +77,8 @@ impl Stream {
     /// The stream for a purpose and an owner (a node, a client, or 0 for the world).
     #[must_use]
     pub fn new(seed: u64, purpose: Purpose, owner: u64) -> Stream {
+        // `mix` scrambles bits. The arbitrary constant keeps an owner from being scrambled to the
+        // same value as the purpose with the same number.
         let owner = mix(owner.wrapping_add(0x5851_f42d_4c95_7f2d));
         let seed = mix(mix(seed) ^ mix(purpose as u64).wrapping_add(owner));
         Stream(Rng::new(seed))
@@ -91,6 +93,7 @@ impl Stream {
     /// the simulator uses.
     pub fn below(&mut self, bound: u64) -> u64 {
         assert!(bound > 0, "the bound must be positive");
+        // Read the random bits as a fraction of 2^64, and scale it by `bound`.
         ((u128::from(self.bits()) * u128::from(bound)) >> 64) as u64
     }
 

@@ -90,21 +90,25 @@ mod tests {
         fn behaves_like_vec_and_clones_are_independent(steps: Vec<(u8, u16)>) {
             let mut shared = SharedList::default();
             let mut expected = Vec::new();
-            let mut kept: Option<(SharedList<u16>, Vec<u16>)> = None;
-            // Apply the same random operations to both lists: 0 truncates, 1 keeps a clone that
-            // later operations must not affect, 2 overwrites, 3 drops a prefix, the rest append.
+            // A clone of both lists, which later operations must not affect.
+            let mut saved: Option<(SharedList<u16>, Vec<u16>)> = None;
+            const TRUNCATE: u8 = 0;
+            const CLONE: u8 = 1;
+            const OVERWRITE: u8 = 2;
+            const DROP_FRONT: u8 = 3;
+            // Apply the same random operations to both lists. 12 of 16 operations append.
             for (operation, value) in steps {
                 match operation % 16 {
-                    0 => {
+                    TRUNCATE => {
                         shared.truncate(usize::from(value) % 200);
                         expected.truncate(usize::from(value) % 200);
                     }
-                    1 => kept = Some((shared.clone(), expected.clone())),
-                    3 => {
+                    CLONE => saved = Some((shared.clone(), expected.clone())),
+                    DROP_FRONT => {
                         shared.drop_front(usize::from(value) % 100);
                         expected.drain(..expected.len().min(usize::from(value) % 100));
                     }
-                    2 => {
+                    OVERWRITE => {
                         let index = usize::from(value) % 200;
                         if let Some(item) = shared.get_mut(index) {
                             *item = value;
@@ -122,7 +126,7 @@ mod tests {
                 prop_assert_eq!(shared.last(), expected.last());
                 prop_assert!(shared.iter().eq(expected.iter()));
             }
-            if let Some((shared, expected)) = kept {
+            if let Some((shared, expected)) = saved {
                 prop_assert!(shared.iter().eq(expected.iter()));
             }
         }

@@ -174,15 +174,15 @@ impl World {
         let running: Vec<u64> = nodes.iter().copied().filter(is_running).collect();
         let (voters, outgoing) = self.voters();
         let cuts = self.cuts();
-        let mut components = find_partitions(&nodes, &cuts, &voters, &running);
+        let mut partitions = find_partitions(&nodes, &cuts, &voters, &running);
         if !outgoing.is_empty() {
-            // During joint consensus, a group needs both majorities.
-            let old = find_partitions(&nodes, &cuts, &outgoing, &running);
-            for (group, old) in components.iter_mut().zip(old) {
-                group.quorum &= old.quorum;
+            // During joint consensus, a partition needs both majorities.
+            let with_old_voters = find_partitions(&nodes, &cuts, &outgoing, &running);
+            for (partition, old) in partitions.iter_mut().zip(with_old_voters) {
+                partition.quorum &= old.quorum;
             }
         }
-        components
+        partitions
     }
 
     /// The voters and, during joint consensus, the outgoing voters, as known to the node with the
@@ -193,6 +193,7 @@ impl World {
         let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
         match newest.and_then(|raft| raft.view().membership()) {
             Some(known) => (ids(&known.members.voters), ids(&known.members.outgoing)),
+            // The membership is unknown, so assume that all nodes vote.
             None => ((1..=self.setup.nodes).collect(), Vec::new()),
         }
     }
@@ -260,33 +261,33 @@ fn node_card(node: NodeRef, view: NodeView) -> NodeCard {
 
 /// Converts a view's local times to simulation time.
 fn to_simulation_time(node: NodeRef, mut view: NodeView) -> NodeView {
-    let when = |local: u64| node.clock.when(Time(local));
+    let convert = |local: u64| node.clock.when(Time(local));
     let timers = [
         &mut view.election,
         &mut view.heartbeat,
         &mut view.check_quorum,
     ];
     for timer in timers.into_iter().flatten() {
-        timer.set = when(timer.set);
-        timer.due = when(timer.due);
+        timer.set = convert(timer.set);
+        timer.due = convert(timer.due);
     }
     // The ends of the leader lease and of the period in which the node grants no votes.
     for end in [&mut view.lease, &mut view.no_vote_until]
         .into_iter()
         .flatten()
     {
-        *end = when(*end);
+        *end = convert(*end);
     }
     view
 }
 
-/// The view of a crashed node, built from its disk.
-fn crashed_node_view(node: NodeRef, clock: u64, max_entries: usize) -> NodeView {
-    let disk = node.disk.hard_state();
+/// The view of a crashed node, built from its disk, with the last `max_entries` entries of its log.
+fn crashed_node_view(node: NodeRef, now: u64, max_entries: usize) -> NodeView {
+    let hard_state = node.disk.hard_state();
     let device = node.disk.device();
     let entries = &device.entries;
-    let term = disk.term.0;
-    let vote = disk.vote.map(|vote| vote.0);
+    let term = hard_state.term.0;
+    let vote = hard_state.vote.map(|vote| vote.0);
     let from = entries.len().saturating_sub(max_entries);
     let tail = (from..entries.len()).filter_map(|at| entries.get(at));
     let shown: Vec<EntryView> = tail.map(EntryView::from).collect();
@@ -295,7 +296,7 @@ fn crashed_node_view(node: NodeRef, clock: u64, max_entries: usize) -> NodeView 
         id: node.id,
         term,
         vote,
-        clock,
+        clock: now,
         log: LogView {
             last: last.index.0,
             last_term: last.term.0,

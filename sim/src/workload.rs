@@ -10,6 +10,13 @@ use raftwerk_wire::client::ReadMode;
 /// The rate of operations that start at a random node instead of the last node contacted.
 const RANDOM_NODE_PER_MILLION: u32 = 250_000;
 
+/// Maximum number of distinct keys.
+const MAX_KEYS: u64 = 64;
+
+/// A value's number holds the writer's count of writes in this many low bits, and the writer's
+/// client ID above them.
+const COUNTER_BITS: u32 = 32;
+
 /// The read modes, in the order of their weights.
 const READ_MODES: [ReadMode; 5] = [
     ReadMode::Leader,
@@ -25,16 +32,16 @@ pub(crate) struct OperationSource {
     /// Whether the source generates operations.
     pub is_enabled: bool,
     /// When the next operation begins; `NEVER` if there is none.
-    pub next: u64,
+    pub next_start: u64,
     op_rng: Stream,
     pause_rng: Stream,
     pause_min: u64,
     pause_max: u64,
     /// The number of writes so far, which determines the next value.
-    values: u64,
+    write_count: u64,
     /// The last node contacted.
     node: u64,
-    /// The last value this client saw for each key.
+    /// For each key, the number of the last value that this client saw.
     last_seen: Vec<Option<u64>>,
 }
 
@@ -44,28 +51,28 @@ impl OperationSource {
         let workload = &setup.workload;
         let mut pause_rng = Stream::new(setup.seed, Purpose::Pause, client);
         let is_enabled = workload.is_on();
-        let next = if is_enabled {
+        let next_start = if is_enabled {
             pause_rng.within(workload.pause_min, workload.pause_max)
         } else {
             NEVER
         };
         OperationSource {
             is_enabled,
-            next,
+            next_start,
             op_rng: Stream::new(setup.seed, Purpose::Workload, client),
             pause_rng,
             pause_min: workload.pause_min,
             pause_max: workload.pause_max,
-            values: 0,
+            write_count: 0,
             // Spread the clients evenly over the nodes.
             node: (client - 1) % setup.nodes + 1,
-            last_seen: vec![None; workload.keys.min(64) as usize],
+            last_seen: vec![None; workload.keys.min(MAX_KEYS) as usize],
         }
     }
 
     /// A random operation, and the node to ask.
     pub fn generate(&mut self, now: u64, setup: &Setup, client: u64) -> (u64, Op) {
-        debug_assert!(now >= self.next, "the next operation is not due yet");
+        debug_assert!(now >= self.next_start, "the next operation is not due yet");
         let workload = &setup.workload;
         if self.op_rng.chance(RANDOM_NODE_PER_MILLION) {
             self.node = self.op_rng.within(1, setup.nodes);
@@ -95,7 +102,7 @@ impl OperationSource {
                 Op::CompareAndSet {
                     key,
                     expect,
-                    value: self.value(client),
+                    value: self.new_value(client),
                 }
             }
             Some(index) if index >= FIRST_READ => Op::Get {
@@ -104,22 +111,23 @@ impl OperationSource {
             },
             _ => Op::Put {
                 key,
-                value: self.value(client),
+                value: self.new_value(client),
             },
         };
         (self.node, op)
     }
 
-    fn value(&mut self, client: u64) -> String {
-        self.values += 1;
-        value_text((client << 32) | self.values)
+    /// A value that no client has written before.
+    fn new_value(&mut self, client: u64) -> String {
+        self.write_count += 1;
+        value_text((client << COUNTER_BITS) | self.write_count)
     }
 
     /// Schedules the next operation. `node` is the last node contacted.
     pub fn schedule_next(&mut self, now: u64, node: u64) {
         self.node = node;
         if self.is_enabled {
-            self.next = now + self.pause_rng.within(self.pause_min, self.pause_max);
+            self.next_start = now + self.pause_rng.within(self.pause_min, self.pause_max);
         }
     }
 
@@ -132,8 +140,8 @@ impl OperationSource {
     }
 
     /// Remembers the key's value after a write.
-    pub fn on_write(&mut self, op: &Op, answer: &CommandResult) {
-        let seen = match (op, answer) {
+    pub fn on_write(&mut self, op: &Op, result: &CommandResult) {
+        let seen = match (op, result) {
             (Op::Put { value, .. }, CommandResult::Put { .. }) => value_number(value.as_bytes()),
             (_, CommandResult::Compared { current, .. }) => {
                 current.as_ref().and_then(|item| value_number(&item.value))
@@ -145,20 +153,26 @@ impl OperationSource {
         }
     }
 
+    /// The slot for the operation's key. Key `k1` has the first slot.
     fn last_seen_mut(&mut self, op: &Op) -> Option<&mut Option<u64>> {
         let key_number: usize = op.key().strip_prefix('k')?.parse().ok()?;
         self.last_seen.get_mut(key_number.checked_sub(1)?)
     }
 }
 
-/// Formats a value, which packs the client ID above a counter: client 3's seventh value is `3.7`.
+/// Formats a value's number as text: client 3's seventh value is `3.7`.
 fn value_text(number: u64) -> String {
-    format!("{}.{}", number >> 32, number & 0xffff_ffff)
+    format!(
+        "{}.{}",
+        number >> COUNTER_BITS,
+        number % (1 << COUNTER_BITS)
+    )
 }
 
+/// The inverse of `value_text`.
 fn value_number(text: &[u8]) -> Option<u64> {
-    let (client, value) = std::str::from_utf8(text).ok()?.split_once('.')?;
-    Some((client.parse::<u64>().ok()? << 32) | value.parse::<u64>().ok()?)
+    let (client, counter) = std::str::from_utf8(text).ok()?.split_once('.')?;
+    Some((client.parse::<u64>().ok()? << COUNTER_BITS) | counter.parse::<u64>().ok()?)
 }
 
 #[cfg(test)]
@@ -167,7 +181,7 @@ mod tests {
 
     #[test]
     fn values_are_unique_and_readable() {
-        let number = (3 << 32) | 7;
+        let number = (3 << COUNTER_BITS) | 7;
         assert_eq!(value_text(number), "3.7");
         assert_eq!(value_number(b"3.7"), Some(number));
         assert_eq!(value_number(b"blue"), None);
@@ -176,7 +190,7 @@ mod tests {
     #[test]
     fn disabled_workload_is_never_due() {
         assert_eq!(
-            OperationSource::new(&Setup::playground(3, 1), 1).next,
+            OperationSource::new(&Setup::playground(3, 1), 1).next_start,
             NEVER
         );
     }

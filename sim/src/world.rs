@@ -122,8 +122,12 @@ pub(crate) use sharding::Notice;
 /// machine.
 const MAIN_INDEX: usize = 0;
 
+/// The ID of a trace event. Each input, write and message is labeled with the trace event that
+/// caused it, so that the web UI can show chains of cause and effect.
+pub(crate) type TraceEventId = u64;
+
 /// The cause of an input that no trace event is known to have led to.
-const NO_CAUSE: u64 = 0;
+pub(crate) const NO_CAUSE: TraceEventId = 0;
 
 /// The state of a simulated cluster, advanced one event at a time. Cheap to clone.
 ///
@@ -185,7 +189,8 @@ impl World {
     /// Like [`World::new`], with tracing enabled on every node.
     #[must_use]
     pub fn traced(setup: &Setup) -> World {
-        World::start(setup, true)
+        let is_tracing = true;
+        World::start(setup, is_tracing)
     }
 
     fn start(setup: &Setup, is_tracing: bool) -> World {
@@ -273,7 +278,7 @@ impl World {
     }
 
     pub(crate) fn node_mut(&mut self, node_index: usize) -> NodeMut<'_> {
-        self.groups.host(node_index, &mut self.machines)
+        self.groups.borrow_node(node_index, &mut self.machines)
     }
 
     /// Sends a message within the selected group.
@@ -338,22 +343,23 @@ impl World {
             self.event_in(MAIN_INDEX, |_| {});
             return None;
         };
-        let (_, to) = self.network.link_of(&envelope);
+        let (_, receiver) = self.network.link_of(&envelope);
         match envelope.content {
-            // Traffic between processes belongs to no Raft group, and is not a numbered event.
+            // Each Raft group counts its events. A packet between server processes belongs to no
+            // group, so it is not counted.
             Content::Packet(_) => {
                 self.in_group(MAIN_INDEX, |world| world.on_packet(envelope));
                 self.drop_cancelled_arrivals();
             }
             _ => self.event_in(envelope.group, |world| world.arrive(envelope)),
         }
-        match to {
+        match receiver {
             Endpoint::Node(machine) => Some(machine),
             Endpoint::Client(_) => None,
         }
     }
 
-    /// Runs `event` as one numbered event of the group at this index.
+    /// Runs `event`, and counts it as one event of the group at this index.
     fn event_in(&mut self, group: usize, event: impl FnOnce(&mut World)) {
         self.in_group(group, |world| {
             world.begin_event(world.now);
@@ -473,6 +479,6 @@ impl World {
     /// Drops per-step data to make retained copies smaller.
     pub(crate) fn drop_step_data(&mut self) {
         self.step_events = Vec::new();
-        self.network.sent_this_step = Vec::new();
+        self.network.slots_without_cause = Vec::new();
     }
 }

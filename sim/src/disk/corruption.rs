@@ -34,28 +34,29 @@ pub(crate) enum NextWrite {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Corruption {
     /// Term and vote cannot be read.
-    pub hard_state: bool,
+    pub is_hard_state_corrupt: bool,
     /// The log indexes whose records cannot be read.
     pub corrupt_indexes: BTreeSet<u64>,
-    /// The fault to inject into the next append.
-    pub next: Option<NextWrite>,
+    pub next_append_fault: Option<NextWrite>,
     /// The log range that the node may have acknowledged and then lost. It survives crashes until a
     /// leader has repaired the log.
     pub suspicion: Option<Suspicion>,
-    /// The device's contents before each loss. The checks count these copies, because the node's
-    /// earlier acknowledgements still bind the cluster.
+    /// The device's contents before each loss. A leader may have committed an entry because this
+    /// node acknowledged it, so the durability checks count these copies toward the entry's quorum.
     pub copies_before_loss: Vec<Arc<Device>>,
 }
 
 impl Corruption {
     /// Whether log corruption is present, pending or not yet repaired.
     pub fn is_present(&self) -> bool {
-        !self.corrupt_indexes.is_empty() || self.next.is_some() || self.suspicion.is_some()
+        !self.corrupt_indexes.is_empty()
+            || self.next_append_fault.is_some()
+            || self.suspicion.is_some()
     }
 
     /// Records that the entries `from..=to` may be lost, as detected in term `since`. If an earlier
     /// loss is not repaired yet, the recorded range grows to cover both.
-    fn suspect(&mut self, from: u64, to: u64, since: Term) {
+    fn record_loss(&mut self, from: u64, to: u64, since: Term) {
         let mut from = Index(from);
         let mut to = Index(to);
         if let Some(earlier) = self.suspicion {
@@ -72,7 +73,7 @@ impl Corruption {
     /// Applies a pending fault to an append whose last entry has index `last`. The log's first
     /// index is `base + 1`. Returns true if the fault made that last entry corrupt.
     pub fn on_append(&mut self, base: u64, last: u64) -> bool {
-        match self.next.take() {
+        match self.next_append_fault.take() {
             None => return false,
             Some(NextWrite::Lost) => {}
             Some(NextWrite::Misdirected(records_between)) => {
@@ -97,17 +98,17 @@ impl Corruption {
 }
 
 impl Device {
-    /// Drops corrupt snapshots, active or staged. Returns false if there were any.
+    /// Drops corrupt snapshots, active or staged. Returns true if there were any.
     pub(super) fn drop_corrupt_snapshots(&mut self, corruption: &mut Corruption) -> bool {
         let staged_count = self.staged.len();
         self.staged.retain(|staged| staged.is_intact());
-        let are_staged_intact = self.staged.len() == staged_count;
+        let had_corrupt_staged = self.staged.len() != staged_count;
         if self
             .snapshot
             .as_ref()
             .is_none_or(|snapshot| snapshot.is_intact())
         {
-            return are_staged_intact;
+            return had_corrupt_staged;
         }
         let snapshot_index = self.snapshot_index();
         let last_index = self.end().0 - 1;
@@ -117,18 +118,19 @@ impl Device {
         if is_compacted || last_index < snapshot_index {
             // The durability checks still count the lost entries, so keep a copy for them.
             corruption.copies_before_loss.push(Arc::new(self.clone()));
-            corruption.suspect(1, last_index.max(snapshot_index), self.hard_state.term);
+            let last_lost = last_index.max(snapshot_index);
+            corruption.record_loss(1, last_lost, self.hard_state.term);
             corruption.corrupt_indexes.clear();
             self.entries = SharedList::default();
             self.base = 0;
         }
         self.snapshot = None;
-        false
+        true
     }
 
     /// Truncates the log at the first corrupt record, and records the lost range, which the node
     /// may have acknowledged.
-    pub(super) fn recover(&mut self, corruption: &mut Corruption) {
+    pub(super) fn truncate_at_corruption(&mut self, corruption: &mut Corruption) {
         let snapshot_index = self.snapshot_index();
         if corruption
             .corrupt_indexes
@@ -145,7 +147,7 @@ impl Device {
         };
         corruption.copies_before_loss.push(Arc::new(self.clone()));
         let last_index = self.end().0 - 1;
-        corruption.suspect(first_corrupt, last_index, self.hard_state.term);
+        corruption.record_loss(first_corrupt, last_index, self.hard_state.term);
         let intact_count = first_corrupt - 1 - self.base;
         self.entries.truncate(intact_count as usize);
         corruption.corrupt_indexes.clear();
@@ -157,7 +159,7 @@ mod tests {
     use super::*;
     use raftwerk_core::{Entry, EntryBody, LogId};
 
-    fn device(to: u64) -> Device {
+    fn device_with_entries(to: u64) -> Device {
         let mut device = Device::default();
         for index in 1..=to {
             device.entries.push(Entry {
@@ -172,13 +174,13 @@ mod tests {
     /// *suspicion*), which the node may have acknowledged.
     #[test]
     fn recovery_truncates_at_corruption_and_stays_suspect() {
-        let mut device = device(9);
+        let mut device = device_with_entries(9);
         let mut corruption = Corruption::default();
-        device.recover(&mut corruption);
+        device.truncate_at_corruption(&mut corruption);
         assert!(!corruption.is_present());
         // Entries 4 and 7 of 9 are corrupt, so entries 4 to 9 are lost.
         corruption.corrupt_indexes.extend([4, 7]);
-        device.recover(&mut corruption);
+        device.truncate_at_corruption(&mut corruption);
         let suspicion = corruption.suspicion.expect("the corruption is detected");
         assert_eq!((suspicion.from, suspicion.to), (Index(4), Some(Index(9))));
         assert_eq!(device.end(), Index(4));
@@ -188,7 +190,7 @@ mod tests {
         );
         // A second corruption, before any repair, extends the lost range back to entry 2.
         corruption.corrupt_indexes.insert(2);
-        device.recover(&mut corruption);
+        device.truncate_at_corruption(&mut corruption);
         let suspicion = corruption.suspicion.expect("the log is still suspect");
         assert_eq!(
             (suspicion.from, suspicion.to),
@@ -199,8 +201,9 @@ mod tests {
 
     #[test]
     fn misdirected_and_lost_writes_corrupt_expected_indexes() {
+        let records_between = 2;
         let mut corruption = Corruption {
-            next: Some(NextWrite::Misdirected(2)),
+            next_append_fault: Some(NextWrite::Misdirected(records_between)),
             ..Corruption::default()
         };
         // The append of index 9 lands on index 6, so both are unreadable.
@@ -209,7 +212,7 @@ mod tests {
         assert_eq!(corruption.corrupt_indexes, BTreeSet::from([6, 9]));
         // Entry 9 is truncated and appended again, but this time the write is lost.
         corruption.retain(|index| index < 9);
-        corruption.next = Some(NextWrite::Lost);
+        corruption.next_append_fault = Some(NextWrite::Lost);
         assert!(corruption.on_append(log_base, 9));
         // The fault affects only one append.
         assert!(!corruption.on_append(log_base, 10));

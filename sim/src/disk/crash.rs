@@ -18,7 +18,7 @@ impl Disk {
     pub fn crash(&mut self, model: &DiskModel, rng: &mut Stream) {
         let unsynced = std::mem::take(&mut self.pending).into_iter();
         let unsynced: Vec<Write> = unsynced.map(|(write, _)| write).collect();
-        self.syncing = 0;
+        self.syncing_count = 0;
         if let Some(durable_state) = self.cache.on_power_loss() {
             // If cached writes were lost, so were all later writes.
             self.device = durable_state;
@@ -53,11 +53,12 @@ impl Disk {
             self.injected.count(Class::TornWrite);
             let kept = rng.below(record_count(&write));
             self.persist(write_prefix(write, kept));
-            self.torn = Some(self.device.end());
+            self.torn_at = Some(self.device.end());
         }
     }
 
-    /// Recovers unsynced writes up to the first record that did not reach the device.
+    /// Recovers unsynced writes up to the first record that did not reach the device. `persisted`
+    /// has one flag for each record of `writes`, in order, which is true if it reached the device.
     pub(super) fn recover_reordered(&mut self, writes: Vec<Write>, persisted: &[bool]) {
         let prefix_len = persisted.iter().take_while(|is_set| **is_set).count();
         let has_records_after_gap = persisted[prefix_len..].iter().any(|is_set| *is_set);
@@ -79,7 +80,7 @@ impl Disk {
             .injected
             .count_if(Class::ReorderedWrite, has_records_after_gap)
         {
-            self.torn = Some(self.device.end());
+            self.torn_at = Some(self.device.end());
         }
     }
 }
@@ -120,6 +121,7 @@ pub(super) fn write_prefix(write: Write, mut kept: u64) -> Write {
             .take_while(|_| keep())
             .cloned()
             .collect(),
+        // Compaction is the last step of a write, so a prefix never includes it.
         trim_to: None,
         ..write
     }

@@ -48,6 +48,7 @@ impl Device {
             let kept = cut.prev().0.saturating_sub(self.base);
             self.entries.truncate(kept as usize);
         }
+        // An empty log continues right after the snapshot.
         if self.entries.len() == 0 {
             self.base = self.base.max(self.snapshot_index());
         }
@@ -129,9 +130,9 @@ impl Device {
     pub fn id_at(&self, index: u64) -> Option<LogId> {
         let offset = index.checked_sub(self.base + 1);
         let entry = offset.and_then(|offset| self.entries.get(usize::try_from(offset).ok()?));
-        let last = self.snapshot.as_ref().map(|snapshot| snapshot.meta.last);
-        let last = last.filter(|last| last.index.0 == index);
-        entry.map(|entry| entry.id).or(last)
+        let snapshot_last = self.snapshot.as_ref().map(|snapshot| snapshot.meta.last);
+        let in_snapshot = snapshot_last.filter(|last| last.index.0 == index);
+        entry.map(|entry| entry.id).or(in_snapshot)
     }
 
     /// The ID of the log's last entry or, if the log is empty, of the snapshot's.
@@ -142,7 +143,8 @@ impl Device {
     }
 
     /// Whether the log or the snapshot holds an entry of this term at `index`. A snapshot holds
-    /// only committed entries, and only one entry is ever committed at an index.
+    /// only committed entries, and only one entry is ever committed at an index, so the term is
+    /// not compared there. A `term` of `None` matches no entry in the log.
     pub fn has_entry(&self, index: u64, term: Option<u64>) -> bool {
         let stored_term = self.id_at(index).map(|id| id.term.0);
         index <= self.snapshot_index() || (stored_term.is_some() && stored_term == term)
@@ -190,10 +192,11 @@ mod tests {
     use crate::setup::Setup;
     use raftwerk_core::{Entries, NodeId, Raft, Term, Time, WriteSeq};
     use raftwerk_kv::Store;
+    use std::ops::RangeInclusive;
 
-    fn snapshot(term: u64, index: u64) -> Arc<Snapshot> {
+    fn snapshot(term: Term, last: Index) -> Arc<Snapshot> {
         let meta = SnapshotMeta {
-            last: LogId::new(term, index),
+            last: LogId::new(term.0, last.0),
             membership: raftwerk_core::Membership {
                 id: LogId::new(0, 1),
                 members: Members::of_voters((1..=3).map(NodeId)),
@@ -203,16 +206,16 @@ mod tests {
         Arc::new(Snapshot::of(&Store::new(), meta))
     }
 
-    fn entries(term: u64, from: u64, to: u64) -> Vec<Entry> {
+    fn entries(term: Term, indexes: RangeInclusive<u64>) -> Vec<Entry> {
         let noop = |index| Entry {
-            id: LogId::new(term, index),
+            id: LogId::new(term.0, index),
             body: EntryBody::Noop,
         };
-        (from..=to).map(noop).collect()
+        indexes.map(noop).collect()
     }
 
     /// A write that only sets currentTerm.
-    fn write(term: u64) -> Write {
+    fn set_term(term: u64) -> Write {
         Write {
             seq: WriteSeq(1),
             install: None,
@@ -233,16 +236,16 @@ mod tests {
         let mut device = Device::default();
         device.perform(Write {
             append: bootstrap.entries.into(),
-            ..write(1)
+            ..set_term(1)
         });
         device.perform(Write {
-            append: entries(1, 2, 9).into(),
-            ..write(1)
+            append: entries(Term(1), 2..=9).into(),
+            ..set_term(1)
         });
-        device.activate_snapshot(snapshot(1, 5));
+        device.activate_snapshot(snapshot(Term(1), Index(5)));
         device.perform(Write {
             trim_to: Some(Index(3)),
-            ..write(1)
+            ..set_term(1)
         });
         device
     }
@@ -250,6 +253,7 @@ mod tests {
     #[test]
     fn trim_drops_only_the_prefix() {
         let device = device();
+        // `base` is the index before the first stored entry.
         assert_eq!((device.base, device.entries.len()), (3, 6));
         assert_eq!(device.id_at(3), None);
         assert_eq!(device.id_at(4), Some(LogId::new(1, 4)));
@@ -266,15 +270,15 @@ mod tests {
         // The device has entries 4 to 9 of term 1. One write installs a snapshot up to index 7 of
         // term 2, and appends entries 8 to 10.
         let mut before = device();
-        let new = snapshot(2, 7);
+        let new = snapshot(Term(2), Index(7));
         before.staged.push(new.clone());
         let write = Write {
             install: Some(new.meta.clone().into()),
-            append: entries(2, 8, 10).into(),
+            append: entries(Term(2), 8..=10).into(),
             trim_to: Some(Index(7)),
-            ..write(2)
+            ..set_term(2)
         };
-        let mut installed = 0;
+        let mut crashes_after_install = 0;
         // Crash after each number of records of the write.
         for kept in 0..=record_count(&write) {
             let mut device = before.clone();
@@ -283,7 +287,7 @@ mod tests {
             let first = durable.entries.first().map(|entry| entry.id);
             if durable.snapshot.as_ref() == Some(&new.meta) {
                 // The snapshot was installed, and the old log is gone.
-                installed += 1;
+                crashes_after_install += 1;
                 assert!(first.is_none_or(|first| first == LogId::new(2, 8)));
                 assert_eq!(device.base, 7);
                 assert!(device.staged.is_empty());
@@ -292,7 +296,9 @@ mod tests {
                 assert_eq!((first, device.last()), (before.id_at(4), before.last()));
                 assert_eq!(device.staged, before.staged, "it can still be installed");
             }
-            let config = Setup::playground(3, 1).config(1, 1);
+            let node = 1;
+            let seed = 1;
+            let config = Setup::playground(3, seed).config(node, seed);
             let raft = Raft::boot(config, durable, Time(0)).expect("the recovered state is valid");
             assert_eq!(raft.view().last(), device.last());
             // The core keeps only the ID of the entry at which its log begins, its *base*. With the
@@ -302,16 +308,20 @@ mod tests {
             let base = if has_old_log { 4 } else { 7 };
             assert_eq!(raft.view().base().index.0, base);
         }
-        assert_eq!(installed, 4, "the snapshot is followed by 0 to 3 entries");
+        assert_eq!(
+            crashes_after_install, 4,
+            "the snapshot is followed by 0 to 3 entries"
+        );
     }
 
     #[test]
     fn older_snapshot_is_ignored() {
         let mut device = device();
-        // The active snapshot ends at index 5. A newer one replaces it, without trimming the log.
-        device.activate_snapshot(snapshot(1, 4));
+        // The active snapshot ends at index 5.
+        device.activate_snapshot(snapshot(Term(1), Index(4)));
         assert_eq!(device.snapshot_index(), 5);
-        device.activate_snapshot(snapshot(1, 8));
+        // A newer snapshot replaces it, without trimming the log.
+        device.activate_snapshot(snapshot(Term(1), Index(8)));
         assert_eq!((device.snapshot_index(), device.base), (8, 3));
     }
 }

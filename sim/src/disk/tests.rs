@@ -33,24 +33,36 @@ fn rng(seed: u64) -> Stream {
     Stream::new(seed, Purpose::Tear, 1)
 }
 
-/// A write that sets currentTerm to `seq`, truncates the log from index `cut`, and appends no-ops
-/// with these (term, index) IDs.
-fn write(seq: u64, cut: Option<u64>, ids: &[(u64, u64)]) -> Write {
-    let noop = |(term, index): &(u64, u64)| Entry {
-        id: LogId::new(*term, *index),
+fn noops(term: Term, indexes: impl Iterator<Item = u64>) -> Vec<Entry> {
+    let noop = |index| Entry {
+        id: LogId::new(term.0, index),
         body: EntryBody::Noop,
     };
+    indexes.map(noop).collect()
+}
+
+/// A write that appends these entries, and sets currentTerm to its own sequence number.
+fn append(seq: WriteSeq, entries: Vec<Entry>) -> Write {
     Write {
-        seq: WriteSeq(seq),
+        seq,
         install: None,
         hard_state: Some(HardState {
-            term: Term(seq),
+            term: Term(seq.0),
             vote: None,
         }),
-        cut_from: cut.map(Index),
-        append: ids.iter().map(noop).collect(),
+        cut_from: None,
+        append: entries.into(),
         trim_to: None,
         must_sync: true,
+    }
+}
+
+/// Like `append`, but first truncates the log from the index of the first new entry.
+fn overwrite(seq: WriteSeq, entries: Vec<Entry>) -> Write {
+    let cut_from = Some(entries[0].id.index);
+    Write {
+        cut_from,
+        ..append(seq, entries)
     }
 }
 
@@ -59,9 +71,9 @@ fn write(seq: u64, cut: Option<u64>, ids: &[(u64, u64)]) -> Write {
 #[test]
 fn crash_loses_only_unsynced_writes() {
     let mut disk = Disk::default();
-    disk.submit(write(1, None, &[(1, 1), (1, 2)]), NO_CAUSE);
+    disk.submit(append(WriteSeq(1), noops(Term(1), 1..=2)), NO_CAUSE);
     disk.start_sync();
-    disk.submit(write(2, Some(2), &[(2, 2)]), NO_CAUSE);
+    disk.submit(overwrite(WriteSeq(2), noops(Term(2), 2..=2)), NO_CAUSE);
     assert_eq!(
         disk.finish_sync().map(|synced| synced.seq),
         Some(WriteSeq(1))
@@ -81,11 +93,10 @@ fn crash_loses_only_unsynced_writes() {
 #[test]
 fn pending_writes_share_one_fsync() {
     let mut disk = Disk::default();
-    // Write 1 appends entries 1 and 2 of term 1. Write 2 replaces entry 2 with an entry of term 2.
-    disk.submit(write(1, None, &[(1, 1), (1, 2)]), NO_CAUSE);
+    disk.submit(append(WriteSeq(1), noops(Term(1), 1..=2)), NO_CAUSE);
     // The ID of the trace event that issued write 2, which the result must report.
     let last_cause = 7;
-    disk.submit(write(2, Some(2), &[(2, 2)]), last_cause);
+    disk.submit(overwrite(WriteSeq(2), noops(Term(2), 2..=2)), last_cause);
     assert!(disk.wants_sync());
     disk.start_sync();
     let synced = disk.finish_sync().unwrap();
@@ -104,13 +115,13 @@ fn state(disk: &Disk) -> (u64, Vec<LogId>) {
 /// the second replaces them with entries 4 to 6 of term 3, and the third only sets currentTerm.
 fn disk_with_pending_writes() -> Disk {
     let mut disk = Disk::default();
-    disk.submit(write(1, None, &[(1, 1), (1, 2), (1, 3)]), NO_CAUSE);
+    disk.submit(append(WriteSeq(1), noops(Term(1), 1..=3)), NO_CAUSE);
     disk.start_sync();
     disk.finish_sync();
-    disk.submit(write(2, None, &[(1, 4), (1, 5)]), NO_CAUSE);
+    disk.submit(append(WriteSeq(2), noops(Term(1), 4..=5)), NO_CAUSE);
     disk.start_sync();
-    disk.submit(write(3, Some(4), &[(3, 4), (3, 5), (3, 6)]), NO_CAUSE);
-    disk.submit(write(4, None, &[]), NO_CAUSE);
+    disk.submit(overwrite(WriteSeq(3), noops(Term(3), 4..=6)), NO_CAUSE);
+    disk.submit(append(WriteSeq(4), Vec::new()), NO_CAUSE);
     disk
 }
 
@@ -202,7 +213,7 @@ fn d3_entries_after_a_hole_are_discarded() {
         assert_eq!(is_torn, has_records_after_gap, "{subset:b}");
         // Replace the log from index 4 on with a single entry of term 9. No record that followed
         // the gap may reappear after that entry.
-        disk.submit(write(9, Some(4), &[(9, 4)]), NO_CAUSE);
+        disk.submit(overwrite(WriteSeq(9), noops(Term(9), 4..=4)), NO_CAUSE);
         disk.start_sync();
         disk.finish_sync();
         assert_eq!(disk.id_at(4), Some(LogId::new(9, 4)));
@@ -212,9 +223,11 @@ fn d3_entries_after_a_hole_are_discarded() {
             "{subset:b}: discarded records must not reappear"
         );
     }
+    let subset_count = 1_u64 << count;
+    let prefix_count = count + 1;
     assert_eq!(
         subsets_with_gap,
-        (1 << count) - count - 1,
+        subset_count - prefix_count,
         "every subset except the prefixes has a gap"
     );
 }
@@ -231,8 +244,9 @@ proptest! {
             let last = disk.device.entries.len() as u64;
             let cut = (last > 0 && draw.chance(MILLION / 3)).then(|| draw.within(1, last));
             let from = cut.unwrap_or(last + 1);
-            let ids: Vec<_> = (from..from + draw.below(4)).map(|at| (seq, at)).collect();
-            disk.submit(write(seq, cut, &ids), NO_CAUSE);
+            let entries = noops(Term(seq), from..from + draw.below(4));
+            let write = Write { cut_from: cut.map(Index), ..append(WriteSeq(seq), entries) };
+            disk.submit(write, NO_CAUSE);
             if draw.chance(MILLION / 2) {
                 disk.start_sync();
                 disk.finish_sync();

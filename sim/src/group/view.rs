@@ -146,7 +146,9 @@ impl<'a> GroupView<'a> {
     #[must_use]
     pub fn has_quorum_without(&self, down: &[u64]) -> bool {
         let is_unavailable = |node: &Node| {
-            !node.is_present() || node.disk.corruption.hard_state || node.disk.is_corrupt()
+            !node.is_present()
+                || node.disk.corruption.is_hard_state_corrupt
+                || node.disk.is_corrupt()
         };
         let lost = |NodeId(id)| {
             down.contains(&id) || self.nodes.get(id as usize - 1).is_none_or(is_unavailable)

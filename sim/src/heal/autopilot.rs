@@ -53,8 +53,11 @@ pub(super) fn reaches_target(world: &mut World) -> bool {
     let done = run_until(world, |world| {
         let non_members = non_members(world);
         // Add the non-members as learners, at most once per heartbeat interval.
-        let leader = world.leaders().next().filter(|_| world.now() >= retry_at);
-        if let Some(NodeId(node)) = leader.filter(|_| !non_members.is_empty()) {
+        let leader = world.leaders().next();
+        if let Some(NodeId(node)) = leader
+            && world.now() >= retry_at
+            && !non_members.is_empty()
+        {
             retry_at = world.now() + world.setup().timing.heartbeat.0;
             let members = world.members();
             let ids = |list: &[NodeId]| list.iter().map(|node| node.0).collect::<Vec<u64>>();
@@ -71,6 +74,7 @@ pub(super) fn reaches_target(world: &mut World) -> bool {
         }
         let members = world.members();
         let is_present = |node: &NodeId| world.present().any(|present| present == node.0);
+        // A voter whose disk was wiped is not present, and must have been removed.
         let all_present = members.voters.iter().all(is_present);
         non_members.is_empty() && all_present && has_target_voters(&policy, &members)
     });
@@ -88,8 +92,12 @@ pub(super) fn reaches_target(world: &mut World) -> bool {
 /// Nodes that are not members; empty before anything is committed.
 fn non_members(world: &World) -> Vec<u64> {
     let members = world.members();
-    let all = world.present().filter(|_| !members.is_empty());
-    all.filter(|node| !members.contains(NodeId(*node)))
+    if members.is_empty() {
+        return Vec::new();
+    }
+    world
+        .present()
+        .filter(|node| !members.contains(NodeId(*node)))
         .collect()
 }
 

@@ -50,7 +50,7 @@ impl Clogs {
 
     /// Queues an arriving message and returns true if its link is clogged. If the buffer is full,
     /// marks the message as lost instead.
-    pub fn holds_back(&mut self, envelope: &mut Envelope, link: (Endpoint, Endpoint)) -> bool {
+    pub fn try_queue(&mut self, envelope: &mut Envelope, link: (Endpoint, Endpoint)) -> bool {
         let (Endpoint::Node(from), Endpoint::Node(to)) = link else {
             return false;
         };

@@ -42,7 +42,9 @@ pub(crate) struct Chunk {
 /// How much of a snapshot the receiver has.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ChunkAck {
+    /// The leader's replication session with the receiver, echoed from the chunk.
     pub lane: Lane,
+    /// The last entry that the snapshot covers, which identifies the snapshot.
     pub last: LogId,
     pub received_bytes: u64,
     /// The snapshot is complete and on disk.
@@ -84,6 +86,7 @@ pub(crate) enum ReplyBody {
         item: Option<KeyValue>,
         read_index: u64,
         applied: u64,
+        /// For a stale read: the maximum staleness in microseconds, if known.
         age: Option<u64>,
     },
     /// Rejected by the node, and not executed.
@@ -92,6 +95,6 @@ pub(crate) enum ReplyBody {
     Lost,
     /// Possibly executed.
     Unknown,
-    /// Not executed by `main`, because the key belongs to a range.
+    /// Not executed, because the routing table assigns the key to another Raft group.
     StaleMap,
 }

@@ -33,6 +33,12 @@ impl Envelope {
         self.seq == HELD
     }
 
+    /// Cancels the message's arrival event. The message stays in flight until it is released.
+    pub(super) fn hold(&mut self) {
+        self.due = crate::queue::NEVER;
+        self.seq = HELD;
+    }
+
     /// The arrival time, if known.
     pub fn arrival_time(&self) -> Option<u64> {
         (!self.is_held()).then_some(self.due)

@@ -12,14 +12,14 @@ use std::ops::{Deref, DerefMut};
 /// Read access to a replica and its host.
 #[derive(Clone, Copy)]
 pub(crate) struct NodeRef<'a> {
-    host: &'a Node,
+    node: &'a Node,
     /// `None` unless the replica runs.
     pub process: Option<&'a Process>,
 }
 
 /// Write access to a replica, its host and its group's checks.
 pub(crate) struct NodeMut<'a> {
-    pub host: &'a mut Node,
+    pub node: &'a mut Node,
     pub machine: &'a mut Machine,
     pub checks: &'a mut Checks,
 }
@@ -32,12 +32,12 @@ impl Node {
 }
 
 impl<'a> NodeRef<'a> {
-    fn new(host: &'a Node, machine: &'a Machine) -> NodeRef<'a> {
+    fn new(node: &'a Node, machine: &'a Machine) -> NodeRef<'a> {
         let process = machine
             .process
             .as_deref()
-            .filter(|_| host.condition != Crashed);
-        NodeRef { host, process }
+            .filter(|_| node.condition != Crashed);
+        NodeRef { node, process }
     }
 
     pub fn replica(self) -> Option<&'a SimReplica> {
@@ -56,14 +56,14 @@ impl<'a> NodeRef<'a> {
 impl NodeMut<'_> {
     /// Reborrows this for reading.
     pub fn reborrow(&self) -> NodeRef<'_> {
-        NodeRef::new(self.host, self.machine)
+        NodeRef::new(self.node, self.machine)
     }
 
     /// The process, while the replica runs.
     pub fn process_mut(&mut self) -> Option<&mut Process> {
         self.machine
             .process_mut()
-            .filter(|_| self.host.condition != Crashed)
+            .filter(|_| self.node.condition != Crashed)
     }
 
     /// Passes an input to the machine's server process, if the replica runs. `now` is simulation
@@ -77,7 +77,7 @@ impl NodeMut<'_> {
 
     /// Passes an input to the replica, if it runs.
     pub fn input(&mut self, now: u64, input: raftwerk_node::Input) {
-        self.send_input(now, Input::Replica(self.host.group, input));
+        self.send_input(now, Input::Replica(self.node.group, input));
     }
 }
 
@@ -85,7 +85,7 @@ impl Deref for NodeRef<'_> {
     type Target = Node;
 
     fn deref(&self) -> &Node {
-        self.host
+        self.node
     }
 }
 
@@ -93,12 +93,12 @@ impl Deref for NodeMut<'_> {
     type Target = Node;
 
     fn deref(&self) -> &Node {
-        self.host
+        self.node
     }
 }
 
 impl DerefMut for NodeMut<'_> {
     fn deref_mut(&mut self) -> &mut Node {
-        self.host
+        self.node
     }
 }

@@ -31,7 +31,7 @@ impl ApplyLimiter {
     }
 
     /// Starts a new loop iteration with a full budget.
-    pub fn begin(&mut self) {
+    pub fn begin_iteration(&mut self) {
         self.budget.reset();
         self.work = 0;
     }
@@ -75,7 +75,7 @@ impl ApplyLimiter {
     }
 
     /// This iteration's work, if it exceeds the budget.
-    pub fn excess(&self) -> Option<u64> {
+    pub fn work_if_over_budget(&self) -> Option<u64> {
         (self.work > KEYS_PER_ITERATION).then_some(self.work)
     }
 }

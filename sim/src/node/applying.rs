@@ -67,8 +67,7 @@ impl NodeMut<'_> {
         let latency = self.apply_rng.within(model.apply_min, model.apply_max);
         self.apply_at = now + latency;
         // No trace event is known yet as this batch's cause. `World::attribute_causes` sets it.
-        let no_cause = 0;
-        self.apply_cause = no_cause;
+        self.apply_cause = crate::world::NO_CAUSE;
         latency == 0
     }
 
@@ -86,7 +85,7 @@ impl NodeMut<'_> {
         };
         let replica = &process[host.group];
         if let Some(apply_limiter) = host.apply_limiter() {
-            apply_limiter.begin();
+            apply_limiter.begin_iteration();
         }
         let Some(snapshot) = queued_snapshot else {
             // No snapshot is queued, so apply entries. If the replica nevertheless waits for a
@@ -106,6 +105,7 @@ impl NodeMut<'_> {
         let snapshot_index = snapshot.meta.last.index.0;
         let checks = &mut *host.checks;
         let store = snapshot.load().unwrap_or_else(|err| {
+            // This fails the run, so the old store is only a placeholder.
             checks.on_unreadable(node, snapshot_index, &err.to_string());
             replica.store().clone()
         });

@@ -75,17 +75,19 @@ pub(crate) struct CheckedHost<'a> {
     /// The used node IDs and the members' versions. Only group `main`, which manages the cluster's
     /// membership, has them.
     registry: Option<&'a mut MemberRegistry>,
-    state: &'a mut Option<Box<HostState>>,
+    /// `None` unless the node runs with the real server's options.
+    host_state: &'a mut Option<Box<HostState>>,
     pub checks: &'a mut Checks,
 }
 
 impl CheckedHost<'_> {
     pub fn apply_limiter(&mut self) -> Option<&mut ApplyLimiter> {
-        self.state.as_mut()?.apply_limiter.as_mut()
+        self.host_state.as_mut()?.apply_limiter.as_mut()
     }
 }
 
 impl Host for CheckedHost<'_> {
+    /// Identifies the client that reads from a watch.
     type Reader = usize;
 
     fn is_disk_full(&self) -> bool {
@@ -101,6 +103,7 @@ impl Host for CheckedHost<'_> {
 
     /// Whether a node's version is too old for the features that the cluster uses.
     fn is_too_old(&self, node: raftwerk_core::NodeId) -> bool {
+        // A node's *level* is the newest request format that its version supports.
         let levels = self
             .registry
             .as_ref()
@@ -121,9 +124,9 @@ impl Host for CheckedHost<'_> {
             command = registry.encode_for_members(command, members, store)?;
         }
         // The real server upgrades the commands of a key migration to the newest format. Do so only
-        // in runs with the server's options, which are those in which a node has a `state`. Other
-        // runs keep the old format, because runs that were saved in the web UI depend on it.
-        let has_server_options = self.state.is_some();
+        // in runs with the server's options. Other runs keep the old format, because runs that were
+        // saved in the web UI depend on it.
+        let has_server_options = self.host_state.is_some();
         if !has_server_options || !Request::is_migration(&command) {
             return Ok(command);
         }
@@ -148,12 +151,12 @@ impl Host for CheckedHost<'_> {
     }
 
     fn watches(&mut self) -> Option<impl DerefMut<Target = OpenWatches<usize>>> {
-        Some(&mut self.state.as_mut()?.watches)
+        Some(&mut self.host_state.as_mut()?.watches)
     }
 
     /// Notes that a watch has new events. `reader` identifies the client that reads from it.
     fn wake(&mut self, reader: usize) {
-        if let Some(state) = self.state.as_mut() {
+        if let Some(state) = self.host_state.as_mut() {
             state.woken.push(reader);
         }
     }
@@ -181,7 +184,7 @@ impl Host for CheckedHost<'_> {
     fn applied(&mut self, store: &Store, command: &[u8], response: &CommandResult) {
         if let Some(work) = self
             .apply_limiter()
-            .and_then(|apply_limiter| apply_limiter.excess())
+            .and_then(|apply_limiter| apply_limiter.work_if_over_budget())
         {
             let detail = format!("S{} touches {work} keys in one turn", self.node);
             self.checks.fail(Check::ApplyLimit, detail);
@@ -212,8 +215,8 @@ impl NodeMut<'_> {
             node: self.id,
             group: self.group,
             disk_full: self.disk.is_nearly_full(),
-            registry: (self.host.group == node::MAIN).then_some(&mut self.machine.member_registry),
-            state: &mut self.host.host_state,
+            registry: (self.node.group == node::MAIN).then_some(&mut self.machine.member_registry),
+            host_state: &mut self.node.host_state,
             checks: self.checks,
         };
         let process = self.machine.process.as_mut().filter(|_| is_running)?;
@@ -299,7 +302,7 @@ impl NodeMut<'_> {
             Some(Caller::Workload { number, .. }) => {
                 let replied = || NodeEvent::Replied(number, reply);
                 let store = self.reborrow().store()?.clone();
-                self.checks.node_events.add(self.host.id, &store, replied);
+                self.checks.node_events.add(self.node.id, &store, replied);
                 return None;
             }
             // These replies are sent in the next iteration of the process's event loop.
@@ -316,14 +319,14 @@ impl NodeMut<'_> {
                 ));
                 return None;
             }
-            Some(_) => return None,
+            Some(Caller::Operator(_) | Caller::Decommission | Caller::Discard) => return None,
             // There is no caller, so the process issued the request itself. It reads from `main`,
             // the Raft group that stores the routing table, to confirm that its own copy of that
             // table is current. Note the confirmation for the check in `World::run_replica`.
             None => {
                 let is_successful_read = matches!(reply, runtime::Reply::Read(Ok(_)));
                 self.machine.has_confirmed_map |=
-                    self.host.group == node::MAIN && is_successful_read;
+                    self.node.group == node::MAIN && is_successful_read;
                 return None;
             }
         };
@@ -332,7 +335,7 @@ impl NodeMut<'_> {
         let result = match reply {
             runtime::Reply::Write(outcome) => write_reply(outcome),
             runtime::Reply::Read(Ok(permit)) => {
-                self.checks.on_read_served(self.host.id, now, permit.lease);
+                self.checks.on_read_served(self.node.id, now, permit.lease);
                 let replica = self.reborrow().replica()?;
                 let key = caller.key.as_deref().unwrap_or_default();
                 ReplyBody::Read {
@@ -358,8 +361,8 @@ impl NodeMut<'_> {
 }
 
 impl NodeRef<'_> {
-    /// Hashes the waiting clients. Links to saved runs contain this hash, so what is hashed, and in
-    /// which order, must not change.
+    /// Hashes the waiting clients. Saved runs contain this hash, so what is hashed, and in which
+    /// order, must not change.
     pub(super) fn hash_waiting(&self, hasher: &mut impl Hasher) {
         // The pending requests of simulated clients, as (request ID, attempt, state). Other callers
         // are not hashed.

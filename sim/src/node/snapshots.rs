@@ -59,6 +59,16 @@ pub(crate) struct ChunkOutcome {
     pub staged: Option<(Lane, SnapshotMeta)>,
 }
 
+/// A received snapshot whose fsync has completed.
+pub(crate) struct SyncedSnapshot {
+    pub sender: u64,
+    /// The acknowledgement for the sender.
+    pub ack: ChunkAck,
+    /// The sender's replication session.
+    pub lane: Lane,
+    pub meta: SnapshotMeta,
+}
+
 impl Snapshots {
     pub fn new(rng: Stream) -> Snapshots {
         Snapshots {
@@ -85,10 +95,10 @@ impl Snapshots {
             disk.stage(syncing.snapshot);
         }
         let incoming = before_crash.incoming.filter(|_| survives());
-        self.incoming = incoming.map(|incoming| incoming.torn(model, rng));
+        self.incoming = incoming.map(|incoming| incoming.after_crash(model, rng));
     }
 
-    /// The random stream, for the next incarnation to continue.
+    /// The random number generator, so that it can be kept when the disk is wiped.
     pub fn rng(&self) -> Stream {
         self.rng
     }
@@ -133,8 +143,9 @@ impl Snapshots {
             syncing.lane = syncing.lane.max(lane);
             return Some(meta.bytes);
         }
-        let is_from_newer_leader = |incoming: &Incoming| incoming.lane > lane;
-        if self.incoming.as_ref().is_some_and(is_from_newer_leader) {
+        // A late chunk from an older session must not disturb the transfer in progress.
+        let is_newer_than_chunk = |incoming: &Incoming| incoming.lane > lane;
+        if self.incoming.as_ref().is_some_and(is_newer_than_chunk) {
             return None;
         }
         // Resume a partial copy of the same snapshot, or start over.
@@ -174,8 +185,9 @@ impl Snapshots {
 }
 
 impl Incoming {
-    /// The part of the transfer that survives a crash.
-    fn torn(mut self, model: &DiskModel, rng: &mut Stream) -> Incoming {
+    /// The part of the transfer that survives a crash: a random prefix, whose last byte may have a
+    /// flipped bit.
+    fn after_crash(mut self, model: &DiskModel, rng: &mut Stream) -> Incoming {
         let kept = rng.below(self.bytes.len() as u64 + 1) as usize;
         self.bytes.truncate(kept);
         if rng.chance(model.tear_per_million)
@@ -203,7 +215,7 @@ impl NodeMut<'_> {
     pub fn snapshot_taken(&mut self) -> Option<SnapshotMeta> {
         let (snapshot, _) = self.snapshots.taking.take()?;
         let meta = snapshot.meta.clone();
-        self.checks.on_snapshot(self.host.id, &snapshot);
+        self.checks.on_snapshot(self.node.id, &snapshot);
         self.disk.activate_snapshot(snapshot);
         Some(meta)
     }
@@ -238,6 +250,7 @@ impl NodeMut<'_> {
             .staged(meta)
             .is_some_and(|snapshot| snapshot.is_intact())
         {
+            // An earlier transfer has already stored this snapshot, so tell the core again.
             let ack = Some(complete_ack);
             let staged = Some((lane, meta.clone()));
             return ChunkOutcome { ack, staged };
@@ -251,9 +264,8 @@ impl NodeMut<'_> {
         ChunkOutcome { ack, staged: None }
     }
 
-    /// Completes the fsync of a received snapshot. Returns the sender's ID and the acknowledgement
-    /// to send, then the replication session and the metadata for the core.
-    pub fn snapshot_synced(&mut self) -> Option<(u64, ChunkAck, Lane, SnapshotMeta)> {
+    /// Completes the fsync of a received snapshot.
+    pub fn snapshot_synced(&mut self) -> Option<SyncedSnapshot> {
         let Syncing {
             from,
             lane,
@@ -261,7 +273,7 @@ impl NodeMut<'_> {
             ..
         } = self.snapshots.syncing.take()?;
         let meta = snapshot.meta.clone();
-        self.checks.on_snapshot(self.host.id, &snapshot);
+        self.checks.on_snapshot(self.node.id, &snapshot);
         self.disk.stage(snapshot);
         let ack = ChunkAck {
             lane,
@@ -269,6 +281,11 @@ impl NodeMut<'_> {
             received_bytes: meta.bytes,
             staged: true,
         };
-        Some((from, ack, lane, meta))
+        Some(SyncedSnapshot {
+            sender: from,
+            ack,
+            lane,
+            meta,
+        })
     }
 }

@@ -14,10 +14,10 @@ use raftwerk_wire::ranges::LeaderReport;
 #[derive(Clone, Default)]
 pub(super) struct MachineState {
     pub id: u64,
-    /// The number of the operator's request in progress there.
-    request: Option<u64>,
+    /// The ID of the operator's range change request that this machine has not responded to yet.
+    request_in_flight: Option<u64>,
     /// Whether this machine, as leader, is processing a request to add a new machine.
-    is_adding: bool,
+    is_adding_member: bool,
     /// Whether it has asked to be decommissioned.
     pub is_stopping: bool,
     /// Whether it has ever been a member of `main`.
@@ -43,12 +43,15 @@ impl Cluster {
             match notice {
                 Notice::Crashed(node) => {
                     let machine = &mut self.machines[node as usize - 1];
-                    self.totals.interrupted_requests += u64::from(machine.request.is_some());
-                    machine.request = None;
-                    machine.is_adding = false;
+                    self.totals.interrupted_requests +=
+                        u64::from(machine.request_in_flight.is_some());
+                    machine.request_in_flight = None;
+                    machine.is_adding_member = false;
                     machine.is_stopping = false;
                 }
-                Notice::MembersChanged(node) => self.machines[node as usize - 1].is_adding = false,
+                Notice::MembersChanged(node) => {
+                    self.machines[node as usize - 1].is_adding_member = false
+                }
                 Notice::RangesChanged(node, Caller::Operator(number), outcome) => {
                     self.respond_to_operator(node as usize - 1, number, outcome)
                 }
@@ -107,6 +110,8 @@ impl Cluster {
         let members = self.world.members();
         for id in 1..=self.machines.len() as u64 {
             let machine = &mut self.machines[id as usize - 1];
+            // If a test manages the membership itself, every machine counts as joined, so that the
+            // operator neither adds it nor switches it off.
             if self.is_membership_delegated || members.contains(NodeId(id)) {
                 machine.has_joined = true;
             } else if machine.has_joined && !machine.is_gone {
@@ -127,8 +132,8 @@ impl Cluster {
         for index in 0..self.machines.len() {
             let is_up = self.is_up(index as u64 + 1);
             let machine = &mut self.machines[index];
-            machine.request = machine.request.filter(|_| is_up);
-            has_request_in_flight |= machine.request.is_some();
+            machine.request_in_flight = machine.request_in_flight.filter(|_| is_up);
+            has_request_in_flight |= machine.request_in_flight.is_some();
         }
         let newest = self.group(MAIN).newest_leader();
         let Some(leader) = newest.filter(|node| self.is_idle_leader(*node)) else {
@@ -141,7 +146,10 @@ impl Cluster {
         });
         let joining = joining.map(|machine| machine.id);
         let machine = &mut self.machines[leader as usize - 1];
-        if let Some(id) = joining.filter(|_| !machine.is_adding) {
+        if !machine.is_adding_member
+            && let Some(id) = joining
+        {
+            // Simulated machines have no address.
             let url = String::new();
             let force = false;
             let change = MemberChange::Add { id, url };
@@ -149,16 +157,16 @@ impl Cluster {
                 leader,
                 Input::ChangeMembers(ChangeRequest { change, force }.into(), Caller::Discard),
             );
-            machine.is_adding = true;
+            machine.is_adding_member = true;
         }
         // The operator has at most one range change in flight.
-        if let Some(change) = self.requests.first().filter(|_| !has_request_in_flight) {
+        if !has_request_in_flight && let Some(change) = self.queued_changes.first() {
             self.request_count += 1;
             self.world.send_input(
                 leader,
                 Input::ChangeRanges(change.clone().into(), Caller::Operator(self.request_count)),
             );
-            machine.request = Some(self.request_count);
+            machine.request_in_flight = Some(self.request_count);
         }
     }
 
@@ -170,7 +178,7 @@ impl Cluster {
         request_id: u64,
         outcome: Result<(), ChangeError>,
     ) {
-        let in_flight = &mut self.machines[machine_index].request;
+        let in_flight = &mut self.machines[machine_index].request_in_flight;
         if in_flight.take_if(|id| *id == request_id).is_none() {
             // The operator has already abandoned this request.
             return;
@@ -178,9 +186,10 @@ impl Cluster {
         match outcome {
             Ok(()) => {}
             Err(ChangeError::Impossible(reason)) => self.rejection = Some(reason),
+            // The change stays queued, and is retried.
             Err(_) => return,
         }
-        self.requests.remove(0);
+        self.queued_changes.remove(0);
     }
 
     /// Whether the next replica placement decision would need a higher replica ID than the
@@ -203,8 +212,9 @@ impl Cluster {
         };
         let has_no_admin_request =
             raft.view().change().is_none() && raft.view().transfer().is_none();
-        let is_membership_committed =
-            LeaderReport::of(MAIN, 0, raft, store).is_some_and(|report| report.settled);
+        let unused_generation = 0;
+        let is_membership_committed = LeaderReport::of(MAIN, unused_generation, raft, store)
+            .is_some_and(|report| report.settled);
         self.is_up(node) && has_no_admin_request && is_membership_committed
     }
 }

@@ -85,7 +85,7 @@ impl Cluster {
         // `main` is the Raft group whose leader edits the routing table and places replicas.
         Some(if view.leader.is_none() {
             "`main` has no leader"
-        } else if !self.requests.is_empty() {
+        } else if !self.queued_changes.is_empty() {
             "a range change stays queued"
         } else if view.map.migration.is_some() {
             "a key migration does not end"
@@ -156,6 +156,7 @@ impl Cluster {
         for range in self.map().ranges.clone() {
             let before = self.totals.written;
             let node = range.replicas[0].node;
+            // A key just above the range's lower bound.
             let key = format!("{}0", range.from);
             self.act(Event::Write { node, key })?;
             self.wait_until_settled()?;
@@ -265,8 +266,10 @@ impl Cluster {
             // With only two eligible nodes, a range may keep a single replica: two replicas would
             // not tolerate a failure either.
             let stays_single = replica_count == 1 && eligible_nodes.len() == 2;
+            // No replica may remain on an ineligible node, unless it is the range's only replica.
+            let has_no_extra_replica = range.replicas.len() == replica_count.max(1);
             (is_fully_replicated || stays_single)
-                && range.replicas.len() == replica_count.max(1)
+                && has_no_extra_replica
                 && voters.iter().map(|id| id.0).eq(range.target_voters())
         };
         // The nodes' replica counts must differ by at most one, unless zones or ranges that cannot
@@ -279,10 +282,10 @@ impl Cluster {
         let may_move = |range: &KeyRange| !range.pinned && range.replicas.len() > 1;
         let has_no_zones = self.world.initial_setup.zones == Some(0);
         let is_unconstrained = has_no_zones && map.ranges.iter().all(may_move);
-        let is_unbalanced =
-            replicas_per_node().max() > replicas_per_node().min().map(|min| min + 1);
+        let fewest_replicas = replicas_per_node().min().unwrap_or(0);
+        let is_unbalanced = replicas_per_node().any(|count| count > fewest_replicas + 1);
         // `main`, the Raft group with a replica on every node, must have the largest odd number of
-        // voters that the nodes allow, up to seven.
+        // voters that the nodes allow, up to seven. For example, six nodes need five voters.
         let voter_count = self.group(MAIN).members().voters.len();
         let has_wrong_voter_count =
             voter_count.is_multiple_of(2) || voter_count + 1 < node_count.min(7);
@@ -312,7 +315,10 @@ mod tests {
     /// The error that the final checks report after `corrupt` has tampered with a healthy cluster.
     fn failure_after(corrupt: impl Fn(&mut Cluster)) -> String {
         let zones = 0;
-        let mut cluster = Cluster::new(Setup::playground(3, 1), zones);
+        let nodes = 3;
+        let seed = 1;
+        let mut cluster = Cluster::new(Setup::playground(nodes, seed), zones);
+        // Create range "r", for the keys from "a" up to "b". `finish` writes one key to it.
         cluster.act(Event::add("r", "a", "b")).unwrap();
         cluster.finish().unwrap();
         corrupt(&mut cluster);

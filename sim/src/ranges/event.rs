@@ -75,7 +75,7 @@ impl Cluster {
             );
         }
         match event {
-            Event::Change(change) => self.requests.push(change),
+            Event::Change(change) => self.queued_changes.push(change),
             Event::Join => {
                 if self.machines.len() as u64 == self.world.setup.max_id() {
                     return Err(ActionError::TooManyMachines);
@@ -83,8 +83,10 @@ impl Cluster {
                 let id = self.machines.len() as u64 + 1;
                 self.machines.push(MachineState::new(id));
                 self.apply_action(Action::Join(id));
+                // The new machine starts on the leader's side of a partition, but must not be among
+                // the machines that are cut off.
                 if !self.cut_off.is_empty() {
-                    self.partition();
+                    self.apply_cut_off();
                 }
             }
             Event::Stop(node) => {
@@ -108,12 +110,13 @@ impl Cluster {
                 self.start(node);
             }
             Event::CutOff(nodes) => {
+                // Sort the IDs, and drop duplicates and unknown machines.
                 let nodes = Vec::from_iter(
                     (1..=self.machines.len() as u64).filter(|id| nodes.contains(id)),
                 );
                 if nodes != self.cut_off {
                     self.cut_off = nodes;
-                    self.partition();
+                    self.apply_cut_off();
                 }
             }
             Event::Machine(action) => {
@@ -172,7 +175,7 @@ impl Cluster {
     }
 
     /// Partitions the machines in `cut_off` from the rest, or heals the network if there are none.
-    fn partition(&mut self) {
+    fn apply_cut_off(&mut self) {
         self.apply_action(match self.cut_off[..] {
             [] => Action::Heal,
             _ => Action::Partition(vec![self.cut_off.clone()]),
@@ -190,14 +193,15 @@ impl Cluster {
         model.reorder_per_million = 0;
         self.cut_off.clear();
         if !self.world.cuts().is_empty() || !self.world.network.clogged().is_empty() {
-            self.partition();
+            self.apply_action(Action::Heal);
         }
         for (node, _) in Vec::from_iter(self.nodes()) {
             self.apply_action(Action::ResumeDisk(node));
             if self.world.main_node(node).clock.drifts() {
+                let normal_rate = MILLION;
                 self.apply_action(Action::SetClockRate {
                     node,
-                    rate: MILLION,
+                    rate: normal_rate,
                 });
             }
             self.start(node);

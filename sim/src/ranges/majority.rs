@@ -46,7 +46,8 @@ impl Cluster {
                 .iter()
                 .filter(|replica| replica.id <= range.last_initial_replica);
             let running = initial.clone().filter(|replica| !is_down(replica.node));
-            self.group(range.group).committed() > 0 || 2 * running.count() > initial.count()
+            let has_committed_entries = self.group(range.group).committed() > 0;
+            has_committed_entries || 2 * running.count() > initial.count()
         };
         self.map().groups().all(has_initial_quorum)
             && groups.all(|group| {

@@ -213,6 +213,7 @@ impl Cluster {
             OperationOutcome::Written(result) => Some(result),
             _ => None,
         };
+        // If the client gave up without a result, `?` returns here and the write is dropped.
         if !is_sealed_forever && let CommandResult::Put { revision, .. } = *store_result()? {
             self.totals.written += 1;
             record.revision = revision;

@@ -64,6 +64,7 @@ impl World {
 
     /// Starts an external event at time `at`, clamped between now and the next event.
     pub(super) fn begin_event_at(&mut self, at: u64) {
+        // With no next event, allow any time below `u64::MAX`, which means "never".
         let latest = self.next_time().unwrap_or(u64::MAX - 1);
         self.begin_event(at.clamp(self.now, latest.max(self.now)));
     }
@@ -94,12 +95,14 @@ impl World {
         self.network.unclog_all(&mut self.queue, self.now);
         for node in 1..=self.setup.nodes {
             let replica = &mut self.nodes[node as usize - 1];
+            // Cancel the disk faults that have not taken effect yet, and lift the space limit.
             replica.fails_next_write = false;
             replica.disk.free_bytes = None;
-            replica.disk.corruption.next = None;
+            replica.disk.corruption.next_append_fault = None;
             self.set_disk_stalled(node, false);
             self.restart_or_resume(node);
-            self.set_clock_rate(node, MILLION);
+            let normal_rate = MILLION;
+            self.set_clock_rate(node, normal_rate);
         }
         (0..self.clients.len()).for_each(|client_index| {
             self.clients[client_index].stop_workload();
@@ -126,7 +129,7 @@ impl World {
             Action::Reconnect(node) => self.restore_links(&Fault::Isolate(*node).cut_links(nodes)),
             Action::Cut { from, to } => self.cut_links(&[(*from, *to)]),
             Action::Restore { from, to } => self.restore_links(&[(*from, *to)]),
-            Action::Partition(groups) => self.partition(groups),
+            Action::Partition(sides) => self.partition(sides),
             Action::Heal => {
                 self.network.heal();
                 self.network.unclog_all(&mut self.queue, self.now);
@@ -145,8 +148,8 @@ impl World {
                 voters,
                 learners,
             } => self.request_membership_change(*node, members(voters, learners)),
-            Action::CutOff(group) => self.cut_links(&Fault::of_group(group).cut_links(nodes)),
-            Action::Rejoin(group) => self.restore_links(&Fault::of_group(group).cut_links(nodes)),
+            Action::CutOff(side) => self.cut_links(&Fault::of_group(side).cut_links(nodes)),
+            Action::Rejoin(side) => self.restore_links(&Fault::of_group(side).cut_links(nodes)),
             Action::FailDisk(node) => self.nodes[*node as usize - 1].fails_next_write = true,
             Action::RepairDisk(node) => self.nodes[*node as usize - 1].fails_next_write = false,
             Action::StopFaults => self.stop_faults(),
@@ -156,9 +159,15 @@ impl World {
             }
             Action::FreeDisk(node) => self.nodes[*node as usize - 1].disk.free_bytes = None,
             Action::Wipe(node) => self.wipe(*node),
-            Action::CorruptRecord { node, before } => self.corrupt_record(*node, *before),
-            Action::Misdirect { node, before } => {
-                self.corrupt_next_write(*node, NextWrite::Misdirected(*before));
+            Action::CorruptRecord {
+                node,
+                before: distance_from_end,
+            } => self.corrupt_record(*node, *distance_from_end),
+            Action::Misdirect {
+                node,
+                before: records_between,
+            } => {
+                self.corrupt_next_write(*node, NextWrite::Misdirected(*records_between));
             }
             Action::LoseWrite(node) => self.corrupt_next_write(*node, NextWrite::Lost),
             Action::CorruptVote(node) => self.corrupt_vote(*node),
@@ -282,13 +291,15 @@ impl World {
         self.network.unclog(&mut self.queue, self.now, from, to);
     }
 
-    /// Replaces all cuts with a partition. Nodes that are in no group form one more group.
-    fn partition(&mut self, groups: &[Vec<u64>]) {
+    /// Replaces all cuts with a partition. Nodes that are on none of the `sides` form one more
+    /// side.
+    fn partition(&mut self, sides: &[Vec<u64>]) {
         self.network.heal();
-        let group = |node: u64| groups.iter().position(|group| group.contains(&node));
+        let side_of = |node: u64| sides.iter().position(|side| side.contains(&node));
         for from in 1..=self.setup.nodes {
             for to in 1..=self.setup.nodes {
-                self.network.set_cut(from, to, group(from) != group(to));
+                let is_cut = side_of(from) != side_of(to);
+                self.network.set_cut(from, to, is_cut);
             }
         }
     }

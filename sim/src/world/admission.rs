@@ -4,7 +4,6 @@ use super::World;
 use raftwerk_core::{Durable, Members, Payload};
 use raftwerk_kv::{Request, Store};
 use raftwerk_node::admission::{Levels, UsedIds};
-use std::sync::Arc;
 
 /// What a server knows about the cluster's members beyond the Raft membership: used IDs and
 /// versions.
@@ -49,12 +48,8 @@ impl World {
     /// counts for past commits.
     pub fn format_disk(&mut self, node: u64, log: Durable, is_replacement: bool) {
         let replica = &mut self.nodes[node as usize - 1];
-        // The durability checks keep a copy of the old contents.
-        let mut lost_copies = std::mem::take(&mut replica.disk.corruption.copies_before_loss);
-        lost_copies.push(Arc::new(replica.disk.device().clone()));
         replica.has_lost_disk = is_replacement;
-        replica.wipe(log);
-        replica.disk.corruption.copies_before_loss = lost_copies;
+        replica.wipe_keeping_copy(log);
         self.checks.on_new_disk(node);
     }
 

@@ -71,6 +71,7 @@ impl World {
         }
         self.begin_event(self.now);
         let group = self.index;
+        // The caller waits for the reply without a deadline.
         let until = Time::NEVER;
         self.request(
             node,
@@ -104,7 +105,8 @@ impl World {
         true
     }
 
-    /// Passes an input to a lock waiter, if its node is running.
+    /// Passes an input to a *lock waiter*, the server's state machine for a client that waits for a
+    /// distributed lock. `number` is the workload's ID for it. Does nothing if the node is down.
     pub fn send_lock_input(&mut self, node: u64, number: u64, input: LockInput) {
         let machine = self.nodes[node as usize - 1].machine_id;
         let group = self.number;
@@ -153,10 +155,11 @@ impl World {
         while let Some(process) = self.node(node_index).process
             && let Some(work) = process.next_work(self.nodes[node_index].group)
         {
-            let action = self
-                .journal
-                .as_ref()
-                .and_then(|_| self.action_for(node, work));
+            let action = if self.journal.is_some() {
+                self.action_for(node, work)
+            } else {
+                None
+            };
             // Do not record an admin request that the core is going to reject, because the request
             // changes nothing. Runs with the real server's options (`as_server`) record it
             // regardless.
@@ -201,7 +204,8 @@ impl World {
             Request::Admin(AdminRequest::Change(change)) => {
                 let active = &self.raft(node)?.view().membership()?.members;
                 // The action names the whole new membership, so compute it from the single change.
-                let target = apply_change(active, change, |_| false).ok()?;
+                let is_id_used = |_id: u64| false;
+                let target = apply_change(active, change, is_id_used).ok()?;
                 reconfigure(node, &target)
             }
         })

@@ -6,7 +6,6 @@ use crate::disk::NextWrite;
 use crate::faults::Class;
 use crate::node::{Node, Presence};
 use raftwerk_core::Durable;
-use std::sync::Arc;
 
 impl World {
     /// The index of the next spare node.
@@ -25,7 +24,8 @@ impl World {
 
     /// Corrupts the node's currentTerm and votedFor.
     pub(super) fn corrupt_vote(&mut self, node: u64) {
-        self.nodes[node as usize - 1].disk.corruption.hard_state = true;
+        let disk = &mut self.nodes[node as usize - 1].disk;
+        disk.corruption.is_hard_state_corrupt = true;
     }
 
     /// Corrupts a byte of the node's snapshot.
@@ -44,7 +44,8 @@ impl World {
 
     /// Injects a fault into the node's next log append.
     pub(super) fn corrupt_next_write(&mut self, node: u64, fault: NextWrite) {
-        self.nodes[node as usize - 1].disk.corruption.next = Some(fault);
+        let disk = &mut self.nodes[node as usize - 1].disk;
+        disk.corruption.next_append_fault = Some(fault);
     }
 
     /// Wipes a node's disk and starts its machine as the next spare node. The checks keep a copy of
@@ -59,13 +60,7 @@ impl World {
             self.nodes[node_index].wipe(initial_disk);
             return self.boot(node_index);
         }
-        // The wiped disk's entries still count toward the quorums of past commits, so carry a copy
-        // of it, and any earlier copies, over to the empty disk for the durability checks.
-        let mut lost_copies =
-            std::mem::take(&mut self.nodes[node_index].disk.corruption.copies_before_loss);
-        lost_copies.push(Arc::new(self.nodes[node_index].disk.device().clone()));
-        self.nodes[node_index].wipe(Durable::default());
-        self.nodes[node_index].disk.corruption.copies_before_loss = lost_copies;
+        self.nodes[node_index].wipe_keeping_copy(Durable::default());
         self.nodes[node_index].presence = Presence::Wiped;
         // The machine returns under the ID of an unused spare node.
         if let Some(spare_index) = self.next_spare() {

@@ -1,6 +1,6 @@
 //! Feeds an input to a replica and turns its outputs into writes, messages and responses.
 
-use super::{NO_CAUSE, World};
+use super::{NO_CAUSE, TraceEventId, World};
 use crate::checks::Check;
 use crate::network::{Content, Endpoint, Reply};
 use crate::node_events::NodeEvent;
@@ -12,7 +12,7 @@ use raftwerk_wire::view::EventView;
 impl World {
     /// Feeds one input to a running node and performs its outputs. `cause` is the ID of the
     /// triggering trace event.
-    pub(super) fn feed(&mut self, node_index: usize, cause: u64, input: Input) {
+    pub(super) fn feed(&mut self, node_index: usize, cause: TraceEventId, input: Input) {
         self.handle_input(node_index, cause, input);
         self.drain(node_index, cause);
     }
@@ -20,7 +20,7 @@ impl World {
     /// Starts a node from its disk.
     pub(super) fn boot(&mut self, node_index: usize) {
         // A node that cannot read its currentTerm and votedFor must not start.
-        if self.nodes[node_index].disk.corruption.hard_state {
+        if self.nodes[node_index].disk.corruption.is_hard_state_corrupt {
             return self.fail_start(node_index);
         }
         if !self.prepare_start(node_index) {
@@ -56,8 +56,8 @@ impl World {
     }
 
     /// Handles all outputs of a node, schedules its next event, and runs every check on it.
-    pub(super) fn drain(&mut self, node_index: usize, cause: u64) {
-        let first_new_write = self.nodes[node_index].disk.pending_count();
+    pub(super) fn drain(&mut self, node_index: usize, cause: TraceEventId) {
+        let old_write_count = self.nodes[node_index].disk.pending_count();
         let group = self.nodes[node_index].group;
         let now = self.nodes[node_index].time(self.now);
 
@@ -88,9 +88,10 @@ impl World {
                     last_rank = 0;
                     let has_halted = !self.check_after_poll(node_index);
                     if has_halted {
+                        // Apply no more entries, but handle the remaining outputs.
                         continue;
                     }
-                    let mut node = self.groups.host(node_index, &mut self.machines);
+                    let mut node = self.groups.borrow_node(node_index, &mut self.machines);
                     let is_instant = node.begin_apply(self.now, &self.host_model);
                     if is_instant {
                         self.apply(node_index, cause);
@@ -109,7 +110,7 @@ impl World {
             }
         }
         self.node_mut(node_index).end_old_streams();
-        self.attribute_causes(node_index, cause, first_new_write);
+        self.attribute_causes(node_index, cause, old_write_count);
         self.schedule_node(node_index);
         let group = &mut *self.groups;
         group.nodes[node_index].summary =
@@ -160,12 +161,14 @@ impl World {
                 group.checks.on_send(raft, &node.disk, &message);
                 let from = Endpoint::Node(node.id);
                 let to = Endpoint::Node(message.to.0);
+                // Drop a message to a node ID that the simulation does not have.
                 if (1..=group.setup.nodes).contains(&message.to.0) {
                     let content = Content::Peer(message);
                     self.transmit(from, to, content);
                 }
             }
-            // The core allows a read once `index` is applied.
+            // The core allows a read once `index` is applied. The checks compare `index` with the
+            // last entry that the core has emitted to be applied.
             Output::ReadAt { index, .. } => {
                 group
                     .checks
@@ -190,6 +193,7 @@ impl World {
             }
             // Send a snapshot to a peer. `lane` is the leader's replication session with it.
             Output::Stream { to, meta, lane } => self.open_stream(node_index, to, lane, &meta),
+            // The core has installed a received snapshot, which the store must now load.
             Output::Install { meta } => {
                 let node = &mut group.nodes[node_index];
                 let is_queued = node.queue_snapshot_load(&meta);
@@ -226,11 +230,11 @@ impl World {
     /// Labels the writes, messages and timer that a node has just produced with the ID of the trace
     /// event that caused them, so that the web UI can show chains of cause and effect. The label is
     /// the node's last trace event in this step or, if it emitted none, the input's own `cause`.
-    /// `first_new_write` is the position of the first new write in the disk's queue.
-    fn attribute_causes(&mut self, node_index: usize, cause: u64, first_new_write: usize) {
+    /// `old_write_count` is the number of writes that were already pending before the input.
+    fn attribute_causes(&mut self, node_index: usize, cause: TraceEventId, old_write_count: usize) {
         self.collect_trace_events(node_index, cause);
         if !self.is_tracing {
-            self.network.sent_this_step.clear();
+            self.network.slots_without_cause.clear();
             return;
         }
         let timer = self.node(node_index).local_deadline();
@@ -239,7 +243,7 @@ impl World {
         let node_event = newest_event.filter(|event| event.event.node.0 == node.id);
         let new_cause = node_event.map_or(cause, |event| event.id);
         node.disk
-            .set_cause_of_new_writes(first_new_write, new_cause);
+            .set_cause_of_new_writes(old_write_count, new_cause);
         self.network.set_cause_of_new_messages(new_cause);
         // Label the batch of entries to apply only if it has no cause yet, and the timer only if
         // its deadline has changed.
@@ -253,12 +257,12 @@ impl World {
     }
 
     /// Collects a core's trace events, all of which are attributed to `cause`.
-    pub(super) fn collect_trace_events(&mut self, node_index: usize, cause: u64) {
+    pub(super) fn collect_trace_events(&mut self, node_index: usize, cause: TraceEventId) {
         if !self.is_tracing {
             return;
         }
         let step = self.events;
-        let mut node = self.groups.host(node_index, &mut self.machines);
+        let mut node = self.groups.borrow_node(node_index, &mut self.machines);
         let group = node.group;
         while let Some(mut event) = node
             .process_mut()

@@ -5,7 +5,7 @@
 //! before a single drain, as the core's contract allows (`raftwerk_core::io`). A frozen host
 //! processes nothing until it resumes.
 
-use super::{NO_CAUSE, World};
+use super::{NO_CAUSE, TraceEventId, World};
 use crate::checks::Arrival;
 use crate::disk::SyncResult;
 use crate::network::{ClientRequest, Content, Endpoint, Envelope, ReplyBody};
@@ -98,6 +98,7 @@ impl World {
         let mut early = std::mem::take(&mut node.inbox);
         let split_at = node.busy_rng.within(0, early.len() as u64) as usize;
         let late = early.split_off(split_at);
+        // The outputs of the whole backlog are attributed to the cause of its last input.
         let mut cause = NO_CAUSE;
         for message in early {
             cause = self.handle_message(node_index, message);
@@ -128,7 +129,7 @@ impl World {
 
     /// Feeds a message to a node, without polling its outputs. Returns the ID of the trace event
     /// that caused the message.
-    fn handle_message(&mut self, node_index: usize, envelope: Envelope) -> u64 {
+    fn handle_message(&mut self, node_index: usize, envelope: Envelope) -> TraceEventId {
         let Endpoint::Node(from) = envelope.from else {
             return match envelope.content {
                 Content::Request(request) => self.handle_client_request(node_index, request),
@@ -166,7 +167,7 @@ impl World {
 
     /// Feeds an internal event to a node, without polling its outputs. Returns the ID of the trace
     /// event that caused it.
-    fn handle_local_event(&mut self, node_index: usize, event: LocalEvent) -> u64 {
+    fn handle_local_event(&mut self, node_index: usize, event: LocalEvent) -> TraceEventId {
         match event {
             LocalEvent::Sync => self.complete_sync(node_index),
             LocalEvent::Apply => self.complete_apply(node_index),
@@ -182,7 +183,7 @@ impl World {
     }
 
     /// Feeds one input to a replica, if it runs; `cause` is the event that led to it.
-    pub(super) fn handle_input(&mut self, node_index: usize, cause: u64, input: Input) {
+    pub(super) fn handle_input(&mut self, node_index: usize, cause: TraceEventId, input: Input) {
         if self.node(node_index).replica().is_some() {
             let now = self.now;
             self.node_mut(node_index).input(now, input);
@@ -192,7 +193,7 @@ impl World {
 
     /// Collects the trace events of an input, and runs the checks that do not depend on the
     /// outputs.
-    pub(super) fn after_input(&mut self, node_index: usize, cause: u64) {
+    pub(super) fn after_input(&mut self, node_index: usize, cause: TraceEventId) {
         self.collect_trace_events(node_index, cause);
         self.groups.check_input(node_index, &self.machines);
     }
@@ -205,7 +206,7 @@ impl World {
 
     /// Completes the running fsync and reports its result to the core. Returns the event that
     /// caused it.
-    fn complete_sync(&mut self, node_index: usize) -> u64 {
+    fn complete_sync(&mut self, node_index: usize) -> TraceEventId {
         if self.nodes[node_index].fails_next_write {
             return self.inject_sync_failure(node_index);
         }
@@ -228,7 +229,7 @@ impl World {
     }
 
     /// Fails the pending fsync and reports the error to the core.
-    fn inject_sync_failure(&mut self, node_index: usize) -> u64 {
+    fn inject_sync_failure(&mut self, node_index: usize) -> TraceEventId {
         let failed = self.nodes[node_index].fail_sync();
         failed.map_or(NO_CAUSE, |failed| {
             self.report_failed_sync(node_index, failed)
@@ -237,7 +238,7 @@ impl World {
 
     /// Reports a failed fsync to the core. A prefix of its writes, even a truncation, may have
     /// persisted.
-    fn report_failed_sync(&mut self, node_index: usize, failed: SyncResult) -> u64 {
+    fn report_failed_sync(&mut self, node_index: usize, failed: SyncResult) -> TraceEventId {
         let seq = failed.seq;
         let cause = failed.cause;
         if let Some(cut) = failed.truncated_from {
@@ -247,20 +248,20 @@ impl World {
         cause
     }
 
-    fn complete_apply(&mut self, node_index: usize) -> u64 {
+    fn complete_apply(&mut self, node_index: usize) -> TraceEventId {
         let cause = self.nodes[node_index].apply_cause;
         self.apply(node_index, cause);
         cause
     }
 
     /// Applies the pending batch to the state machine.
-    pub(super) fn apply(&mut self, node_index: usize, cause: u64) {
+    pub(super) fn apply(&mut self, node_index: usize, cause: TraceEventId) {
         let now = self.now;
         self.node_mut(node_index).apply(now);
         self.after_input(node_index, cause);
     }
 
-    fn handle_client_request(&mut self, node_index: usize, request: ClientRequest) -> u64 {
+    fn handle_client_request(&mut self, node_index: usize, request: ClientRequest) -> TraceEventId {
         let now = self.nodes[node_index].time(self.now);
         if let Some(reply) = self.node_mut(node_index).handle_request(now, request) {
             // Only a stale read is served at once. Its reply states a maximum `age` of the data,

@@ -86,6 +86,7 @@ impl World {
         }
         self.injected.count(fault.class());
         match fault {
+            // All three begin with a crash. They differ in when, or whether, the node starts again.
             Fault::Crash(node) | Fault::Restart(node) | Fault::FailPermanently(node) => {
                 self.crash(node)
             }
@@ -95,9 +96,11 @@ impl World {
             Fault::Clog(from, to) => self.network.clog(from, to),
             Fault::FailDisk(node) => self.nodes[node as usize - 1].fails_next_write = true,
             Fault::Wipe(node) => self.wipe(node),
-            Fault::CorruptRecord(node, before) => self.corrupt_record(node, before),
-            Fault::Misdirect(node, before) => {
-                self.corrupt_next_write(node, NextWrite::Misdirected(before))
+            Fault::CorruptRecord(node, distance_from_end) => {
+                self.corrupt_record(node, distance_from_end)
+            }
+            Fault::Misdirect(node, records_between) => {
+                self.corrupt_next_write(node, NextWrite::Misdirected(records_between))
             }
             Fault::LoseWrite(node) => self.corrupt_next_write(node, NextWrite::Lost),
             Fault::CorruptVote(node) => self.corrupt_vote(node),

@@ -44,7 +44,7 @@ impl World {
             }
             Fault::Clog(from, to) => Action::Clog { from, to },
             Fault::Isolate(node) => Action::Isolate(node),
-            Fault::Partition(set) => Action::CutOff(self.nodes_in(set)),
+            Fault::Partition(node_bits) => Action::CutOff(self.nodes_in(node_bits)),
             Fault::TimeOut(node) => Action::TimeOut(node),
             Fault::Stall(node) => Action::StallDisk(node),
             Fault::FailDisk(node) => Action::FailDisk(node),
@@ -69,6 +69,7 @@ impl World {
             Fault::Crash(node) | Fault::Freeze(node) | Fault::Restart(node) => {
                 return self.record_node_return(node);
             }
+            // A node exits when a write fails, so these two faults may also end with a restart.
             Fault::FillDisk(node, _) => {
                 if self.nodes[node as usize - 1].disk.free_bytes.is_some() {
                     self.record_action(Action::FreeDisk(node));
@@ -94,7 +95,7 @@ impl World {
             }
             Fault::Clog(..) => return,
             Fault::Isolate(node) => Action::Reconnect(node),
-            Fault::Partition(set) => Action::Rejoin(self.nodes_in(set)),
+            Fault::Partition(node_bits) => Action::Rejoin(self.nodes_in(node_bits)),
             Fault::Stall(node) => Action::ResumeDisk(node),
             Fault::TimeOut(_)
             | Fault::Admin(_)

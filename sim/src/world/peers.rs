@@ -6,7 +6,7 @@
 
 use super::{MAIN_INDEX, World};
 use crate::NodeEvent;
-use crate::machine::{PEER_TIMEOUT, Packet, RequestId, ServedReply};
+use crate::machine::{Connection, PEER_TIMEOUT, Packet, RequestId, ServedReply};
 use crate::network::{Content, Endpoint, Envelope};
 use crate::node::{Caller, MAX_INBOX};
 use raftwerk_kv::Store;
@@ -63,16 +63,17 @@ impl World {
         if is_down || (connection.is_none() && !can_connect) {
             return self.fail(from, attempt.id, AttemptOutcome::NotExecuted);
         }
-        // Open a connection if there is none. Each gets a new number, and has its own table of the
-        // requests that await a response.
-        let (connection_number, pending) = connection.get_or_insert_with(|| {
+        let connection = connection.get_or_insert_with(|| {
             machine.connections += 1;
-            (machine.connections, Pending::default())
+            Connection {
+                id: machine.connections,
+                pending: Pending::default(),
+            }
         });
         let id = RequestId {
             sender: from,
-            connection: *connection_number,
-            id: pending.register(attempt.id),
+            connection: connection.id,
+            id: connection.pending.register(attempt.id),
         };
         let packet = Packet::Request(id, attempt.group, attempt.request);
         if !machine.rng.chance(break_rate) {
@@ -219,10 +220,11 @@ impl World {
             Packet::Response(id, result) => {
                 // Ignore a response from an earlier connection, whose attempts have already failed.
                 let connection = machine.peers.get_mut(&from)?.connection.as_mut();
-                let (_, pending) = connection.filter(|(number, _)| *number == id.connection)?;
-                let attempt = pending.take(id.id)?;
+                let connection = connection.filter(|connection| connection.id == id.connection)?;
+                let attempt = connection.pending.take(id.id)?;
                 match result {
                     Ok(served) => {
+                        // The process returns the original caller only if the reply is final.
                         let caller = machine
                             .process_mut()?
                             .complete(attempt, AttemptResult::Replied(&served.reply))?;
@@ -243,8 +245,9 @@ impl World {
     /// Breaks the connection over which one machine forwards to another.
     pub(super) fn disconnect(&mut self, from: u64, to: u64) {
         let peer = self.machines[from as usize - 1].peers.get_mut(&to);
-        if let Some((_, mut pending)) = peer.and_then(|peer| peer.connection.take()) {
-            pending
+        if let Some(mut connection) = peer.and_then(|peer| peer.connection.take()) {
+            connection
+                .pending
                 .drain()
                 .for_each(|attempt| self.fail(from, attempt, AttemptOutcome::Unknown));
         }

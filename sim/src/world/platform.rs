@@ -58,7 +58,8 @@ pub trait Platform: Any {
     /// A machine is about to crash, or has failed to start. Its replicas are still readable.
     fn before_crash(&mut self, world: &mut World, machine: u64) {}
 
-    /// Whether an arriving message between two nodes is delivered.
+    /// Whether an arriving message between two nodes is delivered. `raft` is `None` unless it is a
+    /// Raft message.
     fn accepts(
         &mut self,
         world: &mut World,
@@ -143,6 +144,7 @@ impl World {
     /// Adds a set of test hooks. All machines are stopped first, so that the hooks see each of them
     /// start.
     pub(crate) fn install(&mut self, platform: Box<dyn Platform>) {
+        // Take the existing hooks out, so that they do not see these crashes.
         let mut platforms = std::mem::take(&mut self.platforms);
         for machine in 1..=self.machines.len() as u64 {
             let _ = self.act(&Action::Crash(machine));
@@ -226,9 +228,11 @@ impl World {
         });
     }
 
+    /// Runs the `after_event` hooks if the machine is running, and crashes it if one fails.
     pub(super) fn after_event(&mut self, machine: u64) {
         self.run_hooks_or_crash(machine, |platform, world| {
-            world.main_node(machine).condition != Up || platform.after_event(world, machine)
+            let is_running = world.main_node(machine).condition == Up;
+            !is_running || platform.after_event(world, machine)
         });
     }
 

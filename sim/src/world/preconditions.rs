@@ -93,9 +93,9 @@ impl World {
 
             Action::Isolate(id) | Action::Reconnect(id) => self.require_node(id).map(drop),
             Action::Cut { from, to } | Action::Restore { from, to } => self.validate_link(from, to),
-            Action::Partition(ref groups) => self.validate_partition(groups),
-            Action::CutOff(ref group) | Action::Rejoin(ref group) => {
-                self.validate_partition(std::slice::from_ref(group))
+            Action::Partition(ref sides) => self.validate_partition(sides),
+            Action::CutOff(ref side) | Action::Rejoin(ref side) => {
+                self.validate_partition(std::slice::from_ref(side))
             }
             Action::Clog { from, to } => self.require_unclogged(from, to),
             Action::Unclog { from, to } => {
@@ -143,6 +143,7 @@ impl World {
             }
             Action::Propose { node, ref entry } => {
                 self.require_running(node)?;
+                // `entry` is encoded as a difference from the settings in the node's store.
                 let store = self.store(node);
                 let decoded = store.and_then(|store| action::entry::decode_delta(entry, store));
                 ensure(decoded.is_some(), ActionError::StaleProposal(node))
@@ -161,7 +162,8 @@ impl World {
         self.network.find(id).ok_or(ActionError::NoSuchMessage(id))
     }
 
-    /// A clogged link would only hold the message back again. Client links never clog.
+    /// Fails if the message's link is *clogged*, that is, queues its messages instead of delivering
+    /// them. Client links never clog.
     fn require_deliverable(&self, envelope: &Envelope) -> Result<(), ActionError> {
         match (envelope.from, envelope.to) {
             (Endpoint::Node(from), Endpoint::Node(to)) => self.require_unclogged(from, to),
@@ -209,9 +211,9 @@ impl World {
         Ok(node)
     }
 
-    fn validate_partition(&self, groups: &[Vec<u64>]) -> Result<(), ActionError> {
+    fn validate_partition(&self, sides: &[Vec<u64>]) -> Result<(), ActionError> {
         let mut seen = Vec::new();
-        for &id in groups.iter().flatten() {
+        for &id in sides.iter().flatten() {
             self.require_node(id)?;
             ensure(!seen.contains(&id), ActionError::DuplicateNode(id))?;
             seen.push(id);

@@ -90,7 +90,7 @@ impl World {
             group,
             ..
         } = self.nodes[node_index];
-        let index = self.index;
+        let group_index = self.index;
         let mut options = node_options(&self.setup, machine);
         if group == MAIN {
             let has_started = self.run_hooks_or_crash(machine, |platform, world| {
@@ -101,7 +101,7 @@ impl World {
             }
         }
         let has_files = self.run_hooks_or_crash(machine, |platform, world| {
-            world.in_group(index, |world| {
+            world.in_group(group_index, |world| {
                 platform.start_replica(world, machine, group, id)
             })
         });
@@ -109,6 +109,7 @@ impl World {
             return false;
         }
         if group == MAIN {
+            // In `main`, a replica has the same ID and index as its machine.
             self.machines[node_index].process = Some(Rc::new(Process::new(options)));
             // Tell the new process which range replicas its disk holds.
             for (group, replica) in self.machines[node_index].replica_records.clone() {
@@ -148,16 +149,16 @@ impl World {
         if !self.accepts_input(id) {
             return;
         }
-        let node_index = id as usize - 1;
+        let machine_index = id as usize - 1;
         self.create_groups_for_new_maps();
-        for (from, packet) in std::mem::take(&mut self.machines[node_index].inbox) {
+        for (from, packet) in std::mem::take(&mut self.machines[machine_index].inbox) {
             self.receive(from, id, packet);
         }
-        for (caller, served) in std::mem::take(&mut self.machines[node_index].replies) {
+        for (caller, served) in std::mem::take(&mut self.machines[machine_index].replies) {
             self.respond(id, caller, served);
         }
         let now = self.main_node(id).time(self.now);
-        let machine = &mut self.machines[node_index];
+        let machine = &mut self.machines[machine_index];
         let Some(process) = machine.process.as_mut().map(Rc::make_mut) else {
             return;
         };
@@ -197,11 +198,14 @@ impl World {
             Output::RangesChanged(caller, outcome) => {
                 self.notify(Notice::RangesChanged(machine, caller, outcome))
             }
-            // The simulated operator's request to add a machine has ended.
+            // Only the simulated operator changes the members without a recipient for the reply.
+            // Tell it that its request to add a machine has ended.
             Output::MembersChanged(Caller::Discard, _) => {
                 self.notify(Notice::MembersChanged(machine))
             }
             Output::MembersChanged(caller, outcome) => {
+                // The reply comes from the machine's replica of `main`, which has the machine's ID.
+                // Only reads need a store.
                 let served = ServedReply {
                     replica: machine,
                     reply: Reply::Admin(outcome),

@@ -52,7 +52,8 @@ impl World {
         }
     }
 
-    /// Replaces the simulated disk of a replica that is about to start.
+    /// Replaces the simulated disk of a replica that is about to start with the contents of its
+    /// real files. `store` is the snapshot's state, and `applied` the WAL's last applied entry.
     pub fn restore_disk(
         &mut self,
         node: u64,
@@ -95,7 +96,9 @@ mod tests {
     /// Runs a new single-node group with two log entries, whose disk records `applied` as the last
     /// applied entry.
     fn run_after_recalling(applied: LogId) -> World {
-        let mut world = World::new(&Setup::playground(1, 0));
+        let nodes = 1;
+        let seed = 0;
+        let mut world = World::new(&Setup::playground(nodes, seed));
         world.act(&Action::Crash(1)).unwrap();
         let mut durable = world.synced(1);
         durable.hard_state.term = Term(1);
@@ -105,6 +108,7 @@ mod tests {
         });
         world.restore_disk(1, durable, &Store::new(), Some(applied));
         world.act(&Action::Restart(1)).unwrap();
+        // Enough events for the node to elect itself and commit.
         for _ in 0..50 {
             world.step();
         }

@@ -115,6 +115,7 @@ impl World {
     pub(super) fn join(&mut self, node: u64) {
         let setup = Arc::make_mut(&mut self.setup);
         setup.nodes = node;
+        // `spares` counts the nodes that are not initial members.
         setup.spares += 1;
         let node_index = self.nodes.len();
         let machine = Machine {
@@ -125,6 +126,7 @@ impl World {
         self.machines.push(machine);
         self.add_node(Node::new(&self.setup, node));
         self.nodes[node_index].presence = Presence::Present;
+        // If there has never been a leader, join the side of node 1.
         let neighbor = self.newest_leader().unwrap_or(1);
         self.network.add_machine(neighbor);
         self.boot(node_index);

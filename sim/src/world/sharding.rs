@@ -168,8 +168,8 @@ impl World {
             // `last_lost_replica` in the set of replicas that clients must not try.
             setup.dead_replicas = (2 << range.last_lost_replica) - 1;
         }
-        // The replicas learn their group number and creation time from the setup only in these
-        // runs. In other runs, the setup keeps the values of `main`.
+        // Only runs with the real server's options or with key migrations tell the replicas their
+        // group number and creation time. In other runs, the setup keeps the values of `main`.
         if setup.as_server || setup.has_migrations {
             setup.group = range.group;
             setup.created_at = self.now;
@@ -192,6 +192,7 @@ impl World {
         if id > self.setup.nodes {
             let setup = Arc::make_mut(&mut self.setup);
             setup.nodes = id;
+            // `spares` counts the nodes that are not initial members.
             setup.spares += 1;
             self.record_action(Action::Join(id));
             // In a replay, `Join` gives the new node the same broken links as the leader, but the
@@ -229,9 +230,10 @@ impl World {
 
     /// Creates, starts or destroys a range replica at the request of its machine's process.
     pub(super) fn step_replica(&mut self, machine: u64, range: &KeyRange, step: ReplicaStep) {
-        if !self.run_hooks_or_crash(machine, |platform, world| {
+        let have_hooks_passed = self.run_hooks_or_crash(machine, |platform, world| {
             platform.replica_step(world, machine, range, step)
-        }) {
+        });
+        if !have_hooks_passed {
             return;
         }
         let (id, stage) = match step {

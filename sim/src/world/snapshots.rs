@@ -1,6 +1,6 @@
 //! Snapshot transfer: turns the results of `node::snapshots` into inputs and messages.
 
-use super::{NO_CAUSE, World};
+use super::{NO_CAUSE, TraceEventId, World};
 use crate::checks::Check;
 use crate::network::{Chunk, ChunkAck, Content, Endpoint};
 use crate::node::{ChunkOutcome, StreamStart, StreamStep};
@@ -42,8 +42,8 @@ impl World {
         node_index: usize,
         from: u64,
         chunk: &Chunk,
-        cause: u64,
-    ) -> u64 {
+        cause: TraceEventId,
+    ) -> TraceEventId {
         let now = self.now;
         let setup = self.setup.clone();
         let ChunkOutcome { ack, staged } = self
@@ -59,39 +59,45 @@ impl World {
         cause
     }
 
-    /// Handles a chunk acknowledgement. Returns the event that caused it.
+    /// Handles a chunk acknowledgement. Returns `cause`.
     pub(super) fn on_chunk_ack(
         &mut self,
         node_index: usize,
         from: u64,
         ack: &ChunkAck,
-        cause: u64,
-    ) -> u64 {
+        cause: TraceEventId,
+    ) -> TraceEventId {
         let now = self.now;
         let model = self.setup.snapshots;
-        if let Some(sending) = self
+        if let Some(step) = self
             .node_mut(node_index)
             .on_chunk_ack(now, from, ack, &model)
         {
-            self.continue_stream(node_index, from, sending, cause);
+            self.continue_stream(node_index, from, step, cause);
         }
         cause
     }
 
     /// Resends unacknowledged chunks.
-    pub(super) fn resend(&mut self, node_index: usize) -> u64 {
+    pub(super) fn resend(&mut self, node_index: usize) -> TraceEventId {
         let now = self.now;
         let model = self.setup.snapshots;
-        while let Some((to, sending)) = self.node_mut(node_index).resend(now, &model) {
-            self.continue_stream(node_index, to, sending, NO_CAUSE);
+        while let Some((to, step)) = self.node_mut(node_index).resend(now, &model) {
+            self.continue_stream(node_index, to, step, NO_CAUSE);
         }
         NO_CAUSE
     }
 
     /// Sends the next chunk, or tells the core how the transfer in its replication session (`lane`)
     /// ended.
-    fn continue_stream(&mut self, node_index: usize, to: u64, sending: StreamStep, cause: u64) {
-        match sending {
+    fn continue_stream(
+        &mut self,
+        node_index: usize,
+        to: u64,
+        step: StreamStep,
+        cause: TraceEventId,
+    ) {
+        match step {
             StreamStep::Send(chunk) => {
                 self.send_to_peer(node_index, to, Content::Chunk(Box::new(chunk)))
             }
@@ -106,7 +112,7 @@ impl World {
     }
 
     /// Tells the core that the node's own snapshot is on disk.
-    pub(super) fn snapshot_taken(&mut self, node_index: usize) -> u64 {
+    pub(super) fn snapshot_taken(&mut self, node_index: usize) -> TraceEventId {
         if let Some(meta) = self.node_mut(node_index).snapshot_taken() {
             self.handle_input(node_index, NO_CAUSE, Input::SnapshotTaken(meta));
         }
@@ -114,10 +120,14 @@ impl World {
     }
 
     /// Tells the sender and the core that a received snapshot is on disk.
-    pub(super) fn snapshot_synced(&mut self, node_index: usize) -> u64 {
-        if let Some((from, ack, lane, meta)) = self.node_mut(node_index).snapshot_synced() {
-            self.send_to_peer(node_index, from, Content::ChunkAck(ack));
-            self.handle_input(node_index, NO_CAUSE, Input::Staged(lane, meta));
+    pub(super) fn snapshot_synced(&mut self, node_index: usize) -> TraceEventId {
+        if let Some(synced) = self.node_mut(node_index).snapshot_synced() {
+            self.send_to_peer(node_index, synced.sender, Content::ChunkAck(synced.ack));
+            self.handle_input(
+                node_index,
+                NO_CAUSE,
+                Input::Staged(synced.lane, synced.meta),
+            );
         }
         NO_CAUSE
     }

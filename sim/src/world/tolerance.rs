@@ -40,7 +40,7 @@ impl World {
         // next restarts.
         let others = self.nodes.iter().filter(|other| other.id != node);
         let spares_needed_by_others = others
-            .filter(|other| other.disk.corruption.hard_state)
+            .filter(|other| other.disk.corruption.is_hard_state_corrupt)
             .count();
         if self.nodes.iter().filter(is_spare).count() <= spares_needed_by_others {
             return Err(ActionError::NoSpareNode);
@@ -100,7 +100,7 @@ impl World {
         let is_lost_id = |id: NodeId| self.nodes.get(id.0 as usize - 1).is_none_or(is_lost);
         // These nodes still exist, but an election cannot rely on their votes.
         let abstaining_nodes = self.nodes.iter().filter(|node| {
-            let is_corrupt = node.disk.corruption.hard_state || node.disk.is_corrupt();
+            let is_corrupt = node.disk.corruption.is_hard_state_corrupt || node.disk.is_corrupt();
             let abstains = is_corrupt
                 || corrupted_node == Some(node.id)
                 || self.is_voter_that_fails_permanently(node.id, &memberships);

@@ -54,7 +54,8 @@ impl Outgoing {
         self.received_bytes > 0 || self.snapshot.is_intact()
     }
 
-    fn chunk(&mut self, now: u64, model: &SnapshotModel) -> Chunk {
+    /// The chunk after the acknowledged bytes. Counts it as sent, and restarts the resend timer.
+    fn start_chunk(&mut self, now: u64, model: &SnapshotModel) -> Chunk {
         self.tries += 1;
         self.resend_at = now + model.resend;
         let bytes = &self.snapshot.bytes;
@@ -93,7 +94,7 @@ impl NodeMut<'_> {
             resend_at: NEVER,
         };
         let start = if outgoing.may_send() {
-            StreamStart::Chunk(outgoing.chunk(now, model))
+            StreamStart::Chunk(outgoing.start_chunk(now, model))
         } else {
             // Send nothing, and tell the core that its snapshot is corrupt. The transfer stays
             // open, as if the peer did not respond, until the resend timer ends it.
@@ -106,12 +107,12 @@ impl NodeMut<'_> {
         start
     }
 
-    /// The next chunk of a stream, if its snapshot is intact; otherwise the stream ends, and
-    /// another snapshot is taken.
+    /// The next chunk of the transfer `outgoing[index]`. If its snapshot is corrupt, ends the
+    /// transfer instead, and tells the core, which then takes a new snapshot.
     fn next_chunk(&mut self, index: usize, now: u64, model: &SnapshotModel) -> StreamStep {
         let outgoing = &mut self.snapshots.outgoing;
         if outgoing[index].may_send() {
-            return StreamStep::Send(outgoing[index].chunk(now, model));
+            return StreamStep::Send(outgoing[index].start_chunk(now, model));
         }
         let lane = outgoing.swap_remove(index).lane;
         self.injected.count(Class::CorruptSnapshotDetected);
@@ -142,6 +143,7 @@ impl NodeMut<'_> {
         if ack.received_bytes == stream.received_bytes {
             return None;
         }
+        // The count may also go down, if the peer has lost or discarded bytes.
         stream.received_bytes = ack.received_bytes;
         stream.tries = 0;
         Some(self.next_chunk(index, now, model))
@@ -159,16 +161,16 @@ impl NodeMut<'_> {
         Some((to, self.next_chunk(index, now, model)))
     }
 
-    /// Ends the streams of terms that this node no longer leads.
+    /// Ends the snapshot transfers that this node started in a term that it no longer leads.
     pub fn end_old_streams(&mut self) {
         if self.snapshots.outgoing.is_empty() {
             return;
         }
         let view = self.reborrow().raft().map(|raft| raft.view());
         let leader_view = view.filter(|view| view.role() == Role::Leader);
-        let term = leader_view.map(|view| view.term());
+        let leader_term = leader_view.map(|view| view.term());
         let outgoing = &mut self.snapshots.outgoing;
-        outgoing.retain(|stream| Some(stream.lane.term) == term);
+        outgoing.retain(|stream| Some(stream.lane.term) == leader_term);
     }
 }
 
